@@ -18,7 +18,7 @@ import { freshCluster, initialise, temporaryFolder } from './support/cluster.ts'
 import { layDesk, rosterOf } from './support/desk.ts';
 import { quorateHere, startQuorate } from './support/quorate.ts';
 import { SOFTHSM_MODULE, softHsm } from './support/softhsm.ts';
-import type { Entry } from '../src/cli/command.ts';
+import type { CommandTableEntry } from '../src/cli/command.ts';
 
 /**
  * Secrets are planted wherever quorate takes them, and each command is made to fail. No piece of a secret may come
@@ -268,7 +268,7 @@ describe('no secret that stands where a path belongs is repeated', () => {
 });
 
 it('every command has a row', () => {
-  const leaves = (table: Readonly<Record<string, Entry>>, before: string): string[] =>
+  const leaves = (table: Readonly<Record<string, CommandTableEntry>>, before: string): string[] =>
     Object.entries(table).flatMap(([name, { commands }]) =>
       commands === undefined ? [`${before}${name}`] : leaves(commands, `${before}${name} `),
     );

@@ -1,5 +1,5 @@
 import { COMMANDS } from '../../src/cli/command-table.ts';
-import type { ArgumentSpec, Command, Entry, OptionSpec } from '../../src/cli/command.ts';
+import type { ArgumentSpec, Command, CommandTableEntry, OptionSpec } from '../../src/cli/command.ts';
 import { EXIT } from '../../src/core/errors.ts';
 
 /** A runnable command, as the manual page and the command reference describe it. */
@@ -25,7 +25,7 @@ export const EXIT_STATUSES: readonly (readonly [status: number, meaning: string]
 
 /** Loads every runnable command, in the order of `quorate help`. */
 export async function loadAllCommands(
-  table: Readonly<Record<string, Entry>> = COMMANDS,
+  table: Readonly<Record<string, CommandTableEntry>> = COMMANDS,
   parent?: Pick<DocumentedCommand, 'name' | 'group'>,
 ): Promise<readonly DocumentedCommand[]> {
   const loading = Object.entries(table).map(async ([key, { group = 'Other', summary, load, commands = {} }]) => {

@@ -1,10 +1,10 @@
 import { type JsonSchema, toJsonSchema } from '@valibot/to-json-schema';
 import type * as v from 'valibot';
 import { accessSchema } from '../../src/access/schema.ts';
-import { kindSummaries, loadKind } from '../../src/ceremony/kinds.ts';
-import { plan } from '../../src/ceremony/plan/schema.ts';
+import { listCeremonyKinds, loadCeremonyKind } from '../../src/ceremony/kinds.ts';
+import { rootTokenPlanSchema } from '../../src/ceremony/plan/schema.ts';
 import { configSchema } from '../../src/config/config.ts';
-import { setupSchema } from '../../src/database/setup/schema.ts';
+import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
 
 /** Editors get the structure. Checks that JSON Schema cannot express are left to quorate. */
 const convert = (schema: v.GenericSchema): JsonSchema =>
@@ -15,17 +15,17 @@ export async function buildJsonSchemas(): Promise<Readonly<Record<string, JsonSc
   return {
     'quorate': { title: 'quorate.yaml', ...convert(configSchema) },
     'ceremony': await buildCeremonySchema(),
-    'plan': { title: 'Plan for quorate root-token', ...convert(plan) },
-    'db-setup': { title: 'File for quorate db setup', ...convert(setupSchema) },
+    'plan': { title: 'Plan for quorate root-token', ...convert(rootTokenPlanSchema) },
+    'db-setup': { title: 'File for quorate db setup', ...convert(databaseSetupSchema) },
     'access': { title: 'File for quorate access setup', ...convert(accessSchema) },
   };
 }
 
 /** With `if` in place of `oneOf`, editors report only the errors of the kind that the script names. */
 async function buildCeremonySchema(): Promise<JsonSchema> {
-  const names = kindSummaries().map(({ name }) => name);
+  const names = listCeremonyKinds().map(({ name }) => name);
   const cases = names.map(async (name): Promise<JsonSchema> => {
-    const { $schema: _, ...schema } = convert((await loadKind(name)).schema);
+    const { $schema: _, ...schema } = convert((await loadCeremonyKind(name)).schema);
     return { if: { properties: { ceremony: { const: name } }, required: ['ceremony'] }, then: schema };
   });
   return {

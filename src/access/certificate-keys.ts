@@ -1,17 +1,17 @@
 import { webcrypto, X509Certificate } from 'node:crypto';
-import { atOnce } from '../core/at-once.ts';
-import { defined } from '../core/defined.ts';
-import { isUnanswered, QuorateError } from '../core/errors.ts';
+import { mapConcurrent } from '../core/at-once.ts';
+import { omitUndefined } from '../core/defined.ts';
+import { isNoResponseError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import { loadX509, pemLines, privateKeyPem } from '../core/x509.ts';
+import { loadX509, ensureTrailingNewline, exportPrivateKeyPem } from '../core/x509.ts';
 import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/peer.ts';
-import { refusal } from '../vault/refusal.ts';
-import { type Members, payloadOf } from '../vault/responses.ts';
-import { FIRST } from './key-once.ts';
-import type { AccessKey, IssuedKey, KeyRequest, Role, RoleAt } from './keys.ts';
-import { KEY_URN } from './resources.ts';
-import type { RoleKeys } from './role-keys.ts';
+import { toResponseError } from '../vault/refusal.ts';
+import { type ResponseFields, getResponseData } from '../vault/responses.ts';
+import { NEW_KEY_FLAGS } from './key-once.ts';
+import type { AccessKey, IssuedAccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './keys.ts';
+import { CERTIFICATE_URN_PREFIX } from './resources.ts';
+import type { RoleKeyManager } from './role-keys.ts';
 
 /*
  * Keys that are client certificates. An engine of the server signs them; their private keys are made here, and never sent.
@@ -22,14 +22,14 @@ import type { RoleKeys } from './role-keys.ts';
  */
 
 /** Servers have a certificate begin so much earlier, in milliseconds, for clocks that are behind. */
-const EARLIER = 30_000;
-const DAY = 86_400_000;
-const TRIES = 3;
+const CERTIFICATE_BACKDATE_MS = 30_000;
+const DAY_MS = 86_400_000;
+const MAX_ISSUE_ATTEMPTS = 3;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
-interface Place {
+interface CertificateRoleContext {
   readonly session: ClusterSession;
-  readonly at: RoleAt;
+  readonly at: AuthRoleRef;
   /** The engine that signs. */
   readonly engine: string;
   /** Its role, for this one's keys. */
@@ -42,10 +42,13 @@ interface Place {
  * Undefined for a role that is not there, or whose certificates somebody else issues.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function openCertificates(session: ClusterSession, at: RoleAt): Promise<RoleKeys | undefined> {
+export async function openCertificateKeys(
+  session: ClusterSession,
+  at: AuthRoleRef,
+): Promise<RoleKeyManager | undefined> {
   const reply = await session.request(...apiCall('readCertRole', { mount_point: at.mount, role_name: at.role }));
   if (reply.status !== 200) return undefined;
-  const live = payloadOf(reply);
+  const live = getResponseData(reply);
   const [engine, signing, mark] = ['allowed_organizational_units', 'token_policies', 'allowed_uri_sans'].map(
     (field) => {
       const list = live[field];
@@ -53,16 +56,16 @@ export async function openCertificates(session: ClusterSession, at: RoleAt): Pro
     },
   );
   if (typeof engine !== 'string' || typeof signing !== 'string' || typeof mark !== 'string') return undefined;
-  const made = (await session.read(`${engine}/roles/${signing}`)) as Members | null;
+  const made = (await session.read(`${engine}/roles/${signing}`)) as ResponseFields | null;
   if (made === null) return undefined;
   const { token_max_ttl: loginTtl, token_bound_cidrs: networks } = live;
-  const role: Role = {
+  const role: AuthRoleSettings = {
     roleId: undefined,
     keyTtl: Number(made['max_ttl']),
     loginTtl: Number(loginTtl),
     networks: Array.isArray(networks) ? networks.map(String) : [],
   };
-  const place: Place = { session, at, engine, signing, mark };
+  const place: CertificateRoleContext = { session, at, engine, signing, mark };
   return {
     at,
     role,
@@ -83,11 +86,11 @@ export async function openCertificates(session: ClusterSession, at: RoleAt): Pro
           hint: `Role ${at.role} uses client certificates, which are valid from all of the role's networks.`,
         });
       }
-      return { ...(await issue(place, request)), ...FIRST };
+      return { ...(await issue(place, request)), ...NEW_KEY_FLAGS };
     },
     // Whoever has a certificate is judged by the role alone, which is there.
     waitForPeers: () => Promise.resolve([]),
-    end: (accessor) => end(place, accessor),
+    end: (accessor) => revokeCertificateKey(place, accessor),
     login(file) {
       const mount = at.mount === 'cert' ? '' : `mount=${at.mount},`;
       return `cert,${mount}role=${at.role},certificate=${file},key=${file}`;
@@ -96,15 +99,15 @@ export async function openCertificates(session: ClusterSession, at: RoleAt): Pro
   };
 }
 
-interface Found {
+interface CertificateKey {
   readonly key: AccessKey;
   readonly certificate: X509Certificate;
 }
 
-async function readAll(place: Place): Promise<readonly Found[]> {
+async function readAll(place: CertificateRoleContext): Promise<readonly CertificateKey[]> {
   const { session, engine } = place;
-  const revoked = await revokedAt(place);
-  const all = await atOnce(await session.list(`${engine}/certs`), 8, (serial) => read(place, serial));
+  const revoked = await listRevokedSerials(place);
+  const all = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) => read(place, serial));
   return all
     .filter((one) => one !== undefined)
     .filter(({ key }) => !revoked.has(key.accessor))
@@ -112,17 +115,22 @@ async function readAll(place: Place): Promise<readonly Found[]> {
 }
 
 /** Undefined for what is no key of the role, and for one that has expired. */
-async function read({ session, engine, mark }: Place, serial: string): Promise<Found | undefined> {
-  const data = (await session.read(`${engine}/cert/${serial}`)) as Members | null;
+async function read(
+  { session, engine, mark }: CertificateRoleContext,
+  serial: string,
+): Promise<CertificateKey | undefined> {
+  const data = (await session.read(`${engine}/cert/${serial}`)) as ResponseFields | null;
   if (data === null) return undefined;
   const certificate = new X509Certificate(String(data['certificate']));
-  const { UID: holder } = certificate.toLegacyObject().subject as Members;
+  const { UID: holder } = certificate.toLegacyObject().subject as ResponseFields;
   const uris = (certificate.subjectAltName ?? '').split(', ').map((one) => one.replace(/^URI:/, ''));
   const expires = certificate.validToDate.getTime();
   if (!uris.includes(mark) || expires < Date.now()) return undefined;
-  const created = certificate.validFromDate.getTime() + EARLIER;
+  const created = certificate.validFromDate.getTime() + CERTIFICATE_BACKDATE_MS;
   const said = (what: string): string | undefined =>
-    uris.find((one) => one.startsWith(`${KEY_URN}${what}:`))?.slice(KEY_URN.length + what.length + 1);
+    uris
+      .find((one) => one.startsWith(`${CERTIFICATE_URN_PREFIX}${what}:`))
+      ?.slice(CERTIFICATE_URN_PREFIX.length + what.length + 1);
   const overlapEnds = Date.parse(said('overlap-ends') ?? '');
   const key = {
     accessor: plain(certificate.serialNumber),
@@ -145,50 +153,61 @@ const withColons = (accessor: string): string => accessor.replaceAll(/..(?!$)/g,
 const decimal = (serial: string): string => BigInt(`0x${plain(serial)}`).toString();
 
 /** The serial numbers that the login refuses, with the names of their lists. */
-async function revokedAt({ session, at, signing }: Place): Promise<ReadonlyMap<string, string>> {
+async function listRevokedSerials({
+  session,
+  at,
+  signing,
+}: CertificateRoleContext): Promise<ReadonlyMap<string, string>> {
   const names = await session.list(listPath('listCertCrls', { mount_point: at.mount }));
   const own = names.filter((name) => name.startsWith(`${signing}-`));
   return new Map(own.map((name) => [name.slice(signing.length + 1).replace(/-.*/, ''), name]));
 }
 
-async function issue(place: Place, { holder, ttl, replaces }: KeyRequest): Promise<IssuedKey> {
+async function issue(
+  place: CertificateRoleContext,
+  { holder, ttl, replaces }: AccessKeyRequest,
+): Promise<IssuedAccessKey> {
   const { session, at, engine, signing, mark } = place;
   const x509 = await loadX509();
   const path = `${engine}/sign/${signing}`;
   const about =
     replaces === undefined
       ? []
-      : [`${KEY_URN}replaces:${replaces.accessor}`, `${KEY_URN}overlap-ends:${new Date(replaces.until).toISOString()}`];
+      : [
+          `${CERTIFICATE_URN_PREFIX}replaces:${replaces.accessor}`,
+          `${CERTIFICATE_URN_PREFIX}overlap-ends:${new Date(replaces.until).toISOString()}`,
+        ];
   let failure: QuorateError | undefined;
-  for (let tries = 1; tries <= TRIES; tries += 1) {
+  for (let tries = 1; tries <= MAX_ISSUE_ATTEMPTS; tries += 1) {
     // Another one each time: a certificate whose reply was lost is of no use to anybody.
     const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
     const csr = await x509.Pkcs10CertificateRequestGenerator.create({ keys, signingAlgorithm: ALGORITHM });
     const body = {
       ...{ csr: csr.toString('pem'), format: 'pem', common_name: at.role, exclude_cn_from_sans: true },
-      ...{ user_ids: [holder], uri_sans: [mark, ...about], ...defined({ ttl }) },
+      ...{ user_ids: [holder], uri_sans: [mark, ...about], ...omitUndefined({ ttl }) },
     };
     try {
       const reply = await session.request('POST', path, body);
       if (reply.status === 200) {
-        const { certificate: pem, serial_number: serial } = payloadOf(reply);
+        const { certificate: pem, serial_number: serial } = getResponseData(reply);
         const made = await read(place, String(serial));
         if (made === undefined)
           throw new QuorateError('server-response', `cannot read back the certificate that ${path} issued`);
-        return { ...made.key, secret: await together(String(pem), keys.privateKey) };
+        return { ...made.key, secret: await bundleCertificateAndKey(String(pem), keys.privateKey) };
       }
-      failure = refusal('the server', `POST ${path}`, reply, HINT);
+      failure = toResponseError('the server', `POST ${path}`, reply, HINT);
       // It may have been made although the audit device failed.
       if (reply.status < 500) throw failure;
     } catch (error) {
-      if (!isUnanswered(error)) throw error;
+      if (!isNoResponseError(error)) throw error;
       failure = new QuorateError('outcome-unknown', `no response to POST ${path} after several attempts`, {
         hint: 'No key was issued. Check whether a proxy is closing connections.',
       });
     }
     const own = Buffer.from(await webcrypto.subtle.exportKey('spki', keys.publicKey));
     for (const { key, certificate } of await readAll(place)) {
-      if (own.equals(certificate.publicKey.export({ type: 'spki', format: 'der' }))) await end(place, key.accessor);
+      if (own.equals(certificate.publicKey.export({ type: 'spki', format: 'der' })))
+        await revokeCertificateKey(place, key.accessor);
     }
   }
   throw failure ?? new QuorateError('bug', 'no certificate request was sent');
@@ -198,9 +217,9 @@ const HINT =
   'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
 /** One file, which curl, bao and quorate take as certificate and as key. */
-async function together(certificate: string, privateKey: webcrypto.CryptoKey): Promise<Secret> {
-  const key = await privateKeyPem(privateKey);
-  const whole = key.expose((bytes) => Buffer.concat([Buffer.from(pemLines(certificate)), bytes]));
+async function bundleCertificateAndKey(certificate: string, privateKey: webcrypto.CryptoKey): Promise<Secret> {
+  const key = await exportPrivateKeyPem(privateKey);
+  const whole = key.expose((bytes) => Buffer.concat([Buffer.from(ensureTrailingNewline(certificate)), bytes]));
   try {
     return new Secret(whole);
   } finally {
@@ -209,7 +228,7 @@ async function together(certificate: string, privateKey: webcrypto.CryptoKey): P
   }
 }
 
-async function end(place: Place, accessor: string): Promise<boolean> {
+async function revokeCertificateKey(place: CertificateRoleContext, accessor: string): Promise<boolean> {
   const { session, at, engine, signing } = place;
   const serial = withColons(accessor);
   const found = await read(place, serial);
@@ -219,7 +238,7 @@ async function end(place: Place, accessor: string): Promise<boolean> {
   const isRefused = async (): Promise<boolean> => {
     // 400 where there is none.
     const reply = await session.request('GET', path);
-    const { serials } = payloadOf(reply);
+    const { serials } = getResponseData(reply);
     return typeof serials === 'object' && serials !== null && decimal(accessor) in serials;
   };
   if (await isRefused()) return false;
@@ -231,7 +250,7 @@ async function end(place: Place, accessor: string): Promise<boolean> {
     revoked_certs: [{ serial_number: serial, revocation_time: new Date().toISOString() }],
   };
   const signed = await session.write(`${engine}/issuer/default/sign-revocation-list`, list, options);
-  await session.write(path, { crl: (signed as Members | null)?.['crl'] }, options);
+  await session.write(path, { crl: (signed as ResponseFields | null)?.['crl'] }, options);
   if (!(await isRefused())) {
     throw new QuorateError(
       'lease-unrevoked',
@@ -242,10 +261,10 @@ async function end(place: Place, accessor: string): Promise<boolean> {
     );
   }
   for (const told of telling) if (told.status === 'rejected') throw told.reason;
-  for (const old of (await revokedAt(place)).values()) {
+  for (const old of (await listRevokedSerials(place)).values()) {
     const expired = Number(old.replace(/.*-/, '')) * 1000;
     const oldPath = deletePath('deleteCertCrl', { mount_point: at.mount, name: old });
-    if (expired < Date.now() - DAY) await session.delete(oldPath, options);
+    if (expired < Date.now() - DAY_MS) await session.delete(oldPath, options);
   }
   return true;
 }

@@ -1,15 +1,15 @@
 import { QuorateError } from '../core/errors.ts';
-import type { Flavour } from '../vault/flavour.ts';
-import type { Session } from '../vault/peer.ts';
-import { applyChanges } from '../vault/setup/apply.ts';
-import { type Change, findChange, findChanges } from '../vault/setup/changes.ts';
-import type { Resource } from '../vault/setup/resource.ts';
-import { currentIssuer } from './engines/issuers.ts';
-import { certificateResources, type CertificateRole, certificateRoles } from './resources.ts';
+import type { ServerProduct } from '../vault/flavour.ts';
+import type { PeerSession } from '../vault/peer.ts';
+import { applyResourceChanges } from '../vault/setup/apply.ts';
+import { type ResourceChange, diffResource, diffResources } from '../vault/setup/changes.ts';
+import type { VaultResource } from '../vault/setup/resource.ts';
+import { readDefaultIssuer } from './engines/issuers.ts';
+import { buildCertAuthResources, type IssuedCertAuthRole, listIssuedCertRoles } from './resources.ts';
 import type { AccessSetup } from './schema.ts';
 
 interface Options {
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   /** Whether the authorities of the file can sign once its engines are set up; otherwise people have to do something first. */
   readonly ready: boolean;
   readonly signal: AbortSignal;
@@ -18,24 +18,24 @@ interface Options {
 /**
  * What the roles need whose keys are certificates. Where their authority is made by the same file, it is not there yet: the
  * login is told of it once it is.
- * @throws QuorateError `preflight-failed` for an engine without an authority; as `findChanges`.
+ * @throws QuorateError `preflight-failed` for an engine without an authority; as `diffResources`.
  */
-export async function findCertificateLogins(
-  session: Session,
+export async function planCertAuthRoles(
+  session: PeerSession,
   setup: AccessSetup,
   { flavour, ready, signal }: Options,
-): Promise<{ readonly changes: readonly Change[]; readonly waiting: readonly string[] }> {
-  const changes: Change[] = [];
+): Promise<{ readonly changes: readonly ResourceChange[]; readonly waiting: readonly string[] }> {
+  const changes: ResourceChange[] = [];
   const waiting: string[] = [];
-  for (const role of certificateRoles(setup)) {
+  for (const role of listIssuedCertRoles(setup)) {
     const { authority, name } = role;
-    const resources = async (): Promise<readonly Resource[] | undefined> => {
-      const certificate = await authorityOf(session, role, signal);
-      return certificate === undefined ? undefined : certificateResources(setup, role, certificate, flavour);
+    const resources = async (): Promise<readonly VaultResource[] | undefined> => {
+      const certificate = await readRoleCaCertificate(session, role, signal);
+      return certificate === undefined ? undefined : buildCertAuthResources(setup, role, certificate, flavour);
     };
     const found = await resources();
     if (found !== undefined) {
-      changes.push(...(await findChanges(session, found, signal)));
+      changes.push(...(await diffResources(session, found, signal)));
     } else if (!setup.certificates.some(({ mount }) => mount === authority)) {
       throw new QuorateError(
         'preflight-failed',
@@ -45,9 +45,9 @@ export async function findCertificateLogins(
         },
       );
     } else if (ready) {
-      const planned = certificateResources(setup, role, `the CA certificate of ${authority}`, flavour);
-      const later = await findChanges(session, planned, signal);
-      changes.push(...later.map((change) => ({ ...change, make: makerOf(session, change, resources) })));
+      const planned = buildCertAuthResources(setup, role, `the CA certificate of ${authority}`, flavour);
+      const later = await diffResources(session, planned, signal);
+      changes.push(...later.map((change) => ({ ...change, make: deferChange(session, change, resources) })));
     } else {
       waiting.push(`role ${name} needs the CA of ${authority}: run this command again once the CA exists`);
     }
@@ -56,22 +56,22 @@ export async function findCertificateLogins(
 }
 
 /** The certificate of whoever signs a role's keys, PEM. */
-export const authorityOf = async (
-  session: Session,
-  { authority }: CertificateRole,
+export const readRoleCaCertificate = async (
+  session: PeerSession,
+  { authority }: IssuedCertAuthRole,
   signal: AbortSignal,
-): Promise<string | undefined> => (await currentIssuer(session, authority, signal))?.certificate.toString();
+): Promise<string | undefined> => (await readDefaultIssuer(session, authority, signal))?.certificate.toString();
 
-const makerOf =
+const deferChange =
   (
-    session: Session,
-    { resource: { path } }: Change,
-    resources: () => Promise<readonly Resource[] | undefined>,
-  ): NonNullable<Change['make']> =>
+    session: PeerSession,
+    { resource: { path } }: ResourceChange,
+    resources: () => Promise<readonly VaultResource[] | undefined>,
+  ): NonNullable<ResourceChange['make']> =>
   async (signal) => {
     const resource = (await resources())?.find((one) => one.path === path);
     if (resource === undefined)
       throw new QuorateError('server-response', `no CA certificate found for ${path} to trust`);
-    const change = await findChange(session, resource, signal);
-    await applyChanges(session, [change], { signal, onDone: () => undefined });
+    const change = await diffResource(session, resource, signal);
+    await applyResourceChanges(session, [change], { signal, onDone: () => undefined });
   };

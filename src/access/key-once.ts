@@ -2,16 +2,16 @@ import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { ClusterSession } from '../vault/peer.ts';
-import { type Claim, IdempotencyKey, issueOnce } from '../credentials/idempotency.ts';
+import { type IdempotencyClaim, IdempotencyKey, issueIdempotently } from '../credentials/idempotency.ts';
 import {
-  endKey,
-  endKeys,
-  findSecret,
-  type IssuedKey,
-  issueKey,
-  type KeyRequest,
-  listKeys,
-  type RoleAt,
+  revokeSecretId,
+  revokeMatchingSecretIds,
+  lookUpSecretId,
+  type IssuedAccessKey,
+  issueSecretIdKey,
+  type AccessKeyRequest,
+  listSecretIds,
+  type AuthRoleRef,
 } from './keys.ts';
 
 const HINT = 'Run quorate access setup to create the mounts and policies that idempotency keys need.';
@@ -27,7 +27,7 @@ const claimed = v.object({
 });
 const issued = v.object({ secret: v.string() });
 
-export interface OnceKey extends IssuedKey {
+export interface IdempotentAccessKey extends IssuedAccessKey {
   /** Whether an earlier run made it. */
   readonly again: boolean;
   /** Whether the key that an earlier run made was revoked or has expired, so that this is another one. */
@@ -37,7 +37,7 @@ export interface OnceKey extends IssuedKey {
 }
 
 /** Of a key that no earlier run can have made. */
-export const FIRST = { again: false, afterEnded: false, replaced: false } as const;
+export const NEW_KEY_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
 
 /**
  * The key that an idempotency key stands for: the earlier one while it lives, else a new one.
@@ -46,37 +46,37 @@ export const FIRST = { again: false, afterEnded: false, replaced: false } as con
  * check-and-set, has made the one that counts; everybody else revokes their own. A key of somebody who died in between was
  * given to nobody, and is found by its claim. No secret is ever registered twice, so one that was revoked stays so.
  * @param ask what is wanted; only called where there is nothing yet.
- * @throws QuorateError `usage` (no identity), `idempotency-busy`, and as `issueKey`.
+ * @throws QuorateError `usage` (no identity), `idempotency-busy`, and as `issueSecretIdKey`.
  */
-export async function issueKeyOnce(
+export async function issueSecretIdIdempotently(
   session: ClusterSession,
-  at: RoleAt,
-  ask: () => Promise<KeyRequest>,
+  at: AuthRoleRef,
+  ask: () => Promise<AccessKeyRequest>,
   idempotencyKey: string,
-): Promise<OnceKey> {
+): Promise<IdempotentAccessKey> {
   let afterEnded = false;
   /** The ID of another job's claim, under which that job may have created a key too. */
   let sharedClaim: string | undefined;
-  const claimFor = (request: KeyRequest, isShared: boolean): Claim<OnceKey> => ({
+  const claimFor = (request: AccessKeyRequest, isShared: boolean): IdempotencyClaim<IdempotentAccessKey> => ({
     content: { request },
     async issue(claim) {
       sharedClaim = isShared ? claim : undefined;
-      return { ...(await issueKey(session, at, request, { claim })), ...FIRST, afterEnded };
+      return { ...(await issueSecretIdKey(session, at, request, { claim })), ...NEW_KEY_FLAGS, afterEnded };
     },
   });
-  const findStored = async (text: string): Promise<IssuedKey | undefined> => {
+  const findStored = async (text: string): Promise<IssuedAccessKey | undefined> => {
     const secret = Secret.fromText(text);
-    const found = await findSecret(session, at, secret);
+    const found = await lookUpSecretId(session, at, secret);
     if (found !== undefined) return { ...found, secret };
     secret.wipe();
     return undefined;
   };
-  const discard = async ({ secret, accessor }: IssuedKey): Promise<void> => {
+  const discard = async ({ secret, accessor }: IssuedAccessKey): Promise<void> => {
     secret.wipe();
-    await endKey(session, at, accessor);
+    await revokeSecretId(session, at, accessor);
   };
 
-  const key = await issueOnce<OnceKey>(
+  const key = await issueIdempotently<IdempotentAccessKey>(
     IdempotencyKey.at(session, ['access', at.mount, at.role, idempotencyKey], HINT),
     {
       async restore(content) {
@@ -84,7 +84,7 @@ export async function issueKeyOnce(
         const stored = await findStored(content.secret);
         afterEnded ||= stored === undefined;
         if (stored === undefined) return undefined;
-        const replaced = (await listKeys(session, at)).some(({ replaces }) => replaces === stored.accessor);
+        const replaced = (await listSecretIds(session, at)).some(({ replaces }) => replaces === stored.accessor);
         return { ...stored, again: true, afterEnded, replaced };
       },
       async takeOver(content) {
@@ -103,7 +103,11 @@ export async function issueKeyOnce(
     },
   );
   if (!key.again && sharedClaim !== undefined) {
-    await endKeys(session, at, ({ claim, accessor }) => claim === sharedClaim && accessor !== key.accessor);
+    await revokeMatchingSecretIds(
+      session,
+      at,
+      ({ claim, accessor }) => claim === sharedClaim && accessor !== key.accessor,
+    );
   }
   return key;
 }

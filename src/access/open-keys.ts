@@ -1,23 +1,30 @@
 import { isQuorateError } from '../core/errors.ts';
 import { listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/peer.ts';
-import { serverCli } from '../vault/server-cli.ts';
-import { openCertificates } from './certificate-keys.ts';
-import { FIRST, issueKeyOnce } from './key-once.ts';
-import { endKey, issueKey, listKeys, readRole, type RoleAt, waitForPeers } from './keys.ts';
-import type { RoleKeys } from './role-keys.ts';
+import { getVaultCliName } from '../vault/server-cli.ts';
+import { openCertificateKeys } from './certificate-keys.ts';
+import { NEW_KEY_FLAGS, issueSecretIdIdempotently } from './key-once.ts';
+import {
+  revokeSecretId,
+  issueSecretIdKey,
+  listSecretIds,
+  readAppRole,
+  type AuthRoleRef,
+  awaitSecretIdReplication,
+} from './keys.ts';
+import type { RoleKeyManager } from './role-keys.ts';
 
 /**
  * The keys of a role, whichever kind they are.
  * @param mount of its method; by default AppRole's, and then that of certificates.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function openKeys(session: ClusterSession, role: string, mount?: string): Promise<RoleKeys> {
+export async function openRoleKeys(session: ClusterSession, role: string, mount?: string): Promise<RoleKeyManager> {
   try {
-    return await openSecretIds(session, { mount: mount ?? 'approle', role });
+    return await openSecretIdKeys(session, { mount: mount ?? 'approle', role });
   } catch (error) {
     if (!isQuorateError(error, 'denied') && !isQuorateError(error, 'server-error')) throw error;
-    const certificates = await openCertificates(session, { mount: mount ?? 'cert', role });
+    const certificates = await openCertificateKeys(session, { mount: mount ?? 'cert', role });
     if (certificates !== undefined) return certificates;
     throw error;
   }
@@ -28,15 +35,15 @@ export async function openKeys(session: ClusterSession, role: string, mount?: st
  * @param warn is told what this login may not see.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function openAllKeys(
+export async function openAllRoleKeys(
   session: ClusterSession,
   mount: string | undefined,
   warn: (text: string) => void,
-): Promise<readonly RoleKeys[]> {
-  const found: RoleKeys[] = [];
+): Promise<readonly RoleKeyManager[]> {
+  const found: RoleKeyManager[] = [];
   const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
   for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
-    found.push(await openSecretIds(session, { mount: approle, role }));
+    found.push(await openSecretIdKeys(session, { mount: approle, role }));
   }
   const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
@@ -44,30 +51,30 @@ export async function openAllKeys(
     return [];
   });
   for (const role of await certificates) {
-    const keys = await openCertificates(session, { mount: cert, role });
+    const keys = await openCertificateKeys(session, { mount: cert, role });
     if (keys !== undefined) found.push(keys);
   }
   return found;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
-export async function openSecretIds(session: ClusterSession, at: RoleAt): Promise<RoleKeys> {
-  const role = await readRole(session, at);
+export async function openSecretIdKeys(session: ClusterSession, at: AuthRoleRef): Promise<RoleKeyManager> {
+  const role = await readAppRole(session, at);
   return {
     at,
     role,
-    list: () => listKeys(session, at),
+    list: () => listSecretIds(session, at),
     issue: async (ask, { wrap, once }) =>
       once === undefined
-        ? { ...(await issueKey(session, at, await ask(), { wrap })), ...FIRST }
-        : issueKeyOnce(session, at, ask, once),
-    waitForPeers: (key, signal) => waitForPeers(session, at, key, signal),
-    end: (accessor) => endKey(session, at, accessor),
+        ? { ...(await issueSecretIdKey(session, at, await ask(), { wrap })), ...NEW_KEY_FLAGS }
+        : issueSecretIdIdempotently(session, at, ask, once),
+    waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
+    end: (accessor) => revokeSecretId(session, at, accessor),
     login(file, wrapped) {
       const mount = at.mount === 'approle' ? '' : `mount=${at.mount},`;
       return `approle,${mount}role-id=${role.roleId ?? ''},${wrapped ? 'wrapped-secret-id-file' : 'secret-id-file'}=${file}`;
     },
     limit: (wanted) =>
-      `that is the maximum TTL of auth/${at.mount}. To raise it: ${serverCli()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
+      `that is the maximum TTL of auth/${at.mount}. To raise it: ${getVaultCliName()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
   };
 }

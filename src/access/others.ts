@@ -1,14 +1,14 @@
 import { QuorateError } from '../core/errors.ts';
 import { listPath } from '../vault/api/commands.ts';
-import type { Session } from '../vault/peer.ts';
-import type { Members } from '../vault/responses.ts';
-import type { Change } from '../vault/setup/changes.ts';
-import { type Leftover, loginsLeft } from '../vault/setup/leftovers.ts';
-import { engineRolesLeft, keyLoginsLeft, othersEngine } from './engines/others.ts';
-import { keeperPolicy, keyedRoles, ownName } from './resources.ts';
-import { type AccessSetup, rolePaths } from './schema.ts';
+import type { PeerSession } from '../vault/peer.ts';
+import type { ResponseFields } from '../vault/responses.ts';
+import type { ResourceChange } from '../vault/setup/changes.ts';
+import { type StaleResource, findStaleAuthRoles } from '../vault/setup/leftovers.ts';
+import { findObsoleteEngineRoles, findObsoleteTransitTokenRoles, findUnmanagedEngine } from './engines/others.ts';
+import { keyAdminPolicyName, listRolesWithIssuedKeys, rolePolicyName } from './resources.ts';
+import { type AccessSetup, listAuthRolePaths } from './schema.ts';
 
-const policiesOf = (login: Members): readonly string[] =>
+const policiesOf = (login: ResponseFields): readonly string[] =>
   Array.isArray(login['token_policies']) ? login['token_policies'].map(String) : [];
 
 /**
@@ -16,14 +16,14 @@ const policiesOf = (login: Members): readonly string[] =>
  * them in from other networks.
  * @throws QuorateError `preflight-failed`; as a request does.
  */
-export async function refuseOthersLogins(
-  session: Session,
+export async function assertNoUnmanagedRoleChanges(
+  session: PeerSession,
   setup: AccessSetup,
-  changes: readonly Change[],
+  changes: readonly ResourceChange[],
   signal: AbortSignal,
 ): Promise<void> {
-  const logins = rolePaths(setup);
-  const own = ownName(setup, '');
+  const logins = listAuthRolePaths(setup);
+  const own = rolePolicyName(setup, '');
   for (const { resource, state } of changes) {
     const { path } = resource;
     if (state !== 'changed') continue;
@@ -36,7 +36,7 @@ export async function refuseOthersLogins(
         },
       );
     }
-    const engine = await othersEngine(session, setup, path, signal);
+    const engine = await findUnmanagedEngine(session, setup, path, signal);
     if (engine !== undefined) {
       throw new QuorateError(
         'preflight-failed',
@@ -47,7 +47,7 @@ export async function refuseOthersLogins(
       );
     }
     if (!logins.has(path)) continue;
-    const live = (await session.read(path, { signal })) as Members | null;
+    const live = (await session.read(path, { signal })) as ResponseFields | null;
     if (live === null || policiesOf(live).some((one) => one.startsWith(own))) continue;
     throw new QuorateError('preflight-failed', `${path} already exists and was not created from this setup file`, {
       hint: 'Use another name or mount in the setup file, or add --take-over to apply the changes above for its current users too.',
@@ -60,30 +60,30 @@ export async function refuseOthersLogins(
  * and the policy that the next file gives its name to.
  * @throws QuorateError `denied`, `server-error`, and as a request does.
  */
-export async function findLeftovers(
-  session: Session,
+export async function findObsoleteAccessResources(
+  session: PeerSession,
   setup: AccessSetup,
   signal: AbortSignal,
-): Promise<readonly Leftover[]> {
-  const own = ownName(setup, '');
-  const isOurs = (login: Members): boolean => {
+): Promise<readonly StaleResource[]> {
+  const own = rolePolicyName(setup, '');
+  const isOurs = (login: ResponseFields): boolean => {
     const policies = policiesOf(login);
     return policies.length > 0 && policies.every((one) => one.startsWith(own));
   };
-  const logins = await loginsLeft(session, isOurs, rolePaths(setup), signal);
+  const logins = await findStaleAuthRoles(session, isOurs, listAuthRolePaths(setup), signal);
   const limited = new Set(setup.roles.filter((one) => one['logins-per-minute'] !== undefined).map(({ name }) => name));
   const known = new Set(setup.roles.map(({ name }) => name));
-  const gone = async (folder: string, wanted: ReadonlySet<string>): Promise<readonly Leftover[]> =>
+  const gone = async (folder: string, wanted: ReadonlySet<string>): Promise<readonly StaleResource[]> =>
     (await session.list(folder, { signal }))
       .filter((name) => name.startsWith(own) && !wanted.has(name.slice(own.length)))
       .map((name) => ({ path: `${folder}/${name}`, lines: [] }));
-  const keeper = keeperPolicy(setup);
-  const isKept = keyedRoles(setup).length > 0;
+  const keeper = keyAdminPolicyName(setup);
+  const isKept = listRolesWithIssuedKeys(setup).length > 0;
   const policies = await session.list(listPath('listAclPolicies'), { signal });
   return [
     ...logins,
-    ...(await engineRolesLeft(session, setup, signal)),
-    ...(await keyLoginsLeft(session, setup, policies, signal)),
+    ...(await findObsoleteEngineRoles(session, setup, signal)),
+    ...(await findObsoleteTransitTokenRoles(session, setup, policies, signal)),
     ...(await gone(listPath('listRateLimitQuotas'), limited)),
     ...(await gone(listPath('listAclPolicies'), known)),
     ...(!isKept && policies.includes(keeper) ? [{ path: `sys/policies/acl/${keeper}`, lines: [] }] : []),

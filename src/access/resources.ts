@@ -1,42 +1,43 @@
-import { plain, type PolicyRule, policyText, type Resource } from '../vault/setup/resource.ts';
-import { loginPath, loginResources, type SetupLogin } from '../vault/setup/logins.ts';
-import type { Flavour } from '../vault/flavour.ts';
+import { createPlainResource, type PolicyRule, renderPolicyHcl, type VaultResource } from '../vault/setup/resource.ts';
+import { getAuthRolePath, buildAuthResources, type AuthRoleSpec } from '../vault/setup/logins.ts';
+import type { ServerProduct } from '../vault/flavour.ts';
 import { IDEMPOTENCY_HEADER } from '../vault/idempotency-key.ts';
-import { keyRole } from '../credentials/providers/transit-token.ts';
-import { storeResources, storeRules } from '../credentials/idempotency-store.ts';
-import { keyLogin, keyRules } from './engines/key-login.ts';
-import type { AccessRole, AccessSetup, LoadedAccess } from './schema.ts';
+import { transitTokenRoleName } from '../credentials/providers/transit-token.ts';
+import { idempotencyStoreResources, idempotencyStoreRules } from '../credentials/idempotency-store.ts';
+import { buildTransitTokenRole, buildTransitKeyRules } from './engines/key-login.ts';
+import type { AccessRole, AccessSetup, LoadedAccessSetup } from './schema.ts';
 
 /**
  * What a role's policy and rate limit are called. No name in a setup file has a dot: two files cannot mean the same by it.
  */
-export const ownName = ({ name }: Pick<AccessSetup, 'name'>, role: string): string => `quorate-access.${name}.${role}`;
+export const rolePolicyName = ({ name }: Pick<AccessSetup, 'name'>, role: string): string =>
+  `quorate-access.${name}.${role}`;
 /** The policy of whoever looks after the keys of a file's roles. */
-export const keeperPolicy = ({ name }: Pick<AccessSetup, 'name'>): string => `quorate-access.${name}`;
+export const keyAdminPolicyName = ({ name }: Pick<AccessSetup, 'name'>): string => `quorate-access.${name}`;
 
-export type CertificateRole = Extract<AccessRole, { readonly method: 'cert' }> & { readonly authority: string };
+export type IssuedCertAuthRole = Extract<AccessRole, { readonly method: 'cert' }> & { readonly authority: string };
 
 /** The roles whose keys are certificates that an engine of the server signs. */
-export const certificateRoles = ({ roles }: Pick<AccessSetup, 'roles'>): readonly CertificateRole[] =>
-  roles.filter((one): one is CertificateRole => one.method === 'cert' && one.authority !== undefined);
+export const listIssuedCertRoles = ({ roles }: Pick<AccessSetup, 'roles'>): readonly IssuedCertAuthRole[] =>
+  roles.filter((one): one is IssuedCertAuthRole => one.method === 'cert' && one.authority !== undefined);
 
 /** Those of which `quorate access key` makes the keys. */
-export const keyedRoles = (setup: Pick<AccessSetup, 'roles'>): readonly AccessRole[] => [
+export const listRolesWithIssuedKeys = (setup: Pick<AccessSetup, 'roles'>): readonly AccessRole[] => [
   ...setup.roles.filter(({ method }) => method === 'approle'),
-  ...certificateRoles(setup),
+  ...listIssuedCertRoles(setup),
 ];
 
 /** How the policy of a key's logins begins: several files may have keys in one engine. */
-export const madeBy = (setup: Pick<AccessSetup, 'name'>): string => `# ${keeperPolicy(setup)}\n`;
+export const policyOwnerComment = (setup: Pick<AccessSetup, 'name'>): string => `# ${keyAdminPolicyName(setup)}\n`;
 
 /** Everybody may look at and end their own login. */
-const SELF: readonly PolicyRule[] = [
+const OWN_TOKEN_RULES: readonly PolicyRule[] = [
   ['auth/token/lookup-self', 'read'],
   ['auth/token/revoke-self', 'update'],
 ];
 
 /** What not every server can. */
-export interface Abilities {
+export interface ServerFeatures {
   /** Demand check-and-set of whoever writes a policy. */
   readonly checksPolicies: boolean;
   /** Limit the logins of one role of the cert method. Vault 1.14 takes such a limit, and lets everybody in. */
@@ -48,62 +49,78 @@ export interface Abilities {
 /**
  * Everything, in the order in which it is written.
  */
-export function resourcesOf({ setup, files }: LoadedAccess, abilities: Abilities): readonly Resource[] {
+export function buildAccessResources(
+  { setup, files }: LoadedAccessSetup,
+  abilities: ServerFeatures,
+): readonly VaultResource[] {
   const { roles, 'check-and-set': checked } = setup;
   const refused = abilities.limitsLifetimes ? new Map<string, string>() : lifetimeParameters(setup);
-  const policy = (name: string, rules: readonly PolicyRule[], begin = ''): Resource =>
-    plain(`sys/policies/acl/${name}`, {
-      policy: begin + policyText(rules, refused),
+  const policy = (name: string, rules: readonly PolicyRule[], begin = ''): VaultResource =>
+    createPlainResource(`sys/policies/acl/${name}`, {
+      policy: begin + renderPolicyHcl(rules, refused),
       ...(abilities.checksPolicies ? { cas_required: checked.policies } : {}),
     });
-  const keyed = keyedRoles(setup);
+  const keyed = listRolesWithIssuedKeys(setup);
   const withSecrets = keyed.filter(({ method }) => method === 'approle');
   // Certificates come after the engines that sign them.
-  const late = new Set(certificateRoles(setup).map(loginPath));
-  const logins = loginResources(loginsOf(setup), files).filter(({ path }) => !late.has(path));
+  const late = new Set(listIssuedCertRoles(setup).map(getAuthRolePath));
+  const logins = buildAuthResources(loginsOf(setup), files).filter(({ path }) => !late.has(path));
   return [
-    ...checked.stores.flatMap((mount): readonly Resource[] => [
+    ...checked.stores.flatMap((mount): readonly VaultResource[] => [
       { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
-      plain(`${mount}/config`, { cas_required: true }),
+      createPlainResource(`${mount}/config`, { cas_required: true }),
     ]),
-    ...(withSecrets.length > 0 ? storeResources() : []),
-    ...roles.map((one) => policy(ownName(setup, one.name), [...rulesOf(one), ...SELF])),
-    ...(keyed.length > 0 ? [policy(keeperPolicy(setup), [...keeperRules(setup), ...SELF])] : []),
+    ...(withSecrets.length > 0 ? idempotencyStoreResources() : []),
+    ...roles.map((one) => policy(rolePolicyName(setup, one.name), [...rulesOf(one), ...OWN_TOKEN_RULES])),
+    ...(keyed.length > 0
+      ? [policy(keyAdminPolicyName(setup), [...buildKeyAdminRules(setup), ...OWN_TOKEN_RULES])]
+      : []),
     ...setup['encryption-keys'].flatMap((key) => [
-      policy(keyRole(key.mount, key.name), [...keyRules(key), ...SELF], madeBy(setup)),
-      plain(`auth/token/roles/${keyRole(key.mount, key.name)}`, keyLogin(setup, key)),
+      policy(
+        transitTokenRoleName(key.mount, key.name),
+        [...buildTransitKeyRules(key), ...OWN_TOKEN_RULES],
+        policyOwnerComment(setup),
+      ),
+      createPlainResource(
+        `auth/token/roles/${transitTokenRoleName(key.mount, key.name)}`,
+        buildTransitTokenRole(setup, key),
+      ),
     ]),
     ...logins,
-    ...[...new Set(withSecrets.map(({ mount }) => mount))].map(neverLocked),
+    ...[...new Set(withSecrets.map(({ mount }) => mount))].map(disableUserLockout),
     ...roles
       .filter(({ method }) => method !== 'cert' || abilities.limitsCertificates)
       .flatMap((one) => rateLimit(setup, one)),
     ...(setup['audit-idempotency-key']
-      ? [plain(`sys/config/auditing/request-headers/${IDEMPOTENCY_HEADER.toLowerCase()}`, { hmac: false })]
+      ? [
+          createPlainResource(`sys/config/auditing/request-headers/${IDEMPOTENCY_HEADER.toLowerCase()}`, {
+            hmac: false,
+          }),
+        ]
       : []),
   ];
 }
 
-const loginsOf = ({ name, network, roles }: AccessSetup): readonly SetupLogin[] =>
-  roles.map((one) => ({ ...one, policies: [ownName({ name }, one.name)], network: one.network ?? network }));
+const loginsOf = ({ name, network, roles }: AccessSetup): readonly AuthRoleSpec[] =>
+  roles.map((one) => ({ ...one, policies: [rolePolicyName({ name }, one.name)], network: one.network ?? network }));
 
 /** Begins the URIs in a certificate that is a key. */
-export const KEY_URN = 'urn:quorate:';
+export const CERTIFICATE_URN_PREFIX = 'urn:quorate:';
 
 /**
  * What signs the keys of a role that are certificates, and the login that takes them. They have a URI that nothing else in
  * the engine gives, so that no other role's keys pass for them; the engine's own name, as their unit, says who signs.
  * @param authority the engine's own certificate, PEM.
  */
-export function certificateResources(
+export function buildCertAuthResources(
   setup: AccessSetup,
-  role: CertificateRole,
+  role: IssuedCertAuthRole,
   authority: string,
-  flavour: Flavour,
-): readonly Resource[] {
-  const path = loginPath(role);
-  const ttl = role['certificate-ttl'] ?? KEY_TTL;
-  const mark = `${KEY_URN}role:${setup.name}.${role.name}`;
+  flavour: ServerProduct,
+): readonly VaultResource[] {
+  const path = getAuthRolePath(role);
+  const ttl = role['certificate-ttl'] ?? DEFAULT_CERTIFICATE_TTL_SECONDS;
+  const mark = `${CERTIFICATE_URN_PREFIX}role:${setup.name}.${role.name}`;
   const signing = {
     issuer_ref: 'default',
     ou: [role.authority],
@@ -113,35 +130,35 @@ export function certificateResources(
     enforce_hostnames: false,
     cn_validations: ['disabled'],
     allowed_user_ids: ['*'],
-    allowed_uri_sans: [mark, `${KEY_URN}replaces:*`, `${KEY_URN}overlap-ends:*`],
+    allowed_uri_sans: [mark, `${CERTIFICATE_URN_PREFIX}replaces:*`, `${CERTIFICATE_URN_PREFIX}overlap-ends:*`],
     ...{ allow_ip_sans: false, allow_localhost: false, allow_wildcard_certificates: false },
     ...{ use_csr_common_name: false, use_csr_sans: false, server_flag: false, client_flag: true },
     ...{ key_type: 'ec', key_bits: 256, ttl, max_ttl: ttl, not_after: '' },
     ...(flavour === 'openbao' ? { not_after_bound: 'ttl-limited' } : {}),
   };
   const names = { allowed_organizational_units: [role.authority], allowed_uri_sans: [mark] };
-  const login = loginResources(loginsOf(setup), new Map()).filter((one) => one.path === path);
+  const login = buildAuthResources(loginsOf(setup), new Map()).filter((one) => one.path === path);
   return [
-    plain(signingPath(setup, role), signing),
+    createPlainResource(pkiSigningRolePath(setup, role), signing),
     ...login.map((one) => ({ ...one, data: { ...one.data, ...names, certificate: authority } })),
   ];
 }
 
 /** The same as for secret ids. */
-const KEY_TTL = 30 * 86_400;
+const DEFAULT_CERTIFICATE_TTL_SECONDS = 30 * 86_400;
 
-export const signingPath = (setup: AccessSetup, { authority, name }: CertificateRole): string =>
-  `${authority}/roles/${ownName(setup, name)}`;
+export const pkiSigningRolePath = (setup: AccessSetup, { authority, name }: IssuedCertAuthRole): string =>
+  `${authority}/roles/${rolePolicyName(setup, name)}`;
 
-const signPath = (setup: AccessSetup, { authority, name }: CertificateRole): string =>
-  `${authority}/sign/${ownName(setup, name)}`;
+const signPath = (setup: AccessSetup, { authority, name }: IssuedCertAuthRole): string =>
+  `${authority}/sign/${rolePolicyName(setup, name)}`;
 
 /**
  * After five logins with wrong keys, servers refuse all keys of that role for 15 minutes (OpenBao 2.7.2, Vault 1.14.0): one
  * service that still has its old key would stop all others. Keys of 32 random bytes need no such protection.
  */
-const neverLocked = (mount: string): Resource =>
-  plain(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
+const disableUserLockout = (mount: string): VaultResource =>
+  createPlainResource(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
 
 const rulesOf = ({ allow }: AccessRole): readonly PolicyRule[] =>
   Object.entries(allow).map(([path, can]) => [path, ...can] as const);
@@ -149,14 +166,14 @@ const rulesOf = ({ allow }: AccessRole): readonly PolicyRule[] =>
 /** On Vault (1.14.0 to 2.0.1) a request with `not_after` gets a certificate that outlives the role's TTL. */
 const lifetimeParameters = (setup: AccessSetup): ReadonlyMap<string, string> =>
   new Map([
-    ...certificateRoles(setup).map((role) => [signPath(setup, role), 'not_after'] as const),
+    ...listIssuedCertRoles(setup).map((role) => [signPath(setup, role), 'not_after'] as const),
     ...setup.certificates.flatMap(({ mount, roles }) =>
       roles.flatMap(({ name }) => ['issue', 'sign'].map((how) => [`${mount}/${how}/${name}`, 'not_after'] as const)),
     ),
   ]);
 
 /** Issue keys, see who has them, end them. */
-function keeperRules(setup: AccessSetup): readonly PolicyRule[] {
+function buildKeyAdminRules(setup: AccessSetup): readonly PolicyRule[] {
   const withSecrets = setup.roles.filter(({ method }) => method === 'approle');
   const ofSecrets = withSecrets.flatMap(({ mount, name }): readonly PolicyRule[] => {
     const role = `auth/${mount}/role/${name}`;
@@ -171,29 +188,29 @@ function keeperRules(setup: AccessSetup): readonly PolicyRule[] {
       [`${role}/secret-id-accessor/destroy`, 'create', 'update'],
     ];
   });
-  return [...ofSecrets, ...(withSecrets.length > 0 ? storeRules() : []), ...certificateRules(setup)];
+  return [...ofSecrets, ...(withSecrets.length > 0 ? idempotencyStoreRules() : []), ...certificateRules(setup)];
 }
 
 const certificateRules = (setup: AccessSetup): readonly PolicyRule[] =>
-  certificateRoles(setup).flatMap((role): readonly PolicyRule[] => {
+  listIssuedCertRoles(setup).flatMap((role): readonly PolicyRule[] => {
     const { authority, mount, name } = role;
     return [
-      [loginPath(role), 'read'],
-      [signingPath(setup, role), 'read'],
+      [getAuthRolePath(role), 'read'],
+      [pkiSigningRolePath(setup, role), 'read'],
       [signPath(setup, role), 'create', 'update'],
       [`${authority}/certs`, 'list'],
       [`${authority}/cert/*`, 'read'],
       [`${authority}/revoke`, 'create', 'update'],
       [`${authority}/issuer/default/sign-revocation-list`, 'create', 'update'],
       [`auth/${mount}/crls`, 'list'],
-      [`auth/${mount}/crls/${ownName(setup, name)}-*`, 'create', 'update', 'read', 'delete'],
+      [`auth/${mount}/crls/${rolePolicyName(setup, name)}-*`, 'create', 'update', 'read', 'delete'],
     ];
   });
 
 /** A server counts each client address by itself, and each server counts for itself (OpenBao 2.7.2). */
-function rateLimit(setup: AccessSetup, one: AccessRole): readonly Resource[] {
+function rateLimit(setup: AccessSetup, one: AccessRole): readonly VaultResource[] {
   const rate = one['logins-per-minute'];
   if (rate === undefined) return [];
-  const path = `sys/quotas/rate-limit/${ownName(setup, one.name)}`;
-  return [plain(path, { path: `auth/${one.mount}/`, role: one.name, rate, interval: 60 })];
+  const path = `sys/quotas/rate-limit/${rolePolicyName(setup, one.name)}`;
+  return [createPlainResource(path, { path: `auth/${one.mount}/`, role: one.name, rate, interval: 60 })];
 }

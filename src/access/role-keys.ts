@@ -1,10 +1,10 @@
-import type { OnceKey } from './key-once.ts';
-import type { AccessKey, KeyRequest, Role, RoleAt } from './keys.ts';
+import type { IdempotentAccessKey } from './key-once.ts';
+import type { AccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './keys.ts';
 
 /** The keys of one role: secret ids of an AppRole, or client certificates. */
-export interface RoleKeys {
-  readonly at: RoleAt;
-  readonly role: Role;
+export interface RoleKeyManager {
+  readonly at: AuthRoleRef;
+  readonly role: AuthRoleSettings;
   /** All that work, oldest first. @throws QuorateError `denied`, `server-error`. */
   list(): Promise<readonly AccessKey[]>;
   /**
@@ -13,9 +13,9 @@ export interface RoleKeys {
    * @throws QuorateError `usage` for what this kind cannot do; `denied`, `server-error`, `outcome-unknown`.
    */
   issue(
-    ask: () => Promise<KeyRequest>,
+    ask: () => Promise<AccessKeyRequest>,
     options: { readonly wrap?: number | undefined; readonly once?: string | undefined },
-  ): Promise<OnceKey>;
+  ): Promise<IdempotentAccessKey>;
   /** Waits until a new key works at each peer. @returns those at which it does not, after a while. */
   waitForPeers(key: AccessKey, signal: AbortSignal): Promise<readonly string[]>;
   /**

@@ -1,11 +1,17 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
-import { cidr } from '../core/cidr.ts';
-import { parseDocument } from '../core/documents/document.ts';
-import { readText } from '../core/files/files.ts';
-import { agreeOnMounts, loginSchema, name, seconds, unique } from '../vault/setup/login-schema.ts';
-import { loginPath, readLoginFiles, type SetupFiles } from '../vault/setup/logins.ts';
-import { engineMounts, engines } from './engines/schema.ts';
+import { cidrSchema } from '../core/cidr.ts';
+import { parseYamlDocument } from '../core/documents/document.ts';
+import { readTextFile } from '../core/files/files.ts';
+import {
+  hasConsistentAuthMounts,
+  createAuthRoleSchema,
+  resourceNameSchema,
+  durationSecondsSchema,
+  hasUniqueNames,
+} from '../vault/setup/login-schema.ts';
+import { getAuthRolePath, readAuthPemFiles, type PemFileContents } from '../vault/setup/logins.ts';
+import { listEngineMounts, secretsEngineSchemas } from './engines/schema.ts';
 
 /** What stands in quotes in a policy. */
 const path = v.pipe(
@@ -23,7 +29,7 @@ const capabilities = v.pipe(
 );
 const network = v.array(
   v.pipe(
-    cidr,
+    cidrSchema,
     v.check(
       (one) => !one.endsWith('/0'),
       'this network matches every address: list only the networks that use the role',
@@ -31,14 +37,14 @@ const network = v.array(
   ),
 );
 
-const role = loginSchema(
+const role = createAuthRoleSchema(
   {
-    name,
+    'name': resourceNameSchema,
     'allow': v.pipe(
       v.record(path, capabilities),
       v.check((paths) => Object.keys(paths).length > 0, 'list at least one path with its capabilities'),
     ),
-    'ttl': v.optional(seconds, '15m'),
+    'ttl': v.optional(durationSecondsSchema, '15m'),
     /** In place of the file's. */
     'network': v.optional(network),
     /** Of one client address, at one server. */
@@ -51,28 +57,31 @@ export type AccessRole = v.InferOutput<typeof role>;
 /** What `quorate access setup` makes true on the server. */
 export const accessSchema = v.pipe(
   v.strictObject({
-    name,
+    'name': resourceNameSchema,
     'network': v.optional(network, []),
     'roles': v.pipe(
       v.optional(v.array(role), []),
-      v.check((roles) => unique(roles.map((one) => one.name)), 'two roles have the same name'),
-      v.check((roles) => agreeOnMounts(roles), 'two roles on the same mount have different auth methods or issuers'),
+      v.check((roles) => hasUniqueNames(roles.map((one) => one.name)), 'two roles have the same name'),
+      v.check(
+        (roles) => hasConsistentAuthMounts(roles),
+        'two roles on the same mount have different auth methods or issuers',
+      ),
     ),
     /** Writes there must say which version they replace. */
     'check-and-set': v.optional(
-      v.strictObject({ stores: v.optional(v.array(name), []), policies: v.optional(v.boolean(), false) }),
+      v.strictObject({ stores: v.optional(v.array(resourceNameSchema), []), policies: v.optional(v.boolean(), false) }),
       {},
     ),
     /** Has audit logs show the header that all writes of quorate carry. */
     'audit-idempotency-key': v.optional(v.boolean(), false),
-    ...engines,
+    ...secretsEngineSchemas,
   }),
   v.check(
-    (setup) => setup.roles.length + engineMounts(setup).length > 0,
+    (setup) => setup.roles.length + listEngineMounts(setup).length > 0,
     'define at least one of roles, certificates, ssh or encryption-keys',
   ),
   v.check(
-    (setup) => unique([...engineMounts(setup), ...new Set(setup['check-and-set'].stores)]),
+    (setup) => hasUniqueNames([...listEngineMounts(setup), ...new Set(setup['check-and-set'].stores)]),
     'two engines have the same mount',
   ),
   v.check(
@@ -82,21 +91,21 @@ export const accessSchema = v.pipe(
 );
 export type AccessSetup = v.InferOutput<typeof accessSchema>;
 
-export interface LoadedAccess {
+export interface LoadedAccessSetup {
   /** The path of the file itself. */
   readonly file: string;
   readonly setup: AccessSetup;
-  readonly files: SetupFiles;
+  readonly files: PemFileContents;
 }
 
 /**
  * Relative paths in it start from its own folder.
  * @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`.
  */
-export async function loadAccess(file: string): Promise<LoadedAccess> {
-  const setup = parseDocument(await readText(file), accessSchema, { file });
-  return { file: resolve(file), setup, files: await readLoginFiles(resolve(file), setup.roles) };
+export async function loadAccessSetup(file: string): Promise<LoadedAccessSetup> {
+  const setup = parseYamlDocument(await readTextFile(file), accessSchema, { file });
+  return { file: resolve(file), setup, files: await readAuthPemFiles(resolve(file), setup.roles) };
 }
 
 /** By path, what a role's login is. */
-export const rolePaths = ({ roles }: AccessSetup): ReadonlySet<string> => new Set(roles.map(loginPath));
+export const listAuthRolePaths = ({ roles }: AccessSetup): ReadonlySet<string> => new Set(roles.map(getAuthRolePath));

@@ -1,17 +1,17 @@
 import { QuorateError } from '../core/errors.ts';
-import { ifThere, readSecretFile, replaceFile, writeExclusive } from '../core/files/files.ts';
+import { ignoreMissingFile, readSecretFile, replaceFile, writeExclusive } from '../core/files/files.ts';
 import type { Secret } from '../core/secret.ts';
-import type { CallOptions, Session } from '../vault/peer.ts';
+import type { VaultRequestOptions, PeerSession } from '../vault/peer.ts';
 
 /** Minutes are enough to start and cancel two operations. */
-export const TOKEN_TTL = '15m';
+export const CEREMONY_TOKEN_TTL = '15m';
 
 /** What an AppRole role of ceremonies is like. */
-export function roleData(policies: readonly string[]): Readonly<Record<string, unknown>> {
-  return { token_policies: policies, token_ttl: TOKEN_TTL, token_max_ttl: '1h' };
+export function buildAppRoleSettings(policies: readonly string[]): Readonly<Record<string, unknown>> {
+  return { token_policies: policies, token_ttl: CEREMONY_TOKEN_TTL, token_max_ttl: '1h' };
 }
 
-interface SecretIdOptions extends Pick<CallOptions, 'signal'> {
+interface SecretIdOptions extends Pick<VaultRequestOptions, 'signal'> {
   /** Nobody else can have a secret id of the role: those on the server are left from an interruption, and go. */
   readonly onlyOne: boolean;
   /** What is in the file is known to be this role's: where the cluster refuses it, a new one takes its place. */
@@ -23,19 +23,19 @@ interface SecretIdOptions extends Pick<CallOptions, 'signal'> {
  * @returns the role's id, which is no secret.
  * @throws QuorateError `file-exists` when the cluster does not know what is in the file; `server-response`.
  */
-export async function keepSecretId(
-  session: Session,
+export async function ensureSecretIdFile(
+  session: PeerSession,
   role: string,
   file: string,
   { signal, onlyOne, renew = false }: SecretIdOptions,
 ): Promise<string> {
   const call = { signal };
-  const there = await ifThere(readSecretFile(file));
+  const there = await ignoreMissingFile(readSecretFile(file));
   // A kill between its creation and its write leaves the file empty.
   if (there !== undefined && there.length > 0) {
-    if (!(await isKnown(session, role, there, call))) {
-      if (!renew) throw staleFile(file);
-      await replaceFile(file, await makeSecretId(session, role, call));
+    if (!(await isSecretIdValid(session, role, there, call))) {
+      if (!renew) throw staleSecretIdError(file);
+      await replaceFile(file, await generateSecretId(session, role, call));
     }
   } else {
     if (onlyOne) {
@@ -43,7 +43,7 @@ export async function keepSecretId(
         await session.write(`${role}/secret-id-accessor/destroy`, { secret_id_accessor: accessor }, call);
       }
     }
-    await (there === undefined ? writeExclusive : replaceFile)(file, await makeSecretId(session, role, call));
+    await (there === undefined ? writeExclusive : replaceFile)(file, await generateSecretId(session, role, call));
   }
   const named = await session.read(`${role}/role-id`, call);
   const roleId = (named as { role_id?: unknown } | null)?.role_id;
@@ -52,7 +52,7 @@ export async function keepSecretId(
   return roleId;
 }
 
-async function makeSecretId(session: Session, role: string, call: CallOptions): Promise<string> {
+async function generateSecretId(session: PeerSession, role: string, call: VaultRequestOptions): Promise<string> {
   const made = await session.write(`${role}/secret-id`, {}, call);
   const id = (made as { secret_id?: unknown } | null)?.secret_id;
   if (typeof id !== 'string')
@@ -60,7 +60,12 @@ async function makeSecretId(session: Session, role: string, call: CallOptions): 
   return id;
 }
 
-async function isKnown(session: Session, role: string, there: Secret, call: CallOptions): Promise<boolean> {
+async function isSecretIdValid(
+  session: PeerSession,
+  role: string,
+  there: Secret,
+  call: VaultRequestOptions,
+): Promise<boolean> {
   try {
     const looked = await session.request('POST', `${role}/secret-id/lookup`, { secret_id: there }, call);
     return looked.status === 200;
@@ -70,7 +75,7 @@ async function isKnown(session: Session, role: string, there: Secret, call: Call
 }
 
 /** A file from another cluster, or one that an interruption cut short, would be a login that fails when it is needed. */
-function staleFile(file: string): QuorateError {
+function staleSecretIdError(file: string): QuorateError {
   return new QuorateError(
     'file-exists',
     `${file} already exists, and the cluster does not recognise the secret ID in it`,

@@ -1,27 +1,32 @@
 import { isQuorateError, type QuorateError } from '../core/errors.ts';
-import type { Run } from './kind.ts';
-import type { GivenShare, ShareRequest } from './people.ts';
-import { admitShare, type Admission, type Refuted, refuseRefuted } from './roster/admit.ts';
+import type { CeremonyContext } from './kind.ts';
+import type { ShareInput, ShareRequest } from './people.ts';
+import {
+  validateShareAgainstRoster,
+  type ShareIdentity,
+  type RejectedShareFingerprints,
+  assertShareNotRejected,
+} from './roster/admit.ts';
 import { parseShare, type Share } from './share.ts';
 
-export interface AskOptions {
+export interface SharePromptOptions {
   /**
    * Lets a share through that is in no roster or of an older generation, after a typed confirmation: `doubted` only once
    * the server has refused shares that match the roster.
    */
   readonly unlistedShare: boolean | 'doubted';
-  readonly roster?: Run['roster'];
+  readonly roster?: CeremonyContext['roster'];
   /** Shares that match the roster, and have cost an attempt already. */
-  readonly dead?: Refuted;
+  readonly dead?: RejectedShareFingerprints;
 }
 
 /** A share that may be sent, and what the roster says of it. Whoever asked for it wipes it. */
-export interface Given {
+export interface SubmittedShare {
   readonly share: Share;
-  readonly admission: Admission;
+  readonly admission: ShareIdentity;
 }
 
-export interface ShareQuestion extends Omit<ShareRequest, 'cluster'> {
+export interface SharePrompt extends Omit<ShareRequest, 'cluster'> {
   /** The only share of a 1 of 1 is expected, which has no x-coordinate. */
   readonly single: boolean;
   /** x-coordinates whose shares would add nothing: they were given before. */
@@ -29,18 +34,22 @@ export interface ShareQuestion extends Omit<ShareRequest, 'cluster'> {
 }
 
 /** What ends the asking; all else can be put right by giving another share. */
-const FINAL = new Set<string>(['cancelled', 'bug', 'terminal-needed', 'deadline-passed']);
+const FATAL_ERROR_CODES = new Set<string>(['cancelled', 'bug', 'terminal-needed', 'deadline-passed']);
 
 /** Asks until somebody gives a share that may be sent, or nobody does. What is refused never leaves this machine. */
-export async function askForShare(run: Run, question: ShareQuestion, options: AskOptions): Promise<Given | null> {
+export async function promptForShare(
+  run: CeremonyContext,
+  question: SharePrompt,
+  options: SharePromptOptions,
+): Promise<SubmittedShare | null> {
   const { single, taken, ...request } = question;
   for (;;) {
-    let answer: GivenShare | null;
+    let answer: ShareInput | null;
     try {
       answer = await run.people.nextShare({ cluster: run.cluster.name, ...request });
     } catch (error) {
       // A file that is not there, or that gpg cannot decrypt, is a slip of the giver's like a mistyped share.
-      if (!isQuorateError(error) || FINAL.has(error.code)) throw error;
+      if (!isQuorateError(error) || FATAL_ERROR_CODES.has(error.code)) throw error;
       await run.record({ event: 'share.refused', reason: error.code });
       await run.people.refused(error);
       continue;
@@ -50,11 +59,11 @@ export async function askForShare(run: Run, question: ShareQuestion, options: As
     try {
       share = parseShare(answer.text, { single });
       const admission = await admit(run, share, answer, taken, options);
-      refuseRefuted(admission, options.dead);
+      assertShareNotRejected(admission, options.dead);
       return { share, admission };
     } catch (error) {
       share?.bytes.wipe();
-      if (!isQuorateError(error) || FINAL.has(error.code)) throw error;
+      if (!isQuorateError(error) || FATAL_ERROR_CODES.has(error.code)) throw error;
       await run.record({ event: 'share.refused', who: answer.who, reason: error.code });
       await run.people.refused(error);
     } finally {
@@ -64,12 +73,12 @@ export async function askForShare(run: Run, question: ShareQuestion, options: As
 }
 
 async function admit(
-  run: Run,
+  run: CeremonyContext,
   share: Share,
-  answer: GivenShare,
+  answer: ShareInput,
   taken: ReadonlySet<string>,
-  { dead, roster, unlistedShare }: AskOptions,
-): Promise<Admission> {
+  { dead, roster, unlistedShare }: SharePromptOptions,
+): Promise<ShareIdentity> {
   const known = {
     roster,
     others: run.otherRosters,
@@ -77,17 +86,22 @@ async function admit(
     given: taken,
   };
   try {
-    return admitShare(share, known);
+    return validateShareAgainstRoster(share, known);
   } catch (error) {
     const overrulable = isQuorateError(error, 'share-unknown') || isQuorateError(error, 'share-generation');
     const allowed = unlistedShare === 'doubted' ? dead !== undefined && dead.size > 0 : unlistedShare;
     if (!overrulable || !allowed) throw error;
     await confirmException(run, share, answer, error);
-    return admitShare(share, { ...known, overruled: new Set(['share-unknown', 'share-generation']) });
+    return validateShareAgainstRoster(share, { ...known, overruled: new Set(['share-unknown', 'share-generation']) });
   }
 }
 
-async function confirmException(run: Run, share: Share, answer: GivenShare, refusal: QuorateError): Promise<void> {
+async function confirmException(
+  run: CeremonyContext,
+  share: Share,
+  answer: ShareInput,
+  refusal: QuorateError,
+): Promise<void> {
   run.people.say(refusal.message);
   const question = 'If this share is wrong, all custodians must enter their shares again.';
   if (!(await run.people.acceptException(question, 'unlisted'))) throw refusal;

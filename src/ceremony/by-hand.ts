@@ -1,19 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isUnanswered, QuorateError } from '../core/errors.ts';
-import type { Run } from './kind.ts';
-import { haveDone, note } from './acts.ts';
-import type { ServerTask } from './people.ts';
+import { isNoResponseError, QuorateError } from '../core/errors.ts';
+import type { CeremonyContext } from './kind.ts';
+import { performManualStep, recordAndShowNote } from './acts.ts';
+import type { OperatorTask } from './people.ts';
 import type { Peer } from '../vault/peer.ts';
 
-const ASKS = 5;
-const WITHIN = 60_000;
+const MAX_PROMPTS = 5;
+const MANUAL_STEP_TIMEOUT_MS = 60_000;
 /** After this long without a change nobody has done it, and asking again is better than waiting. */
-const UNCHANGED = 10_000;
-const POLL = 500;
+const NO_CHANGE_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 500;
 
-interface ByHand {
+interface VerifiedManualStep {
   readonly say: string;
-  readonly task?: ServerTask;
+  readonly task?: OperatorTask;
   /** What is still not as it should be; undefined when all is. */
   readonly why: () => Promise<string | undefined>;
 }
@@ -22,11 +22,11 @@ interface ByHand {
  * Has people do something to a server, and sees for itself that it was done; asks again when it was not.
  * @throws QuorateError `not-ready` after five times.
  */
-export async function askUntil(run: Run, { say, task, why }: ByHand): Promise<void> {
+export async function promptUntilDone(run: CeremonyContext, { say, task, why }: VerifiedManualStep): Promise<void> {
   let left: string | undefined;
-  for (let asked = 0; asked < ASKS; asked += 1) {
+  for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
     const before = left;
-    await haveDone(run, say, { task });
+    await performManualStep(run, say, { task });
     left = await wait(run, why, before);
     if (left === undefined) return;
     run.people.say(`  ${left}.`);
@@ -36,7 +36,11 @@ export async function askUntil(run: Run, { say, task, why }: ByHand): Promise<vo
   });
 }
 
-async function wait(run: Run, why: ByHand['why'], before: string | undefined): Promise<string | undefined> {
+async function wait(
+  run: CeremonyContext,
+  why: VerifiedManualStep['why'],
+  before: string | undefined,
+): Promise<string | undefined> {
   const start = Date.now();
   let left = before;
   let changed = start;
@@ -45,18 +49,18 @@ async function wait(run: Run, why: ByHand['why'], before: string | undefined): P
     if (now === undefined) return undefined;
     if (now !== left) changed = Date.now();
     left = now;
-    if (Date.now() - start > WITHIN || Date.now() - changed > UNCHANGED) return left;
-    await sleep(POLL, undefined, { signal: run.signal });
+    if (Date.now() - start > MANUAL_STEP_TIMEOUT_MS || Date.now() - changed > NO_CHANGE_TIMEOUT_MS) return left;
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
   }
 }
 
 /** Often enough to see a server that is away for some tenths of a second. */
-const WATCH_POLL = 100;
-const LOOK_TIMEOUT = 2000;
+const RESTART_POLL_INTERVAL_MS = 100;
+const STATUS_TIMEOUT_MS = 2000;
 /** A service manager may take its time; a server is away for some tenths of a second at least. */
-const AFTERWARDS = 8000;
+const MANUAL_RESTART_TIMEOUT_MS = 8000;
 /** A command may return before the server stops, as when a pod has a preStop hook. */
-const AFTER_COMMAND_MS = 30_000;
+const COMMAND_RESTART_TIMEOUT_MS = 30_000;
 
 interface RestartOptions {
   /**
@@ -64,7 +68,7 @@ interface RestartOptions {
    * reports itself that it was restarted.
    */
   readonly isBack?: () => Promise<boolean>;
-  readonly task?: ServerTask;
+  readonly task?: OperatorTask;
   /** The script's restart command, which is run once in place of asking an operator. */
   readonly command?: string | undefined;
 }
@@ -74,20 +78,20 @@ interface RestartOptions {
  * seconds later.
  * @throws QuorateError `not-ready` when it never went; `program-failed`.
  */
-export async function restartByHand(
-  run: Run,
+export async function requestPeerRestart(
+  run: CeremonyContext,
   peer: Peer,
   say: string,
   { isBack, task = { action: 'restart', peer: peer.name }, command }: RestartOptions = {},
 ): Promise<void> {
-  for (let asked = 0; asked < (command === undefined ? ASKS : 1); asked += 1) {
-    const watch = new Watch(peer, isBack !== undefined);
+  for (let asked = 0; asked < (command === undefined ? MAX_PROMPTS : 1); asked += 1) {
+    const watch = new RestartDetector(peer, isBack !== undefined);
     try {
-      await (command === undefined ? haveDone(run, say, { task }) : runCommand(run, peer, say, command));
-      const deadline = Date.now() + (command === undefined ? AFTERWARDS : AFTER_COMMAND_MS);
+      await (command === undefined ? performManualStep(run, say, { task }) : runCommand(run, peer, say, command));
+      const deadline = Date.now() + (command === undefined ? MANUAL_RESTART_TIMEOUT_MS : COMMAND_RESTART_TIMEOUT_MS);
       while (!watch.gone && Date.now() < deadline) {
         if ((await isBack?.()) === true) return;
-        await sleep(WATCH_POLL, undefined, { signal: run.signal });
+        await sleep(RESTART_POLL_INTERVAL_MS, undefined, { signal: run.signal });
       }
     } finally {
       await watch.end();
@@ -103,15 +107,15 @@ export async function restartByHand(
   });
 }
 
-async function runCommand(run: Run, { name, address }: Peer, say: string, line: string): Promise<void> {
-  await note(run, `running the restart command for ${name}`);
+async function runCommand(run: CeremonyContext, { name, address }: Peer, say: string, line: string): Promise<void> {
+  await recordAndShowNote(run, `running the restart command for ${name}`);
   const host = URL.parse(address)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   const command = { line, host, folder: run.scriptFolder };
   await run.people.act({ say, fields: [], task: { action: 'restart', peer: name, command } });
 }
 
 /** Looks at a peer again and again, while people are at it. */
-class Watch {
+class RestartDetector {
   gone = false;
   #ended = false;
   readonly #looking: Promise<void>;
@@ -129,11 +133,11 @@ class Watch {
     while (!this.#ended && !this.gone) {
       try {
         // Not repeated: the second try could meet a server that is back already.
-        this.gone = (await peer.sealStatus({ timeout: LOOK_TIMEOUT, repeatable: false })).sealed && !sealed;
+        this.gone = (await peer.sealStatus({ timeout: STATUS_TIMEOUT_MS, repeatable: false })).sealed && !sealed;
       } catch (error) {
-        this.gone = isUnanswered(error);
+        this.gone = isNoResponseError(error);
       }
-      await sleep(WATCH_POLL);
+      await sleep(RESTART_POLL_INTERVAL_MS);
     }
   }
 }

@@ -1,16 +1,16 @@
 import { isQuorateError } from '../core/errors.ts';
-import type { Run } from './kind.ts';
-import { linesOf } from './record/events.ts';
-import { currentAttempt } from './rotation/attempt.ts';
-import { sweep } from './rotation/sweep.ts';
+import type { CeremonyContext } from './kind.ts';
+import { filterRecordLines } from './record/events.ts';
+import { getCurrentRotationAttempt } from './rotation/attempt.ts';
+import { cancelStaleOperations } from './rotation/sweep.ts';
 
 /**
  * People who were waited for have gone. What this ceremony has under way on the servers is cancelled on every peer, so
  * that no share given so far lies in a server's memory, and it is said who gave one.
  */
-export async function clearAway(run: Run): Promise<void> {
-  const unsettled = currentAttempt(run.events)?.isUnsettled === true;
-  await recordDeadline(
+export async function cancelOperationsAfterTimeout(run: CeremonyContext): Promise<void> {
+  const unsettled = getCurrentRotationAttempt(run.events)?.isUnsettled === true;
+  await recordInputTimeout(
     run,
     unsettled
       ? "nothing is cancelled, because the outcome of the rotation's final request is unknown"
@@ -18,7 +18,7 @@ export async function clearAway(run: Run): Promise<void> {
   );
   if (unsettled) return;
   try {
-    await sweep(run, { tolerate: true, ownOnly: true });
+    await cancelStaleOperations(run, { tolerate: true, ownOnly: true });
   } catch (error) {
     // The error that led here says more; a resume sweeps again.
     if (!isQuorateError(error)) throw error;
@@ -27,8 +27,8 @@ export async function clearAway(run: Run): Promise<void> {
 }
 
 /** Who gave a share before the others went. */
-export async function recordDeadline(run: Run, decision: string): Promise<void> {
-  const givers = new Set(linesOf(run.events, 'share.accepted').map(({ who, x }) => who ?? `x ${x}`));
+export async function recordInputTimeout(run: CeremonyContext, decision: string): Promise<void> {
+  const givers = new Set(filterRecordLines(run.events, 'share.accepted').map(({ who, x }) => who ?? `x ${x}`));
   const given = givers.size === 0 ? 'no share was submitted' : `shares were submitted by ${[...givers].join(', ')}`;
   run.people.say(`Timed out waiting for an answer; ${given}. ${decision.replace(/^./, (one) => one.toUpperCase())}.`);
   await run.record({

@@ -1,27 +1,33 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { EXIT, isQuorateError, LeftAtPrompt, QuorateError } from '../core/errors.ts';
+import { EXIT, isQuorateError, PromptCancelledError, QuorateError } from '../core/errors.ts';
 import { syncFolder, writeExclusive } from '../core/files/files.ts';
-import { makeFolder } from '../core/files/make-folder.ts';
-import { actPeople, unrecorded } from './acts.ts';
-import { acceptedIn, findingLines, preflightFailed, recordFindings, type Finding } from './findings.ts';
-import { reportPlaintext } from './preflight.ts';
-import type { Run, Step } from './kind.ts';
-import { custodiansOf, type LoadedScript, scriptKeys, withKnownKeys } from './load.ts';
-import { cannotStart, lookAndOffer } from './offers.ts';
-import { hashedIn, recordAuditHashes } from './record/audit/hashes.ts';
-import { linesOf, openingOf, type RecordEvent } from './record/events.ts';
+import { ensurePrivateFolder } from '../core/files/make-folder.ts';
+import { runScriptedManualSteps, findUnrecordedManualSteps } from './acts.ts';
+import {
+  readAcceptedFindings,
+  formatFailedFindings,
+  preflightFailedError,
+  recordFindings,
+  type PreflightFinding,
+} from './findings.ts';
+import { warnOfPlaintextPods } from './preflight.ts';
+import type { CeremonyContext, CeremonyStep } from './kind.ts';
+import { listScriptCustodians, type LoadedScript, checkScriptKeys, addRosterSshKeys } from './load.ts';
+import { hasBlockingFinding, runPreflightAndResolveConflicts } from './offers.ts';
+import { findAuditHashInput, recordAuditHashes } from './record/audit/hashes.ts';
+import { filterRecordLines, getOpeningEvent, type RecordEvent } from './record/events.ts';
 import { RECORD_FILE, SCRIPT_FILE } from './record/folder.ts';
-import { type IssuedSet, issuedBy } from './record/issued-sets.ts';
+import { type IssuedShareSet, summariseIssuedShares } from './record/issued-sets.ts';
 import { sha256 } from './record/line.ts';
-import { finishFolder, hashOutputs, isFinished } from './record/outputs.ts';
-import { participants } from './record/participants.ts';
-import { createRecord, type Recorder, reopenRecord } from './record/recorder.ts';
-import { refuseUnrecordable } from './recordable.ts';
-import { isWithoutLogin } from './root-generation/unauthenticated.ts';
-import { onlySession } from './only-session.ts';
-import { missingParticipants, scriptParticipants, unnamedCustodians } from './taking-part.ts';
+import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from './record/outputs.ts';
+import { listParticipants } from './record/participants.ts';
+import { createRecord, type CeremonyRecorder, reopenRecord } from './record/recorder.ts';
+import { assertSafeToRecord } from './recordable.ts';
+import { isUnauthenticatedCeremony } from './root-generation/unauthenticated.ts';
+import { withRecordLock } from './only-session.ts';
+import { findUnrecordedParticipants, buildParticipantEvents, findUnlistedCustodians } from './taking-part.ts';
 
 /*
  * From a command to the servers: commands/ turns options into a script (`conductShort`) and brings the people, the login and
@@ -30,17 +36,17 @@ import { missingParticipants, scriptParticipants, unnamedCustodians } from './ta
  * room by remote/. What a resumed ceremony has to know is in the record, and on the servers.
  */
 
-const DAY = 24 * 60 * 60 * 1000;
+const DAY_MS = 24 * 60 * 60 * 1000;
 
 /** Everything a ceremony runs with, beside its script and its record. */
-export interface CeremonySetting extends Omit<Run, 'folder' | 'events' | 'record'> {
+export interface CeremonyEnvironment extends Omit<CeremonyContext, 'folder' | 'events' | 'record'> {
   readonly quorate: { readonly version: string; readonly build: string };
   /** Findings that may fail, with the reason that the record keeps. */
   readonly accepted: ReadonlyMap<string, string>;
   /** Asks the administrator a question with the answers yes and no; undefined without a terminal. */
   readonly confirm?: ((question: string) => Promise<boolean>) | undefined;
   /** Called before each step, for the printed script. */
-  readonly onStep?: (number: number, step: Step, steps: number) => void;
+  readonly onStep?: (number: number, step: CeremonyStep, steps: number) => void;
 }
 
 /** What a command prints as JSON. */
@@ -51,7 +57,7 @@ export interface CeremonyOutcome {
   readonly head: string;
   /** Those whom the record names, who can sign it. */
   readonly signers: readonly string[];
-  readonly issued?: readonly IssuedSet[];
+  readonly issued?: readonly IssuedShareSet[];
 }
 
 interface StartOptions {
@@ -68,22 +74,22 @@ interface StartOptions {
  */
 export async function startCeremony(
   loaded: LoadedScript,
-  setting: CeremonySetting,
+  setting: CeremonyEnvironment,
   options: StartOptions,
 ): Promise<CeremonyOutcome> {
   const { script, kind } = loaded;
   const now = setting.tools.now();
   const id = `${now.toISOString().slice(0, 10)}-${kind.name}-${options.rehearsal ? 'rehearsal-' : ''}${randomBytes(4).toString('hex')}`;
   const folder = join(options.records, id);
-  refuseUnrecordable(script, setting, folder);
-  await makeFolder(options.records);
+  assertSafeToRecord(script, setting, folder);
+  await ensurePrivateFolder(options.records);
   await mkdir(folder, { mode: 0o700 });
-  return onlySession(folder, () => begin(loaded, setting, options, { id, folder }));
+  return withRecordLock(folder, () => begin(loaded, setting, options, { id, folder }));
 }
 
 async function begin(
   loaded: LoadedScript,
-  setting: CeremonySetting,
+  setting: CeremonyEnvironment,
   options: StartOptions,
   { id, folder }: { readonly id: string; readonly folder: string },
 ): Promise<CeremonyOutcome> {
@@ -107,10 +113,10 @@ async function begin(
       scriptFile: options.scriptFile,
       quorate: setting.quorate,
       place: script.place,
-      ...sizes(script),
+      ...readShareCounts(script),
     });
-    for (const event of peopleOf(script, setting)) await recorder.append(event);
-    return await guarded(recorder, () => execute(loaded, setting, recorder, folder));
+    for (const event of listParticipantEvents(script, setting)) await recorder.append(event);
+    return await withErrorRecording(recorder, () => execute(loaded, setting, recorder, folder));
   } finally {
     await recorder.close();
   }
@@ -124,17 +130,17 @@ async function begin(
  */
 export function resumeCeremony(
   loaded: LoadedScript,
-  setting: CeremonySetting,
+  setting: CeremonyEnvironment,
   folder: string,
 ): Promise<CeremonyOutcome> {
-  return onlySession(folder, () => resume(loaded, setting, folder));
+  return withRecordLock(folder, () => resume(loaded, setting, folder));
 }
 
-async function resume(loaded: LoadedScript, setting: CeremonySetting, folder: string): Promise<CeremonyOutcome> {
-  refuseUnrecordable(loaded.script, setting, folder);
+async function resume(loaded: LoadedScript, setting: CeremonyEnvironment, folder: string): Promise<CeremonyOutcome> {
+  assertSafeToRecord(loaded.script, setting, folder);
   const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => setting.tools.now() });
   try {
-    if (openingOf(recorder.lines).script !== sha256(loaded.text)) {
+    if (getOpeningEvent(recorder.lines).script !== sha256(loaded.text)) {
       throw new QuorateError(
         'record-invalid',
         `${SCRIPT_FILE} differs from the script that this ceremony was started with`,
@@ -145,13 +151,13 @@ async function resume(loaded: LoadedScript, setting: CeremonySetting, folder: st
     }
     if (recorder.lines.at(-1)?.event === 'ceremony.closed') {
       // Whoever was interrupted after this learns here that it was enough.
-      if (!(await isFinished(folder))) await finishFolder(folder);
-      return outcomeOf(folder, recorder);
+      if (!(await isRecordFolderFinalised(folder))) await finaliseRecordFolder(folder);
+      return buildOutcome(folder, recorder);
     }
     await recorder.append({ event: 'ceremony.resumed', from: recorder.last, quorate: setting.quorate });
-    const expected = peopleOf(loaded.script, setting);
-    for (const event of missingParticipants(expected, recorder.lines)) await recorder.append(event);
-    return await guarded(recorder, () => execute(loaded, setting, recorder, folder));
+    const expected = listParticipantEvents(loaded.script, setting);
+    for (const event of findUnrecordedParticipants(expected, recorder.lines)) await recorder.append(event);
+    return await withErrorRecording(recorder, () => execute(loaded, setting, recorder, folder));
   } finally {
     await recorder.close();
   }
@@ -159,23 +165,23 @@ async function resume(loaded: LoadedScript, setting: CeremonySetting, folder: st
 
 async function execute(
   loaded: LoadedScript,
-  setting: CeremonySetting,
-  recorder: Recorder,
+  setting: CeremonyEnvironment,
+  recorder: CeremonyRecorder,
   folder: string,
 ): Promise<CeremonyOutcome> {
   const { kind } = loaded;
-  const script = withKnownKeys(loaded.script, setting.roster);
+  const script = addRosterSshKeys(loaded.script, setting.roster);
   // Of the sessions before this one.
-  const begun = new Set(linesOf(recorder.lines, 'step.started').map(({ id }) => id));
+  const begun = new Set(filterRecordLines(recorder.lines, 'step.started').map(({ id }) => id));
   // Once it has begun, keys are judged as on the day that the ceremony was opened.
   const opened = begun.size === 0 ? undefined : recorder.lines[0];
-  const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY);
+  const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
   const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);
-  const { keys, findings } = await scriptKeys(loaded.script, setting.scriptFolder, setting.tools, days);
+  const { keys, findings } = await checkScriptKeys(loaded.script, setting.scriptFolder, setting.tools, days);
   const steps = kind.steps(script, keys);
   let current: string | undefined;
-  const accepted = new Map([...acceptedIn(recorder.lines), ...setting.accepted]);
-  const run: Run & CeremonySetting = {
+  const accepted = new Map([...readAcceptedFindings(recorder.lines), ...setting.accepted]);
+  const run: CeremonyContext & CeremonyEnvironment = {
     ...setting,
     accepted,
     folder,
@@ -189,11 +195,11 @@ async function execute(
       await hashForAudit(run, event);
     },
   };
-  let remoteFindings: readonly Finding[] | undefined;
-  const look = async (): Promise<readonly Finding[]> => {
+  let remoteFindings: readonly PreflightFinding[] | undefined;
+  const look = async (): Promise<readonly PreflightFinding[]> => {
     const own = [
       ...findings,
-      ...reportPlaintext(setting.cluster.peers),
+      ...warnOfPlaintextPods(setting.cluster.peers),
       ...(await kind.preflight(script, setting, keys)),
     ];
     // Once, and before the offers to take over the lock or to cancel an operation.
@@ -201,18 +207,18 @@ async function execute(
     return [...own, ...remoteFindings];
   };
   // Later the cluster is no longer what a preflight wants to see, and what was begun must come to its end.
-  const seen = begun.size === 0 ? await lookAndOffer(run, accepted, look) : findings;
+  const seen = begun.size === 0 ? await runPreflightAndResolveConflicts(run, accepted, look) : findings;
   const failed = await recordFindings(recorder, seen, accepted);
-  if (begun.size === 0 && failed.length > 0) throw preflightFailed(failed);
+  if (begun.size === 0 && failed.length > 0) throw preflightFailedError(failed);
   for (const { message, severity } of seen) if (severity === 'note') run.people.say(message);
-  for (const line of findingLines(failed)) run.people.say(line);
+  for (const line of formatFailedFindings(failed)) run.people.say(line);
   for (const [index, step] of steps.entries()) {
     const number = (index + 1).toString();
     const acts = script.people.filter(({ before }) => before === step.id);
     const guarded = step.guard?.bind(step, run) ?? ((work: () => Promise<void>) => work());
     if (begun.has(step.id) && (await step.done(run))) {
       // Somebody left in the middle of them.
-      await guarded(() => actPeople(run, script, unrecorded(acts, recorder.lines)));
+      await guarded(() => runScriptedManualSteps(run, script, findUnrecordedManualSteps(acts, recorder.lines)));
       await recorder.append({
         event: 'step.skipped',
         step: number,
@@ -227,45 +233,46 @@ async function execute(
     current = number;
     await guarded(async () => {
       setting.signal.throwIfAborted();
-      await actPeople(run, script, acts);
+      await runScriptedManualSteps(run, script, acts);
       await step.run(run);
     });
     current = undefined;
     await recorder.append({ event: 'step.done', step: number, id: step.id });
   }
   const rosters = [...(setting.roster === undefined ? [] : [setting.roster]), ...(setting.otherRosters ?? [])];
-  for (const event of unnamedCustodians(recorder.lines, rosters)) await recorder.append(event);
+  for (const event of findUnlistedCustodians(recorder.lines, rosters)) await recorder.append(event);
   await recorder.append({
     event: 'ceremony.closed',
     result: 'complete',
-    outputs: await hashOutputs(folder, outputNames(recorder)),
+    outputs: await hashCeremonyOutputs(folder, outputNames(recorder)),
     next: script.next,
   });
-  await finishFolder(folder);
-  return outcomeOf(folder, recorder);
+  await finaliseRecordFolder(folder);
+  return buildOutcome(folder, recorder);
 }
 
 /** Checks that remote custodians can take part. A resumed ceremony is not checked, because it must be able to finish. */
 async function preflightRemote(
-  run: Run & CeremonySetting,
+  run: CeremonyContext & CeremonyEnvironment,
   { kind, script }: Pick<LoadedScript, 'kind' | 'script'>,
-  findings: readonly Finding[],
-): Promise<readonly Finding[]> {
-  if (run.remote === undefined || linesOf(run.events, 'ceremony.resumed').length > 0) return [];
-  const { askAboutTickets, checkRemote, TICKETS, warnOfTickets } = await import('./remote/preflight.ts');
+  findings: readonly PreflightFinding[],
+): Promise<readonly PreflightFinding[]> {
+  if (run.remote === undefined || filterRecordLines(run.events, 'ceremony.resumed').length > 0) return [];
+  const { confirmWithoutTickets, checkRemoteCustodians, TICKETS_FINDING_CODE, downgradeTicketFailures } =
+    await import('./remote/preflight.ts');
   const { accepted, confirm, people } = run;
-  const found = await checkRemote(run, { kind, script, findings });
-  if (accepted.has(TICKETS)) return found;
-  const warned = warnOfTickets(found);
-  if (confirm === undefined || cannotStart([...findings, ...warned], accepted)) return warned;
-  return askAboutTickets(found, people, confirm);
+  const found = await checkRemoteCustodians(run, { kind, script, findings });
+  if (accepted.has(TICKETS_FINDING_CODE)) return found;
+  const warned = downgradeTicketFailures(found);
+  if (confirm === undefined || hasBlockingFinding([...findings, ...warned], accepted)) return warned;
+  return confirmWithoutTickets(found, people, confirm);
 }
 
 /** Events of what a server keeps, whatever is cancelled afterwards. */
-const LASTING = new Set<string>(['share.issued', 'share.accepted', 'write', 'token.revoked']);
+const PERSISTENT_EVENTS = new Set<string>(['share.issued', 'share.accepted', 'write', 'token.revoked']);
 
 /** Records what stopped a ceremony, so that the record never just ends. */
-async function guarded<T>(recorder: Recorder, work: () => Promise<T>): Promise<T> {
+async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
@@ -276,14 +283,14 @@ async function guarded<T>(recorder: Recorder, work: () => Promise<T>): Promise<T
         event: 'error',
         code,
         message: known?.message.slice(0, 400) ?? code,
-        ...(error instanceof LeftAtPrompt ? { asking: true } : {}),
+        ...(error instanceof PromptCancelledError ? { asking: true } : {}),
       })
       // The text may look like a secret to the record's schema: the code alone is always safe.
       .catch(() => recorder.append({ event: 'error', code, message: code }))
       .catch(() => undefined);
     if (known === undefined && code === 'cancelled') throw new QuorateError('cancelled', 'interrupted');
     // That status promises that nothing was sent.
-    if (known?.exit === EXIT.usage && recorder.lines.some(({ event }) => LASTING.has(event))) {
+    if (known?.exit === EXIT.usage && recorder.lines.some(({ event }) => PERSISTENT_EVENTS.has(event))) {
       throw known.endingWith(EXIT.refused);
     }
     throw error;
@@ -291,31 +298,34 @@ async function guarded<T>(recorder: Recorder, work: () => Promise<T>): Promise<T
 }
 
 /** For the operations of this ceremony, as it comes to know their nonces. */
-async function hashForAudit(run: Run, event: RecordEvent): Promise<void> {
-  const text = hashedIn(event);
+async function hashForAudit(run: CeremonyContext, event: RecordEvent): Promise<void> {
+  const text = findAuditHashInput(event);
   // A root-token ceremony without a login records the HMACs with its root token.
-  if (text === undefined || isWithoutLogin(run)) return;
+  if (text === undefined || isUnauthenticatedCeremony(run)) return;
   const last = run.events.findLast((one) => 'peer' in one);
   const peer = run.cluster.peers.find(({ name }) => last !== undefined && 'peer' in last && name === last.peer);
   if (peer !== undefined) await recordAuditHashes(run, text, () => run.login(peer));
 }
 
-function peopleOf(script: LoadedScript['script'], { roster }: CeremonySetting): readonly RecordEvent[] {
-  return scriptParticipants(script, custodiansOf(withKnownKeys(script, roster)));
+function listParticipantEvents(
+  script: LoadedScript['script'],
+  { roster }: CeremonyEnvironment,
+): readonly RecordEvent[] {
+  return buildParticipantEvents(script, listScriptCustodians(addRosterSshKeys(script, roster)));
 }
 
-function outcomeOf(folder: string, { last, lines }: Recorder): CeremonyOutcome {
-  const signers = participants(lines).map(({ name }) => name);
-  return { folder, result: 'complete', head: last, signers, ...issuedBy(lines) };
+function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): CeremonyOutcome {
+  const signers = listParticipants(lines).map(({ name }) => name);
+  return { folder, result: 'complete', head: last, signers, ...summariseIssuedShares(lines) };
 }
 
 /** The files that the record speaks of. */
-function outputNames(recorder: Recorder): readonly string[] {
-  const files = linesOf(recorder.lines, 'share.issued', 'roster', 'receipt').map(({ file }) => file);
+function outputNames(recorder: CeremonyRecorder): readonly string[] {
+  const files = filterRecordLines(recorder.lines, 'share.issued', 'roster', 'receipt').map(({ file }) => file);
   return [SCRIPT_FILE, ...new Set(files)];
 }
 
-function sizes(script: LoadedScript['script']): { shares?: number; threshold?: number } {
+function readShareCounts(script: LoadedScript['script']): { shares?: number; threshold?: number } {
   const { shares, threshold } = script as { shares?: unknown; threshold?: unknown };
   return typeof shares === 'number' && typeof threshold === 'number' ? { shares, threshold } : {};
 }

@@ -1,15 +1,15 @@
 import * as v from 'valibot';
-import { sameField } from '../core/documents/difference.ts';
+import { matchesServerField } from '../core/documents/difference.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { readPath } from '../vault/api/commands.ts';
-import type { Session } from '../vault/peer.ts';
-import type { Run } from './kind.ts';
-import { looksSecret } from '../core/secret-shapes.ts';
+import type { PeerSession } from '../vault/peer.ts';
+import type { CeremonyContext } from './kind.ts';
+import { mayContainSecret } from '../core/secret-shapes.ts';
 import { isRecord } from '../vault/fields.ts';
-import { readBackFrom } from '../vault/setup/read-back.ts';
+import { waitUntilChangeVisible } from '../vault/setup/read-back.ts';
 
 /** One reviewed write to the server's API. */
-export const write = v.strictObject({
+export const apiWriteSchema = v.strictObject({
   path: v.pipe(
     v.string(),
     v.maxLength(300),
@@ -19,12 +19,12 @@ export const write = v.strictObject({
       'a path without . or .. segments',
     ),
     // As the record will name it: found out after the write, it would be too late.
-    v.check((path) => !looksSecret(`POST ${path}`), 'this path looks like a share or a token'),
+    v.check((path) => !mayContainSecret(`POST ${path}`), 'this path looks like a share or a token'),
   ),
   data: v.optional(v.record(v.string(), v.unknown()), {}),
 });
 
-export type Write = v.InferOutput<typeof write>;
+export type ApiWrite = v.InferOutput<typeof apiWriteSchema>;
 
 /**
  * Applies reviewed writes one after another and reads each back. A write whose effect is there already is left out,
@@ -33,14 +33,18 @@ export type Write = v.InferOutput<typeof write>;
  * @throws QuorateError `server-error`, `denied`; `server-response` when what is read back is not what was written;
  *   `outcome-unknown` when it is still what was there before.
  */
-export async function applyWrites(run: Run, session: Session, writes: readonly Write[]): Promise<void> {
+export async function applyReviewedWrites(
+  run: CeremonyContext,
+  session: PeerSession,
+  writes: readonly ApiWrite[],
+): Promise<void> {
   for (const { path, data } of writes) {
-    const before = await differences(session, path, data);
+    const before = await findDifferingFields(session, path, data);
     if (before === 'none') {
       await run.record({ event: 'note', text: `POST ${path}: skipped, the server already matches the script` });
       continue;
     }
-    if (before !== 'unreadable' && wasWritten(run, path) && (await staysMended(run, path, before))) continue;
+    if (before !== 'unreadable' && wasWritten(run, path) && (await confirmKeepManualFix(run, path, before))) continue;
     await session.write(path, data, { signal: run.signal });
     await run.record({
       event: 'write',
@@ -49,10 +53,10 @@ export async function applyWrites(run: Run, session: Session, writes: readonly W
       fields: Object.keys(data).sort(),
       status: 200,
     });
-    const look = (): Promise<string> => differences(session, path, data);
+    const look = (): Promise<string> => findDifferingFields(session, path, data);
     // What could not be read before may be a thing that was not there.
     const isOld = (now: string): boolean => now === before && now !== 'unreadable';
-    const after = await readBackFrom(path, look, isOld, { signal: run.signal });
+    const after = await waitUntilChangeVisible(path, look, isOld, { signal: run.signal });
     if (after !== 'none' && after !== 'unreadable') {
       throw new QuorateError('server-response', `${path} differs from what was just written, in: ${after}`, {
         hint: 'Correct it on the server, resume the ceremony, and confirm that your correction is kept.',
@@ -61,11 +65,11 @@ export async function applyWrites(run: Run, session: Session, writes: readonly W
   }
 }
 
-function wasWritten(run: Run, path: string): boolean {
+function wasWritten(run: CeremonyContext, path: string): boolean {
   return run.events.some((one) => one.event === 'write' && one.request === `POST ${path}`);
 }
 
-async function staysMended(run: Run, path: string, fields: string): Promise<boolean> {
+async function confirmKeepManualFix(run: CeremonyContext, path: string, fields: string): Promise<boolean> {
   const happened = `${path} has changed since the script wrote it: ${fields}`.slice(0, 390);
   run.people.say(`${happened}.`);
   if (!(await run.people.acceptException("Keep the server's current values, and skip this write.", 'fixed'))) {
@@ -86,27 +90,31 @@ async function staysMended(run: Run, path: string, fields: string): Promise<bool
  * that cannot be read. Fields that the server does not give back (a password) count as different only when nothing
  * else can be compared.
  */
-async function differences(session: Session, path: string, data: Readonly<Record<string, unknown>>): Promise<string> {
-  const found = await readBack(session, path).catch((error: unknown) => {
+async function findDifferingFields(
+  session: PeerSession,
+  path: string,
+  data: Readonly<Record<string, unknown>>,
+): Promise<string> {
+  const found = await readWrittenPath(session, path).catch((error: unknown) => {
     if (isQuorateError(error, 'server-error') || isQuorateError(error, 'denied')) return undefined;
     throw error;
   });
   if (!isRecord(found)) return 'unreadable';
-  const there = flatten(found);
+  const there = flattenMountConfig(found);
   const comparable = Object.entries(data).filter(([key]) => key in there);
   if (comparable.length === 0 && Object.keys(data).length > 0) return 'unreadable';
-  const different = comparable.filter(([key, value]) => !sameField(key, value, there)).map(([key]) => key);
+  const different = comparable.filter(([key, value]) => !matchesServerField(key, value, there)).map(([key]) => key);
   return different.length === 0 ? 'none' : different.join(', ');
 }
 
 /** Mounts answer with `config` nested; fields of a write may be in either place. */
-export function flatten(found: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+export function flattenMountConfig(found: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const config = found['config'];
   return isRecord(config) ? { ...config, ...found } : found;
 }
 
 /** An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all. */
-export async function readBack(session: Session, path: string): Promise<unknown> {
+export async function readWrittenPath(session: PeerSession, path: string): Promise<unknown> {
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   if (device === undefined) return session.read(path);
   const list = await session.read(readPath('audits'));

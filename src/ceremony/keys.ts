@@ -1,38 +1,38 @@
 import { resolve } from 'node:path';
 import { QuorateError, rethrowBug } from '../core/errors.ts';
-import { readBounded } from '../core/files/files.ts';
-import type { PublicKeyFacts } from '../core/openpgp/openpgp.ts';
-import type { CeremonyTools } from './tools.ts';
-import { failed, type Finding, passed } from './findings.ts';
+import { readFileWithLimit } from '../core/files/files.ts';
+import type { PgpPublicKeyInfo } from '../core/openpgp/openpgp.ts';
+import type { CeremonyDependencies } from './tools.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from './findings.ts';
 
 /** A key as a script names it. */
-export interface NamedKey {
+export interface PgpKeyReference {
   readonly holder: string;
   readonly pgp: { readonly file: string; readonly fingerprint: string };
 }
 
 /** The public keys that a script names and that are usable, by holder. */
-export type ScriptKeys = ReadonlyMap<string, PublicKeyFacts>;
+export type PgpKeysByHolder = ReadonlyMap<string, PgpPublicKeyInfo>;
 
 /**
  * Reads every key file of a script (relative to `folder`), trial-encrypts to each key, and compares it with the
  * fingerprint that the script, and so the script's hash, carries. Nothing is thrown for a bad key: it is a finding,
  * because all of them should be known at once.
  */
-export async function loadScriptKeys(
-  named: readonly NamedKey[],
+export async function loadPgpKeys(
+  named: readonly PgpKeyReference[],
   folder: string,
-  tools: CeremonyTools,
+  tools: CeremonyDependencies,
   minimumValidityDays: number,
-): Promise<{ readonly keys: ScriptKeys; readonly findings: readonly Finding[] }> {
-  const keys = new Map<string, PublicKeyFacts>();
-  const findings: Finding[] = [];
+): Promise<{ readonly keys: PgpKeysByHolder; readonly findings: readonly PreflightFinding[] }> {
+  const keys = new Map<string, PgpPublicKeyInfo>();
+  const findings: PreflightFinding[] = [];
   const fail = (holder: string, finding: string, mend: string): void => {
-    findings.push(failed('pgp-key', `${holder}: ${finding}`, mend));
+    findings.push(failedCheck('pgp-key', `${holder}: ${finding}`, mend));
   };
   for (const { holder, pgp } of named) {
     try {
-      const bytes = await readBounded(resolve(folder, pgp.file));
+      const bytes = await readFileWithLimit(resolve(folder, pgp.file));
       const key = await tools.checkPublicKey(bytes, { now: tools.now(), minimumValidityDays });
       if (key.fingerprint === pgp.fingerprint) keys.set(holder, key);
       else
@@ -47,13 +47,15 @@ export async function loadScriptKeys(
     }
   }
   if (named.length > 0 && keys.size === named.length) {
-    findings.push(passed('pgp-key', `${named.length} OpenPGP keys can encrypt and match the script's fingerprints`));
+    findings.push(
+      passedCheck('pgp-key', `${named.length} OpenPGP keys can encrypt and match the script's fingerprints`),
+    );
   }
   return { keys, findings };
 }
 
 /** The key to which somebody's share is encrypted. @throws QuorateError `key-unusable` when there is none. */
-export function usableKey(keys: ScriptKeys, holder: string): PublicKeyFacts {
+export function requirePgpKey(keys: PgpKeysByHolder, holder: string): PgpPublicKeyInfo {
   const key = keys.get(holder);
   if (key !== undefined) return key;
   throw new QuorateError('key-unusable', `${holder} has no usable OpenPGP key`, {

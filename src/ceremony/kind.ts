@@ -1,21 +1,21 @@
 import type { GenericSchema } from 'valibot';
-import type { Policy } from '../config/config.ts';
+import type { CeremonyPolicy } from '../config/config.ts';
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
-import type { Purpose } from '../vault/flavour.ts';
-import type { Peer, SealStatus, Session } from '../vault/peer.ts';
+import type { EndpointPurpose } from '../vault/flavour.ts';
+import type { Peer, SealStatus, PeerSession } from '../vault/peer.ts';
 import type { Wallet } from '../wallet/shares/epochs.ts';
-import type { Node } from '../wallet/shares/ports.ts';
+import type { MpcNode } from '../wallet/shares/ports.ts';
 import type { RemoteCustodians } from './remote/custodians.ts';
-import type { CeremonyTools } from './tools.ts';
-import type { People } from './people.ts';
+import type { CeremonyDependencies } from './tools.ts';
+import type { ParticipantInteraction } from './people.ts';
 import type { RecordEvent, RecordLine } from './record/events.ts';
 import type { CommonScript } from './script.ts';
-import type { ScriptKeys } from './keys.ts';
+import type { PgpKeysByHolder } from './keys.ts';
 import type { Roster } from './roster/schema.ts';
 import type { TemporaryServers } from './snapshot/temporary-server.ts';
-import type { Finding } from './findings.ts';
+import type { PreflightFinding } from './findings.ts';
 
-export interface Cluster {
+export interface CeremonyCluster {
   /** As quorate.yaml calls it; in a namespace with that behind it: `prod-eu/team/a`. */
   readonly name: string;
   /** The servers, or what they are in the namespace. */
@@ -30,7 +30,7 @@ export interface Cluster {
   readonly configFolders?: readonly string[];
 }
 
-export interface WalletNodeChoice {
+export interface WalletNodeSelector {
   readonly wallet: string;
   readonly node: string;
   readonly home?: string | undefined;
@@ -38,20 +38,20 @@ export interface WalletNodeChoice {
 
 export interface WalletNode {
   readonly wallet: Wallet;
-  readonly node: Node;
+  readonly node: MpcNode;
   /** The name of the node's cluster in quorate.yaml. */
   readonly cluster: string | undefined;
   readonly openpgp: OpenPgp;
 }
 
 /** What a step runs with. Kinds know nothing of terminals, files outside the folder, or other programs. */
-export interface Run {
-  readonly cluster: Cluster;
-  readonly people: People;
+export interface CeremonyContext {
+  readonly cluster: CeremonyCluster;
+  readonly people: ParticipantInteraction;
   /** The way to custodians who take part from their own machines; without one all are in the room. */
   readonly remote?: RemoteCustodians;
-  readonly policy: Policy;
-  readonly tools: CeremonyTools;
+  readonly policy: CeremonyPolicy;
+  readonly tools: CeremonyDependencies;
   /** The ceremony's folder; all outputs go there. */
   readonly folder: string;
   /** What files that the script names are relative to. */
@@ -65,18 +65,18 @@ export interface Run {
   record(event: RecordEvent): Promise<void>;
   readonly signal: AbortSignal;
   /** Logs in on a peer as quorate.yaml says; the caller closes the session. @throws QuorateError `token-missing`, `denied`. */
-  login(peer: Peer): Promise<Session>;
+  login(peer: Peer): Promise<PeerSession>;
   /** The same cluster in a namespace with a seal of its own, and who holds the shares of that. */
-  enter?(namespace: string): Promise<Pick<Run, 'cluster' | 'login' | 'roster' | 'otherRosters'>>;
+  enter?(namespace: string): Promise<Pick<CeremonyContext, 'cluster' | 'login' | 'roster' | 'otherRosters'>>;
   /** This machine as a node of a wallet, logged in as that node. It is opened once, and closed when the command ends. */
-  readonly walletNode?: (choice: WalletNodeChoice) => Promise<WalletNode>;
+  readonly walletNode?: (choice: WalletNodeSelector) => Promise<WalletNode>;
   /** Starts servers on this machine, to open snapshots in. */
   readonly temporaryServers?: TemporaryServers;
 }
 
 /** What a preflight looks with. */
-export type PreflightRun = Pick<
-  Run,
+export type PreflightContext = Pick<
+  CeremonyContext,
   | 'cluster'
   | 'policy'
   | 'tools'
@@ -93,46 +93,50 @@ export type PreflightRun = Pick<
 };
 
 /** What a ceremony asks of remote custodians. The script's own custodians always have to sign for their new shares. */
-export interface RemoteNeeds {
+export interface RemoteCustodianRequirements {
   /** Whether a threshold of the roster's holders signs receipts. */
   readonly usesRoster: boolean;
   /** The operation that takes their shares, unless they only unseal. */
-  readonly operation?: Purpose;
+  readonly operation?: EndpointPurpose;
 }
 
 /** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` asks `done`. */
-export interface Step {
+export interface CeremonyStep {
   readonly id: string;
   readonly title: string;
   readonly who: string;
   /** Whether the servers (and the outputs on disk) say that nothing is left to do here. Changes nothing. */
-  done(run: Run): boolean | Promise<boolean>;
-  run(run: Run): Promise<void>;
+  done(run: CeremonyContext): boolean | Promise<boolean>;
+  run(run: CeremonyContext): Promise<void>;
   /** Does the work of this step, what people do before it included, and clears away what it must not leave when it fails. */
-  guard?(run: Run, work: () => Promise<void>): Promise<void>;
+  guard?(run: CeremonyContext, work: () => Promise<void>): Promise<void>;
 }
 
 /** A kind of ceremony, for scripts of type `S`. */
-export interface Kind<S extends CommonScript = CommonScript> {
+export interface CeremonyKind<S extends CommonScript = CommonScript> {
   readonly name: string;
   readonly schema: GenericSchema<unknown, S>;
   /** Checks that a schema cannot express; every fault at once. */
   faults(script: S): readonly string[];
   /** Reads the live cluster and the keys; changes nothing. */
-  preflight(script: S, run: PreflightRun, keys: ScriptKeys): Promise<readonly Finding[]>;
+  preflight(script: S, run: PreflightContext, keys: PgpKeysByHolder): Promise<readonly PreflightFinding[]>;
   /**
    * Describes the part of remote custodians for the preflight; undefined if they have none.
    * @param seal undefined if no peer reports its seal.
    */
-  remoteNeeds?(script: S, seal: SealStatus | undefined, cluster: Cluster): RemoteNeeds | undefined;
-  steps(script: S, keys: ScriptKeys): readonly Step[];
+  remoteNeeds?(
+    script: S,
+    seal: SealStatus | undefined,
+    cluster: CeremonyCluster,
+  ): RemoteCustodianRequirements | undefined;
+  steps(script: S, keys: PgpKeysByHolder): readonly CeremonyStep[];
 }
 
 /** The same run with some of its parts replaced; its record goes on being the one. */
-export function runWith(
-  run: Run,
-  parts: Partial<Omit<Run, 'events' | 'people'>> & { readonly people?: Partial<Run['people']> },
-): Run {
+export function overrideCeremonyContext(
+  run: CeremonyContext,
+  parts: Partial<Omit<CeremonyContext, 'events' | 'people'>> & { readonly people?: Partial<CeremonyContext['people']> },
+): CeremonyContext {
   return {
     ...run,
     ...parts,

@@ -1,17 +1,17 @@
 import * as v from 'valibot';
-import { parseDocument } from '../core/documents/document.ts';
+import { parseYamlDocument } from '../core/documents/document.ts';
 import { QuorateError } from '../core/errors.ts';
-import type { Kind } from './kind.ts';
-import { loadScriptKeys, type NamedKey, type ScriptKeys } from './keys.ts';
-import { loadKind } from './kinds.ts';
+import type { CeremonyKind } from './kind.ts';
+import { loadPgpKeys, type PgpKeyReference, type PgpKeysByHolder } from './keys.ts';
+import { loadCeremonyKind } from './kinds.ts';
 import type { Roster } from './roster/schema.ts';
 import type { CommonScript, Custodian } from './script.ts';
-import type { CeremonyTools } from './tools.ts';
-import { failed, type Finding } from './findings.ts';
+import type { CeremonyDependencies } from './tools.ts';
+import { failedCheck, type PreflightFinding } from './findings.ts';
 
 /** A script that was read and checked, with the kind that runs it. */
 export interface LoadedScript {
-  readonly kind: Kind;
+  readonly kind: CeremonyKind;
   readonly script: CommonScript;
   /** The file's text, byte for byte what reviewers approved. */
   readonly text: string;
@@ -23,10 +23,10 @@ const head = v.object({ ceremony: v.string() });
  * Reads a script's text against the schema of its kind, and the kind's own rules.
  * @throws QuorateError `document-invalid` with every fault; `usage` for an unknown kind.
  */
-export async function loadScript(text: string, file: string): Promise<LoadedScript> {
-  const { ceremony } = parseDocument(text, head, { file });
-  const kind = await loadKind(ceremony);
-  const script = parseDocument(text, kind.schema, { file });
+export async function loadCeremonyScript(text: string, file: string): Promise<LoadedScript> {
+  const { ceremony } = parseYamlDocument(text, head, { file });
+  const kind = await loadCeremonyKind(ceremony);
+  const script = parseYamlDocument(text, kind.schema, { file });
   const steps = new Set(kind.steps(script, new Map()).map((step) => step.id));
   const faults = [
     ...kind.faults(script),
@@ -44,34 +44,34 @@ export async function loadScript(text: string, file: string): Promise<LoadedScri
 }
 
 /** The OpenPGP keys that the script names, checked; `folder` is the script's. */
-export async function scriptKeys(
+export async function checkScriptKeys(
   script: CommonScript,
   folder: string,
-  tools: CeremonyTools,
+  tools: CeremonyDependencies,
   minimumValidityDays: number,
-): Promise<{ readonly keys: ScriptKeys; readonly findings: readonly Finding[] }> {
-  const named: NamedKey[] = custodiansOf(script).flatMap(({ name, pgp }) =>
+): Promise<{ readonly keys: PgpKeysByHolder; readonly findings: readonly PreflightFinding[] }> {
+  const named: PgpKeyReference[] = listScriptCustodians(script).flatMap(({ name, pgp }) =>
     pgp === undefined ? [] : [{ holder: name, pgp }],
   );
-  const root = (script as { 'root-token'?: { pgp: NamedKey['pgp'] } })['root-token'];
+  const root = (script as { 'root-token'?: { pgp: PgpKeyReference['pgp'] } })['root-token'];
   if (root !== undefined) named.push({ holder: 'root token', pgp: root.pgp });
-  const { keys, findings } = await loadScriptKeys(named, folder, tools, minimumValidityDays);
-  return { keys, findings: [...findings, ...exampleKeys(script)] };
+  const { keys, findings } = await loadPgpKeys(named, folder, tools, minimumValidityDays);
+  return { keys, findings: [...findings, ...checkPlaceholderSshKeys(script)] };
 }
 
 /** What `ceremony new` writes where people have to put in their own SSH key's fingerprint. */
 const EXAMPLE_SSH = /^SHA256:A{40}/;
 
 /** The fingerprints that a template brought along: left as they are, they would be found when people sign, after the ceremony. */
-export function exampleKeys(script: CommonScript): Finding[] {
-  const people = [script.administrator, ...custodiansOf(script), ...script.witnesses];
+export function checkPlaceholderSshKeys(script: CommonScript): PreflightFinding[] {
+  const people = [script.administrator, ...listScriptCustodians(script), ...script.witnesses];
   const names = people.flatMap((one) =>
     one?.ssh !== undefined && EXAMPLE_SSH.test(one.ssh.fingerprint) ? [one.name] : [],
   );
   return names.length === 0
     ? []
     : [
-        failed(
+        failedCheck(
           'ssh-key',
           `the SSH key fingerprint of ${names.join(', ')} is still the template's placeholder`,
           'Replace it with the fingerprint from `ssh-keygen -lf` for their public key, or remove `ssh`.',
@@ -80,7 +80,7 @@ export function exampleKeys(script: CommonScript): Finding[] {
 }
 
 /** The custodians of a script whose kind has them. */
-export function custodiansOf(script: object): readonly Custodian[] {
+export function listScriptCustodians(script: object): readonly Custodian[] {
   return (script as { custodians?: readonly Custodian[] }).custodians ?? [];
 }
 
@@ -88,8 +88,8 @@ export function custodiansOf(script: object): readonly Custodian[] {
  * The script with the SSH keys that the roster has of its custodians, where it names none: a person who gets a new share
  * keeps the key that they sign with.
  */
-export function withKnownKeys<S extends object>(script: S, roster: Roster | undefined): S {
-  const custodians = custodiansOf(script);
+export function addRosterSshKeys<S extends object>(script: S, roster: Roster | undefined): S {
+  const custodians = listScriptCustodians(script);
   if (custodians.length === 0 || roster === undefined) return script;
   const known = new Map(roster.shares.map(({ holder, ssh }) => [holder, ssh]));
   return {

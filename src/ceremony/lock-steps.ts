@@ -1,21 +1,29 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { Session } from '../vault/peer.ts';
-import { clearAway } from './deadline.ts';
-import { isAccepted } from './findings.ts';
-import { killedHere } from './attempts.ts';
-import { type Run, runWith, type Step } from './kind.ts';
-import { clusterLeader, type Leadership, withLogin } from './leadership.ts';
-import { acquireLock, describeClaim, type LockClaim, readLock, releaseLock, tookLock, updateNonce } from './lock.ts';
-import { openingOf } from './record/events.ts';
-import { administratorOf } from './record/participants.ts';
-import { cancelThoseOf } from './rotation/sweep.ts';
-import { lookForOperations } from './rotation/under-way.ts';
-import { surveyPeers } from './survey.ts';
+import type { PeerSession } from '../vault/peer.ts';
+import { cancelOperationsAfterTimeout } from './deadline.ts';
+import { isFindingAccepted } from './findings.ts';
+import { readKilledCeremonyRecord } from './attempts.ts';
+import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from './kind.ts';
+import { requireClusterLeader, type ActiveNodeSession, withPeerSession } from './leadership.ts';
+import {
+  acquireCeremonyLock,
+  describeLockHolder,
+  type CeremonyLockHolder,
+  readCeremonyLock,
+  releaseCeremonyLock,
+  isLockRecordedAsHeld,
+  updateLockNonce,
+} from './lock.ts';
+import { getOpeningEvent } from './record/events.ts';
+import { findAdministrator } from './record/participants.ts';
+import { cancelOperationsInRecord } from './rotation/sweep.ts';
+import { findPendingOperations } from './rotation/under-way.ts';
+import { fetchPeerStatuses } from './survey.ts';
 
-export const LOCK = 'lock';
+export const CEREMONY_LOCK_CHECK = 'lock';
 /** After these a write may have taken effect: a change of the active node ends requests in each of these ways. */
-const UNSETTLED = new Set<string>([
+const UNKNOWN_OUTCOME_CODES = new Set<string>([
   'outcome-unknown',
   'server-timeout',
   'server-unreachable',
@@ -26,26 +34,26 @@ const MAX_LOCK_ATTEMPTS = 3;
 const LOCK_RETRY_MS = 500;
 
 /** The claim of this ceremony, from its record: a resumed one has the same. */
-function claimOf({ events }: Run): LockClaim {
-  const { id, kind } = openingOf(events);
-  return { ceremony: id, kind, who: administratorOf(events) ?? 'the administrator', nonce: '' };
+function buildLockHolder({ events }: CeremonyContext): CeremonyLockHolder {
+  const { id, kind } = getOpeningEvent(events);
+  return { ceremony: id, kind, who: findAdministrator(events) ?? 'the administrator', nonce: '' };
 }
 
-/** One ceremony at a time: taken before anything else happens, freed by `unlockStep`. */
-export const lockStep: Step = freeingOnError({
-  id: LOCK,
+/** One ceremony at a time: taken before anything else happens, freed by `releaseLockStep`. */
+export const acquireLockStep: CeremonyStep = withLockReleaseOnError({
+  id: CEREMONY_LOCK_CHECK,
   title: 'take the ceremony lock, so that no other ceremony runs on this cluster',
   who: 'administrator',
-  done: (run) => withLeading(run, (session) => holdsLock(run, session)),
-  run: takeLock,
+  done: (run) => withLeaderRetry(run, (session) => holdsCeremonyLock(run, session)),
+  run: acquireAndRecordLock,
 });
 
-export const unlockStep: Step = freeingOnError({
+export const releaseLockStep: CeremonyStep = withLockReleaseOnError({
   id: 'unlock',
   title: 'release the ceremony lock',
   who: 'administrator',
-  done: (run) => withLeading(run, async (session) => !(await holdsLock(run, session))),
-  run: (run) => withLeading(run, (session, isRepeat) => freeLock(run, session, isRepeat)),
+  done: (run) => withLeaderRetry(run, async (session) => !(await holdsCeremonyLock(run, session))),
+  run: (run) => withLeaderRetry(run, (session, isRepeat) => releaseAndRecordLock(run, session, isRepeat)),
 });
 
 /**
@@ -53,18 +61,22 @@ export const unlockStep: Step = freeingOnError({
  * which takes it again. So it is when somebody leaves while people are asked something before the step.
  * @param isClean false keeps the lock.
  */
-export function freeingOnError(step: Step, isClean: (run: Run) => boolean | Promise<boolean> = () => true): Step {
+export function withLockReleaseOnError(
+  step: CeremonyStep,
+  isClean: (run: CeremonyContext) => boolean | Promise<boolean> = () => true,
+): CeremonyStep {
   return {
     ...step,
     async guard(interrupted, work) {
       try {
         await work();
       } catch (error) {
-        const run = uninterrupted(interrupted);
-        if (isQuorateError(error, 'deadline-passed')) await clearAway(run);
-        if (!tookLock(run)) throw error;
+        const run = withoutAbortSignal(interrupted);
+        if (isQuorateError(error, 'deadline-passed')) await cancelOperationsAfterTimeout(run);
+        if (!isLockRecordedAsHeld(run)) throw error;
         try {
-          if (await isClean(run)) await withLeading(run, (session, isRepeat) => freeLock(run, session, isRepeat));
+          if (await isClean(run))
+            await withLeaderRetry(run, (session, isRepeat) => releaseAndRecordLock(run, session, isRepeat));
           else run.people.say('This ceremony keeps the ceremony lock until it is resumed.');
         } catch (second) {
           // The error that led here says more.
@@ -80,21 +92,21 @@ export function freeingOnError(step: Step, isClean: (run: Run) => boolean | Prom
 }
 
 /** Whether the server says that this ceremony has the lock, or people agreed to go on without one. */
-export async function holdsLock(run: Run, session: Session): Promise<boolean> {
-  const state = await readLock(session, { signal: run.signal });
-  if (state.kind === 'held') return state.holder.ceremony === claimOf(run).ceremony;
-  return state.kind === 'missing' && isAccepted(run, LOCK);
+export async function holdsCeremonyLock(run: CeremonyContext, session: PeerSession): Promise<boolean> {
+  const state = await readCeremonyLock(session, { signal: run.signal });
+  if (state.kind === 'held') return state.holder.ceremony === buildLockHolder(run).ceremony;
+  return state.kind === 'missing' && isFindingAccepted(run, CEREMONY_LOCK_CHECK);
 }
 
 /**
  * @throws QuorateError `ceremony-locked` when another ceremony holds it, and nobody agreed to take it over or some
  *   peer is not seen idle; `server-unsupported` without a store, unless that was accepted.
  */
-export async function takeLock(run: Run): Promise<void> {
-  const claim = claimOf(run);
-  const seen: { from?: LockClaim; unsettled?: true } = {};
+export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> {
+  const claim = buildLockHolder(run);
+  const seen: { from?: CeremonyLockHolder; unsettled?: true } = {};
   const options = {
-    async mayTakeOver(holder: LockClaim): Promise<boolean> {
+    async mayTakeOver(holder: CeremonyLockHolder): Promise<boolean> {
       if (seen.from?.ceremony !== holder.ceremony && !(await mayTakeOver(run, holder))) return false;
       seen.from = holder;
       return true;
@@ -102,8 +114,8 @@ export async function takeLock(run: Run): Promise<void> {
   };
   try {
     // Not to be interrupted between the lock and the line that says who has it.
-    await withLeading(run, (session) =>
-      acquireLock(session, claim, options).catch((error: unknown) => {
+    await withLeaderRetry(run, (session) =>
+      acquireCeremonyLock(session, claim, options).catch((error: unknown) => {
         if (isUnsettled(error)) seen.unsettled = true;
         throw error;
       }),
@@ -113,15 +125,15 @@ export async function takeLock(run: Run): Promise<void> {
       await run.record({
         event: 'exception',
         expected: 'a free ceremony lock',
-        happened: `it was held by ${describeClaim(from)}`,
+        happened: `it was held by ${describeLockHolder(from)}`,
         decision: 'taken over after verifying that every peer is idle',
         by: claim.who,
       });
     }
     await run.record({ event: 'lock', state: 'taken' });
   } catch (error) {
-    if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) {
-      // A write whose reply was lost may have taken it: `freeingOnError` releases it then, or says that it could not.
+    if (!isQuorateError(error, 'server-unsupported') || !isFindingAccepted(run, CEREMONY_LOCK_CHECK)) {
+      // A write whose reply was lost may have taken it: `withLockReleaseOnError` releases it then, or says that it could not.
       if (seen.unsettled === true) await run.record({ event: 'lock', state: 'uncertain' });
       throw error;
     }
@@ -138,12 +150,16 @@ export async function takeLock(run: Run): Promise<void> {
 /**
  * Frees the lock, where there is one and it is this ceremony's.
  * @param isRepeat an earlier attempt may have released it.
- * @throws QuorateError as `releaseLock`, but not for want of a store where that was accepted.
+ * @throws QuorateError as `releaseCeremonyLock`, but not for want of a store where that was accepted.
  */
-export async function freeLock(run: Run, session: Session, isRepeat = false): Promise<void> {
+export async function releaseAndRecordLock(
+  run: CeremonyContext,
+  session: PeerSession,
+  isRepeat = false,
+): Promise<void> {
   // Also when somebody interrupts: no signal.
-  const freed = await releaseLock(session, claimOf(run)).catch((error: unknown) => {
-    if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) throw error;
+  const freed = await releaseCeremonyLock(session, buildLockHolder(run)).catch((error: unknown) => {
+    if (!isQuorateError(error, 'server-unsupported') || !isFindingAccepted(run, CEREMONY_LOCK_CHECK)) throw error;
     return undefined;
   });
   if (freed === undefined)
@@ -155,25 +171,32 @@ export async function freeLock(run: Run, session: Session, isRepeat = false): Pr
  * Puts the server's nonce into the lock, which also finds out whether the lock is still held.
  * @throws QuorateError `ceremony-locked`: cancel what was started; `leader-changed` where that is why the write failed.
  */
-export async function tellNonce(run: Run, leadership: Leadership, nonce: string): Promise<void> {
+export async function storeNonceInLock(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+  nonce: string,
+): Promise<void> {
   try {
-    await updateNonce(leadership.session, claimOf(run), nonce, { signal: run.signal });
+    await updateLockNonce(leadership.session, buildLockHolder(run), nonce, { signal: run.signal });
   } catch (error) {
     if (isUnsettled(error)) await leadership.check(run);
-    if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) throw error;
+    if (!isQuorateError(error, 'server-unsupported') || !isFindingAccepted(run, CEREMONY_LOCK_CHECK)) throw error;
   }
 }
 
-const isUnsettled = (error: unknown): boolean => isQuorateError(error) && UNSETTLED.has(error.code);
+const isUnsettled = (error: unknown): boolean => isQuorateError(error) && UNKNOWN_OUTCOME_CODES.has(error.code);
 
 /**
  * Uses the lock at the cluster's active node, also where the ceremony is a namespace's. Every use reads the lock before it
  * writes, so it is repeated at the next active node when this one steps down or fails meanwhile.
  */
-async function withLeading<T>(run: Run, use: (session: Session, isRepeat: boolean) => Promise<T>): Promise<T> {
+async function withLeaderRetry<T>(
+  run: CeremonyContext,
+  use: (session: PeerSession, isRepeat: boolean) => Promise<T>,
+): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await withLogin(run, await clusterLeader(run), (session) => use(session, attempt > 1));
+      return await withPeerSession(run, await requireClusterLeader(run), (session) => use(session, attempt > 1));
     } catch (error) {
       if (!isUnsettled(error) || attempt === MAX_LOCK_ATTEMPTS) throw error;
       await sleep(LOCK_RETRY_MS, undefined, { signal: run.signal });
@@ -185,60 +208,67 @@ async function withLeading<T>(run: Run, use: (session: Session, isRepeat: boolea
  * Before a ceremony begins that finds the lock held: whether it may be taken over, which the step that takes it then does.
  * @returns why, for the record; undefined when it may not, or nobody holds it.
  */
-export async function offerTakeOver(run: Run): Promise<string | undefined> {
-  const state = await withLeading(run, (session) => readLock(session, { signal: run.signal }));
+export async function offerLockTakeover(run: CeremonyContext): Promise<string | undefined> {
+  const state = await withLeaderRetry(run, (session) => readCeremonyLock(session, { signal: run.signal }));
   if (state.kind !== 'held') return undefined;
-  if (await clearedAway(run, state.holder)) return 'the ceremony that holds it was killed on this machine';
-  return (await isGivenUp(run, state.holder)) ? 'confirmed at the terminal' : undefined;
+  if (await cleanUpKilledCeremony(run, state.holder)) return 'the ceremony that holds it was killed on this machine';
+  return (await confirmAbandoned(run, state.holder)) ? 'confirmed at the terminal' : undefined;
 }
 
 /** Where the holder is known to have been killed, what it had under way is cancelled, and nobody need be asked. */
-async function clearedAway(run: Run, holder: LockClaim): Promise<boolean> {
-  const left = await killedHere(run, holder);
+async function cleanUpKilledCeremony(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
+  const left = await readKilledCeremonyRecord(run, holder);
   if (left === undefined) return false;
-  await cancelThoseOf(run, left);
+  await cancelOperationsInRecord(run, left);
   run.people.say(
     `The ceremony ${holder.ceremony} was killed on this machine. Taking over its lock; you can resume it after this ceremony.`,
   );
   return true;
 }
 
-function isGivenUp(run: Run, holder: LockClaim): Promise<boolean> {
-  run.people.say(`Another ceremony holds the lock: ${describeClaim(holder)}.`);
+function confirmAbandoned(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
+  run.people.say(`Another ceremony holds the lock: ${describeLockHolder(holder)}.`);
   run.people.say('It may still be running, or be continued later with quorate ceremony resume.');
   return run.people.acceptException('Confirm that the other ceremony has been abandoned.', 'take over');
 }
 
 /** Time alone never frees a lock: somebody must agree, and every peer must be seen idle. */
-async function mayTakeOver(run: Run, holder: LockClaim): Promise<boolean> {
-  if (!isAccepted(run, LOCK) && !(await clearedAway(run, holder)) && !(await isGivenUp(run, holder))) return false;
-  const busy = [...(await notIdle(run)), ...(await notIdleElsewhere(run))];
+async function mayTakeOver(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
+  if (
+    !isFindingAccepted(run, CEREMONY_LOCK_CHECK) &&
+    !(await cleanUpKilledCeremony(run, holder)) &&
+    !(await confirmAbandoned(run, holder))
+  )
+    return false;
+  const busy = [...(await listBusyPeers(run)), ...(await listBusyNamespaces(run))];
   if (busy.length === 0) return true;
   throw new QuorateError(
     'ceremony-locked',
-    `another ceremony holds the lock, ${describeClaim(holder)}, and the peers are not idle: ${busy.join('; ')}`,
+    `another ceremony holds the lock, ${describeLockHolder(holder)}, and the peers are not idle: ${busy.join('; ')}`,
     { hint: 'Resume that ceremony, or cancel the operations in progress. Then run this one again.' },
   );
 }
 
 /** The same in the cluster's other places, for the lock is that of all: its root, and what is open of its namespaces. */
-async function notIdleElsewhere(run: Run): Promise<readonly string[]> {
+async function listBusyNamespaces(run: CeremonyContext): Promise<readonly string[]> {
   const { namespace: own = '', namespaces = [] } = run.cluster;
   const busy: string[] = [];
   for (const path of ['', ...namespaces].filter((one) => one !== own)) {
     const there = await run.enter?.(path);
     if (there === undefined) continue;
-    const surveys = await surveyPeers(there.cluster.peers, { signal: run.signal });
+    const surveys = await fetchPeerStatuses(there.cluster.peers, { signal: run.signal });
     if (path !== '' && !surveys.some(({ state }) => state === 'active')) continue;
-    const found = await notIdle({ ...there, signal: run.signal });
+    const found = await listBusyPeers({ ...there, signal: run.signal });
     busy.push(...found.map((one) => `${path === '' ? 'the root namespace' : path}: ${one}`));
   }
   return busy;
 }
 
 /** What keeps the peers from being idle: operations under way, and peers that cannot be asked. */
-export async function notIdle(run: Pick<Run, 'cluster' | 'login' | 'signal'>): Promise<readonly string[]> {
-  const { underWay, unknown } = await lookForOperations(run);
+export async function listBusyPeers(
+  run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
+): Promise<readonly string[]> {
+  const { underWay, unknown } = await findPendingOperations(run);
   return [
     ...underWay.map(
       ({ peer, what, nonce, progress }) =>
@@ -249,6 +279,6 @@ export async function notIdle(run: Pick<Run, 'cluster' | 'login' | 'signal'>): P
 }
 
 /** The same run, deaf to Ctrl-C: for what must be brought to its end. */
-export function uninterrupted(run: Run): Run {
-  return runWith(run, { signal: new AbortController().signal });
+export function withoutAbortSignal(run: CeremonyContext): CeremonyContext {
+  return overrideCeremonyContext(run, { signal: new AbortController().signal });
 }

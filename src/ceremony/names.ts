@@ -1,4 +1,4 @@
-import { characterCode, OTHER_BLANKS } from '../core/text.ts';
+import { describeCharacter, UNICODE_SPACES } from '../core/text.ts';
 
 /*
  * People's names, in letters and marks of every script. One person may be typed in several ways: `é` as one character or
@@ -14,22 +14,23 @@ const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
 const SHAPE = "a name of letters, digits, spaces and . ' @ _ -";
 
 /** The one spelling of a name. */
-export function composedName(name: string): string {
-  const typed = name.replaceAll(OTHER_BLANKS, ' ').replaceAll('\u2019', "'");
+export function normalisePersonName(name: string): string {
+  const typed = name.replaceAll(UNICODE_SPACES, ' ').replaceAll('\u2019', "'");
   return COMPOSABLE.test(typed) ? typed.normalize('NFC') : typed;
 }
 
-export const isName = (name: string): boolean => NAME.test(name) && !INVISIBLE.test(name);
+export const isValidPersonName = (name: string): boolean => NAME.test(name) && !INVISIBLE.test(name);
 
 /** What a name consists of; where something invisible is in it, what that is. */
-export function nameFault(name: string): string {
+export function describeInvalidName(name: string): string {
   const [invisible] = INVISIBLE.exec(name) ?? [];
   if (invisible === undefined) return SHAPE;
-  return `the name contains the invisible character ${characterCode(invisible)}; retype it`;
+  return `the name contains the invisible character ${describeCharacter(invisible)}; retype it`;
 }
 
 /**
  * Whether marks are left that no letter has within itself: without its vowel signs a Hindi or Thai name would be another
  * one, so they stay in names of files.
  */
-export const keepsMarks = (name: string): boolean => /\p{M}/u.test(name) && /\p{M}/u.test(composedName(name));
+export const hasCombiningMarks = (name: string): boolean =>
+  /\p{M}/u.test(name) && /\p{M}/u.test(normalisePersonName(name));

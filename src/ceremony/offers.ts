@@ -1,33 +1,38 @@
-import type { Run } from './kind.ts';
-import { LOCK, offerTakeOver } from './lock-steps.ts';
-import { offerToCancel } from './rotation/sweep.ts';
-import { UNDER_WAY } from './rotation/under-way.ts';
-import type { Finding } from './findings.ts';
+import type { CeremonyContext } from './kind.ts';
+import { CEREMONY_LOCK_CHECK, offerLockTakeover } from './lock-steps.ts';
+import { offerToCancelOperations } from './rotation/sweep.ts';
+import { PENDING_OPERATION_CHECK_CODE } from './rotation/under-way.ts';
+import type { PreflightFinding } from './findings.ts';
 import { isErrorFinding } from '../core/finding.ts';
 
 /**
  * Where nothing but the lock of another ceremony, or operations under way, stops this one, people are asked whether that
  * is over. What was killed on this machine is known to be.
  */
-export async function lookAndOffer(
-  run: Run,
+export async function runPreflightAndResolveConflicts(
+  run: CeremonyContext,
   accepted: Map<string, string>,
-  look: () => Promise<readonly Finding[]>,
-): Promise<readonly Finding[]> {
+  look: () => Promise<readonly PreflightFinding[]>,
+): Promise<readonly PreflightFinding[]> {
   let findings = await look();
   const failed = (): readonly string[] =>
     findings.filter(isErrorFinding).flatMap(({ code }) => (accepted.has(code) ? [] : [code]));
-  if (cannotStart(findings, accepted)) return findings;
-  if (failed().includes(LOCK)) {
-    const why = await offerTakeOver(run);
+  if (hasBlockingFinding(findings, accepted)) return findings;
+  if (failed().includes(CEREMONY_LOCK_CHECK)) {
+    const why = await offerLockTakeover(run);
     if (why === undefined) return findings;
-    accepted.set(LOCK, why);
+    accepted.set(CEREMONY_LOCK_CHECK, why);
     findings = await look();
   }
-  return failed().length > 0 && (await offerToCancel(run)) ? look() : findings;
+  return failed().length > 0 && (await offerToCancelOperations(run)) ? look() : findings;
 }
 
 /** Whether a finding stops the ceremony, whatever is answered at the terminal. */
-export function cannotStart(findings: readonly Finding[], accepted: ReadonlyMap<string, string>): boolean {
-  return findings.filter(isErrorFinding).some(({ code }) => !accepted.has(code) && code !== LOCK && code !== UNDER_WAY);
+export function hasBlockingFinding(
+  findings: readonly PreflightFinding[],
+  accepted: ReadonlyMap<string, string>,
+): boolean {
+  return findings
+    .filter(isErrorFinding)
+    .some(({ code }) => !accepted.has(code) && code !== CEREMONY_LOCK_CHECK && code !== PENDING_OPERATION_CHECK_CODE);
 }

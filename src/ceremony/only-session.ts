@@ -1,6 +1,6 @@
 import { basename, dirname, join } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
-import { exclusively, standingOf } from '../core/files/exclusively.ts';
+import { withFileLock, readLockState } from '../core/files/exclusively.ts';
 
 /**
  * Runs one session of the ceremony in `folder`, while no other process of this machine runs one: both would write the
@@ -8,15 +8,16 @@ import { exclusively, standingOf } from '../core/files/exclusively.ts';
  * files an auditor counts.
  * @throws QuorateError `ceremony-locked`; whatever `work` throws.
  */
-export function onlySession<T>(folder: string, work: () => Promise<T>): Promise<T> {
-  return exclusively(lockOf(folder), { patience: 0, busy }, work);
+export function withRecordLock<T>(folder: string, work: () => Promise<T>): Promise<T> {
+  return withFileLock(getRecordLockPath(folder), { patience: 0, busy }, work);
 }
 
 /** Whether a process of this machine runs the ceremony in `folder`, or the last one that did was killed. */
-export const sessionOf = (folder: string): ReturnType<typeof standingOf> => standingOf(lockOf(folder));
+export const readRecordLockState = (folder: string): ReturnType<typeof readLockState> =>
+  readLockState(getRecordLockPath(folder));
 
 /** The name is that of all releases, which may run beside this one. */
-const lockOf = (folder: string): string => join(dirname(folder), `.${basename(folder)}.sitting`);
+const getRecordLockPath = (folder: string): string => join(dirname(folder), `.${basename(folder)}.sitting`);
 
 function busy(): QuorateError {
   return new QuorateError('ceremony-locked', 'this ceremony is already running in another process on this machine', {

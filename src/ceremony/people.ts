@@ -22,7 +22,7 @@ export interface ShareRequest {
 }
 
 /** A share as text or as it was decrypted, and whose it should be where the person said so. Wiped by the receiver. */
-export interface GivenShare {
+export interface ShareInput {
   readonly text: Secret;
   readonly who?: string;
 }
@@ -60,7 +60,7 @@ export interface RestartCommand {
 }
 
 /** An instruction to an operator, for a program that carries it out on a temporary cluster. */
-export type ServerTask =
+export type OperatorTask =
   | { readonly action: 'restart'; readonly peer: string; readonly command?: RestartCommand }
   | { readonly action: 'stop' | 'start-empty'; readonly peer: string }
   /** A restart with the new seal's stanza, and with `both` the old seal's too. */
@@ -71,20 +71,20 @@ export type ServerTask =
 export interface ManualStep {
   readonly say: string;
   readonly fields: readonly string[];
-  readonly task?: ServerTask | undefined;
+  readonly task?: OperatorTask | undefined;
 }
 
 /**
  * The people in the room, as a ceremony sees them: a terminal, a rehearsal's made-up custodians, or files given
  * to an unattended run. Every method may throw QuorateError `cancelled` or `terminal-needed`.
  */
-export interface People {
+export interface ParticipantInteraction {
   /** `asIs`: a line that people copy, which must not be broken. */
   say(line: string, options?: { readonly asIs?: boolean }): void;
   /** Shows that work goes on; `update` changes the text. */
   progress<T>(title: string, work: (update: (text: string) => void) => Promise<T>): Promise<T>;
   /** The next share, or null when nobody is going to give another. */
-  nextShare(request: ShareRequest): Promise<GivenShare | null>;
+  nextShare(request: ShareRequest): Promise<ShareInput | null>;
   /** Tells the giver by name why their share was not sent. Throws what it is given where nobody can try again. */
   refused(error: QuorateError): Promise<void>;
   /** Has one custodian decrypt their new share and takes the fingerprint. */

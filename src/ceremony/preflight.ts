@@ -1,22 +1,22 @@
-import type { Policy } from '../config/config.ts';
-import { clockSkew, type PeerSurvey, surveyCluster } from './survey.ts';
-import { failed, type Finding, notice, passed } from './findings.ts';
-import { PLAINTEXT_NOTICE } from '../vault/kubernetes/hints.ts';
-import type { Peer, Session } from '../vault/peer.ts';
-import type { PreflightRun } from './kind.ts';
-import { electedPeer, unsealedFollower } from './leadership.ts';
-import { lockFinding } from './lock.ts';
-import { underWayFindings } from './rotation/under-way.ts';
-import { assertFault } from '../core/errors.ts';
+import type { CeremonyPolicy } from '../config/config.ts';
+import { computeClockSkewMs, type PeerStatus, fetchClusterStatus } from './survey.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from './findings.ts';
+import { POD_PLAINTEXT_NOTICE } from '../vault/kubernetes/hints.ts';
+import type { Peer, PeerSession } from '../vault/peer.ts';
+import type { PreflightContext } from './kind.ts';
+import { waitForActivePeer, hasUnsealedStandby } from './leadership.ts';
+import { checkCeremonyLock } from './lock.ts';
+import { checkNoPendingOperations } from './rotation/under-way.ts';
+import { rethrowUnexpected } from '../core/errors.ts';
 import { isErrorFinding } from '../core/finding.ts';
 
 /** Findings that every kind shares, from one survey of the peers. */
 
 /** Every peer answers. */
-export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
+export function checkPeersReachable(surveys: readonly PeerStatus[]): PreflightFinding[] {
   const lost = surveys.filter((survey) => survey.state === 'unreachable');
   if (lost.length === 0) {
-    return [passed('reachable', `${surveys.length} of ${surveys.length} peers are reachable`)];
+    return [passedCheck('reachable', `${surveys.length} of ${surveys.length} peers are reachable`)];
   }
   const nobodyProved = lost.length === surveys.length && lost.every(({ fault }) => fault?.code === 'server-identity');
   return lost.map((survey) => ({
@@ -24,18 +24,18 @@ export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
     ...(nobodyProved ? { error: 'server-identity' as const } : {}),
     severity: 'error',
     message: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no response'}`,
-    fix: adviseOnUnreachable([survey], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
+    fix: selectUnreachableHint([survey], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
   }));
 }
 
 /** States that the user has accepted pods without TLS. */
-export function reportPlaintext(peers: readonly Peer[]): Finding[] {
+export function warnOfPlaintextPods(peers: readonly Peer[]): PreflightFinding[] {
   const isPlaintext = peers.some(({ address, settings }) => settings.pod !== undefined && address.startsWith('http:'));
-  return isPlaintext ? [notice('plaintext', PLAINTEXT_NOTICE)] : [];
+  return isPlaintext ? [preflightNotice('plaintext', POD_PLAINTEXT_NOTICE)] : [];
 }
 
 /** Prefers the hint of a TLS error, or of an error that involves a proxy or kubectl: the peer may well be running then. */
-export function adviseOnUnreachable(surveys: readonly PeerSurvey[], otherwise: string): string {
+export function selectUnreachableHint(surveys: readonly PeerStatus[], otherwise: string): string {
   const specific = surveys.find(
     ({ fault, peer: { settings } }) =>
       fault?.code === 'server-identity' ||
@@ -45,7 +45,7 @@ export function adviseOnUnreachable(surveys: readonly PeerSurvey[], otherwise: s
 }
 
 /** All peers that answer run the same flavour and version. */
-export function sameVersion(surveys: readonly PeerSurvey[]): Finding[] {
+export function checkSameVersion(surveys: readonly PeerStatus[]): PreflightFinding[] {
   const versions = new Set(
     surveys.flatMap(({ seal }) => (seal === undefined ? [] : [`${seal.flavour} ${seal.version}`])),
   );
@@ -53,26 +53,32 @@ export function sameVersion(surveys: readonly PeerSurvey[]): Finding[] {
   const hidden = surveys.filter(({ seal }) => seal?.version === '');
   if (hidden.length > 0) {
     const names = hidden.map(({ peer }) => peer.name).join(', ');
-    const compared = sameVersion(surveys.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
+    const compared = checkSameVersion(surveys.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
     return [
       ...compared,
-      notice('version', `Not checked whether all peers run the same version: it is hidden on ${names}.`),
+      preflightNotice('version', `Not checked whether all peers run the same version: it is hidden on ${names}.`),
     ];
   }
   const list = [...versions].sort().join(', ');
   return versions.size === 1
-    ? [passed('version', `all peers run the same version: ${list}`)]
-    : [failed('version', `the peers run different versions: ${list}`, 'Upgrade all peers to the same version first.')];
+    ? [passedCheck('version', `all peers run the same version: ${list}`)]
+    : [
+        failedCheck(
+          'version',
+          `the peers run different versions: ${list}`,
+          'Upgrade all peers to the same version first.',
+        ),
+      ];
 }
 
 /** The peers' clocks agree with this machine's, and so with each other. */
-export function clocksAgree(surveys: readonly PeerSurvey[], policy: Policy): Finding[] {
+export function checkClockSkew(surveys: readonly PeerStatus[], policy: CeremonyPolicy): PreflightFinding[] {
   const limit = policy['largest-clock-skew-seconds'] * 1000;
   const silent = surveys.filter(({ health }) => health !== undefined && health.serverTime === undefined);
   if (silent.length > 0) {
     const names = silent.map(({ peer }) => peer.name).join(', ');
     return [
-      failed(
+      failedCheck(
         'clock',
         `cannot check the clocks: no time is reported by ${names}`,
         'Compare the clocks manually, then use --accept clock.',
@@ -80,14 +86,14 @@ export function clocksAgree(surveys: readonly PeerSurvey[], policy: Policy): Fin
     ];
   }
   const skews = surveys.flatMap(({ peer, health }) => {
-    const skew = clockSkew(health);
+    const skew = computeClockSkewMs(health);
     return skew === undefined ? [] : [{ name: peer.name, skew }];
   });
   const off = skews.filter(({ skew }) => Math.abs(skew) > limit);
   if (skews.length === 0) return [];
-  if (off.length === 0) return [passed('clock', `clocks agree within ${limit / 1000} s`)];
+  if (off.length === 0) return [passedCheck('clock', `clocks agree within ${limit / 1000} s`)];
   return off.map(({ name, skew }) =>
-    failed(
+    failedCheck(
       'clock',
       `the clock of ${name} is ${Math.round(Math.abs(skew) / 1000)} s ${skew > 0 ? 'ahead of' : 'behind'} this machine's`,
       'Synchronise this machine and the peers with NTP: record timestamps and token lifetimes depend on their clocks.',
@@ -96,12 +102,12 @@ export function clocksAgree(surveys: readonly PeerSurvey[], policy: Policy): Fin
 }
 
 /** n and threshold are within what the policy in quorate.yaml allows. */
-export function withinPolicy(shares: number, threshold: number, policy: Policy): Finding[] {
+export function checkThresholdPolicy(shares: number, threshold: number, policy: CeremonyPolicy): PreflightFinding[] {
   const smallest = policy['smallest-threshold'];
   return threshold >= smallest
-    ? [passed('threshold', `threshold ${threshold} of ${shares}`)]
+    ? [passedCheck('threshold', `threshold ${threshold} of ${shares}`)]
     : [
-        failed(
+        failedCheck(
           'threshold',
           `the threshold ${threshold} is below the policy's minimum of ${smallest}`,
           'Raise the threshold in the script; the limit is policy.smallest-threshold in quorate.yaml.',
@@ -109,45 +115,52 @@ export function withinPolicy(shares: number, threshold: number, policy: Policy):
       ];
 }
 
-const LEADER_LOOKS = 3;
+const LEADER_CHECK_ROUNDS = 3;
 
 /**
  * What a ceremony on an unsealed cluster wants to find, seen with the administrator's login on the active peer: the
  * lock free, nothing under way on any peer, and whatever `more` looks at. Without a leader or a login that is the
  * finding. Changes nothing.
  */
-export async function liveFindings(
-  run: PreflightRun,
-  surveys: readonly PeerSurvey[],
-  more?: (session: Session) => Promise<readonly Finding[]>,
-): Promise<readonly Finding[]> {
-  const active = surveys.find(({ state }) => state === 'active')?.peer ?? (await electedPeer(run, unsealedFollower));
+export async function runAuthenticatedChecks(
+  run: PreflightContext,
+  surveys: readonly PeerStatus[],
+  more?: (session: PeerSession) => Promise<readonly PreflightFinding[]>,
+): Promise<readonly PreflightFinding[]> {
+  const active =
+    surveys.find(({ state }) => state === 'active')?.peer ?? (await waitForActivePeer(run, hasUnsealedStandby));
   if (active === undefined) {
-    return [failed('leader', 'the cluster has no active node', 'Unseal the cluster. Run quorate status for details.')];
+    return [
+      failedCheck('leader', 'the cluster has no active node', 'Unseal the cluster. Run quorate status for details.'),
+    ];
   }
-  let session: Session;
+  let session: PeerSession;
   try {
     session = await run.login(active);
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     const mend = error.hint ?? 'Correct the auth settings in quorate.yaml.';
-    return [failed('login', error.message, mend)];
+    return [failedCheck('login', error.message, mend)];
   }
   try {
-    return [await lockFinding(session), ...(await underWayFindings(run)), ...((await more?.(session)) ?? [])];
+    return [
+      await checkCeremonyLock(session),
+      ...(await checkNoPendingOperations(run)),
+      ...((await more?.(session)) ?? []),
+    ];
   } finally {
     session.close();
   }
 }
 
 /** The peers agree, each time they are asked anew, on one leader: behind a load balancer they would not. */
-export async function oneLeader(run: PreflightRun): Promise<Finding[]> {
-  await electedPeer(run, unsealedFollower);
+export async function checkSingleLeader(run: PreflightContext): Promise<PreflightFinding[]> {
+  await waitForActivePeer(run, hasUnsealedStandby);
   const seen = new Set<string>();
-  for (let look = 0; look < LEADER_LOOKS; look += 1) {
+  for (let look = 0; look < LEADER_CHECK_ROUNDS; look += 1) {
     // By a connection that is kept a load balancer would look like the peer that it chose.
     for (const peer of run.cluster.peers) peer.reconnect();
-    const surveys = await surveyCluster(run);
+    const surveys = await fetchClusterStatus(run);
     const active = surveys.filter(({ state }) => state === 'active').map(({ peer }) => peer.name);
     const told = new Set(surveys.flatMap(({ leader }) => leader?.leaderAddress ?? []));
     seen.add(
@@ -156,9 +169,9 @@ export async function oneLeader(run: PreflightRun): Promise<Finding[]> {
   }
   const [first = ''] = seen;
   const one = seen.size === 1 && run.cluster.peers.some(({ name }) => name === first);
-  if (one) return [passed('leader', `${first} is the active node`)];
+  if (one) return [passedCheck('leader', `${first} is the active node`)];
   return [
-    failed(
+    failedCheck(
       'leader',
       `the peers do not agree on one active node: ${[...seen].join('; ')}`,
       'Check that each address in quorate.yaml points to a single peer, not a load balancer, and that one peer is active.',

@@ -1,9 +1,9 @@
 import * as v from 'valibot';
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { QuorateError } from '../core/errors.ts';
 import { sha256 } from './record/line.ts';
-import { parseJson } from './remote/armour.ts';
-import { personName } from './script.ts';
+import { parseJsonOrUndefined } from './remote/armour.ts';
+import { personNameSchema } from './script.ts';
 import { fingerprintShare, type Share } from './share.ts';
 
 /**
@@ -13,7 +13,7 @@ import { fingerprintShare, type Share } from './share.ts';
 const proof = v.strictObject({
   proof: v.literal('share'),
   ceremony: v.optional(v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$/))),
-  holder: v.optional(personName),
+  holder: v.optional(personNameSchema),
   x: v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/)),
   salt: v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/)),
   sha256: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)),
@@ -23,17 +23,17 @@ const proof = v.strictObject({
 
 type Proof = v.InferOutput<typeof proof>;
 
-const LONGEST = 2000;
+const MAX_PROOF_CHARS = 2000;
 
 /** A proof for `share`, which was in `ciphertext` (binary). */
-export function makeProof(
+export function createDecryptionProof(
   share: Share,
   ciphertext: Uint8Array,
   who: { readonly holder?: string | undefined; readonly ceremony?: string | undefined } = {},
 ): Proof {
   const checked = v.safeParse(proof, {
     proof: 'share',
-    ...defined({ ceremony: who.ceremony, holder: who.holder }),
+    ...omitUndefined({ ceremony: who.ceremony, holder: who.holder }),
     x: share.x,
     ...fingerprintShare(share),
     ciphertext: sha256(ciphertext),
@@ -43,7 +43,7 @@ export function makeProof(
 }
 
 /** The one line that a custodian hands over. */
-export function renderProof(one: Proof): string {
+export function serialiseDecryptionProof(one: Proof): string {
   return JSON.stringify(one);
 }
 
@@ -52,11 +52,11 @@ export function renderProof(one: Proof): string {
  * @throws QuorateError `share-invalid` (no proof; nothing of it is quoted, for it could be the share itself),
  *   `share-owner` (for another file, holder or ceremony).
  */
-export function parseProof(
+export function parseDecryptionProof(
   text: string,
   issued: { readonly holder: string; readonly ciphertext: Uint8Array; readonly ceremony?: string },
 ): Proof {
-  const parsed = text.length > LONGEST ? undefined : parseJson(text);
+  const parsed = text.length > MAX_PROOF_CHARS ? undefined : parseJsonOrUndefined(text);
   const checked = v.safeParse(proof, parsed);
   if (!checked.success) {
     throw new QuorateError('share-invalid', 'the input is not a decryption proof', {

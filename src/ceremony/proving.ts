@@ -1,16 +1,16 @@
 import { join } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
-import { readBounded } from '../core/files/files.ts';
-import { proveRemotely, type ToProve } from './remote/showing.ts';
-import type { Run } from './kind.ts';
-import type { LineOf, RecordLine } from './record/events.ts';
+import { readFileWithLimit } from '../core/files/files.ts';
+import { collectRemoteShareProofs, type ShareAwaitingProof } from './remote/showing.ts';
+import type { CeremonyContext } from './kind.ts';
+import type { NamedRecordLine, RecordLine } from './record/events.ts';
 import type { RosterEntry } from './roster/schema.ts';
 import type { Custodian } from './script.ts';
 
 /** That a custodian has read their share, as the record has it. */
-export type ProvedShare = LineOf<'share.proved'>;
+export type RecordedShareProof = NamedRecordLine<'share.proved'>;
 
-function notOwn(name: string, other: string): QuorateError {
+function wrongOwnerError(name: string, other: string): QuorateError {
   return new QuorateError('share-owner', `${name} submitted the fingerprint of ${other}'s share`, {
     hint: `Resume the ceremony, and have ${name} decrypt their own share file.`,
   });
@@ -21,21 +21,21 @@ function notOwn(name: string, other: string): QuorateError {
  * @throws QuorateError `share-owner` for a share that somebody else has proved: the wrong file was decrypted.
  */
 async function proveShare(
-  run: Run,
-  { name, file, single, taken, generation }: ToProve,
+  run: CeremonyContext,
+  { name, file, single, taken, generation }: ShareAwaitingProof,
   canGoRemote: boolean,
 ): Promise<void> {
   const proof = await run.people.prove({
     holder: name,
     file: join(run.folder, file),
-    ciphertext: await readBounded(join(run.folder, file)),
+    ciphertext: await readFileWithLimit(join(run.folder, file)),
     single,
     taken,
     canGoRemote,
   });
   const other = taken.get(proof.x);
   if (other !== undefined) {
-    throw notOwn(name, other);
+    throw wrongOwnerError(name, other);
   }
   await run.record({
     event: 'share.proved',
@@ -49,11 +49,11 @@ async function proveShare(
 }
 
 /** Has each of these prove their share: one after the other in the room, in any order when they are remote. */
-export async function proveShares(
-  run: Run,
-  issued: readonly (Omit<ToProve, 'taken'> & { readonly ssh?: string | undefined })[],
+export async function collectDecryptionProofs(
+  run: CeremonyContext,
+  issued: readonly (Omit<ShareAwaitingProof, 'taken'> & { readonly ssh?: string | undefined })[],
   /** The proofs so far. */
-  proofs: () => ReadonlyMap<string, ProvedShare>,
+  proofs: () => ReadonlyMap<string, RecordedShareProof>,
 ): Promise<void> {
   const taken = (): ReadonlyMap<string, string> => new Map([...proofs()].map(([who, { x }]) => [x, who]));
   const left = issued.filter(({ name }) => !proofs().has(name));
@@ -63,11 +63,11 @@ export async function proveShares(
     return;
   }
   const messages = await Promise.all(
-    left.map(async (one) => ({ ...one, ciphertext: await readBounded(join(run.folder, one.file)) })),
+    left.map(async (one) => ({ ...one, ciphertext: await readFileWithLimit(join(run.folder, one.file)) })),
   );
-  await proveRemotely(run, run.remote, messages, async ({ custodian, x, fingerprint, proof }) => {
+  await collectRemoteShareProofs(run, run.remote, messages, async ({ custodian, x, fingerprint, proof }) => {
     const other = taken().get(x);
-    if (other !== undefined) throw notOwn(custodian, other);
+    if (other !== undefined) throw wrongOwnerError(custodian, other);
     const generation = left[0]?.generation ?? 0;
     const how = 'on their own machine, with a signed receipt';
     await run.record({ event: 'share.proved', who: custodian, x, salt: proof.salt, fingerprint, generation, how });
@@ -83,8 +83,8 @@ export async function proveShares(
 }
 
 /** The proofs of a ceremony so far, the latest of each custodian. */
-export function provedShares(events: readonly RecordLine[]): ReadonlyMap<string, ProvedShare> {
-  const proofs = new Map<string, ProvedShare>();
+export function readRecordedShareProofs(events: readonly RecordLine[]): ReadonlyMap<string, RecordedShareProof> {
+  const proofs = new Map<string, RecordedShareProof>();
   for (const event of events) {
     if (event.event === 'share.proved' && event.who !== undefined) proofs.set(event.who, event);
   }
@@ -92,9 +92,9 @@ export function provedShares(events: readonly RecordLine[]): ReadonlyMap<string,
 }
 
 /** The roster's entries of custodians who have all proved their share. @throws QuorateError `bug` when one has not. */
-export function provedEntries(
+export function buildRosterEntries(
   custodians: readonly Custodian[],
-  proofs: ReadonlyMap<string, ProvedShare>,
+  proofs: ReadonlyMap<string, RecordedShareProof>,
 ): readonly RosterEntry[] {
   return custodians.map(({ name, pgp, ssh }): RosterEntry => {
     const proof = proofs.get(name);

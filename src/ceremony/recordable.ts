@@ -1,8 +1,8 @@
 import { dirname, join, resolve } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
-import type { Cluster } from './kind.ts';
-import { takesPlace } from './record/events.ts';
-import { looksSecret } from '../core/secret-shapes.ts';
+import type { CeremonyCluster } from './kind.ts';
+import { isRecordableLocation } from './record/events.ts';
+import { mayContainSecret } from '../core/secret-shapes.ts';
 import type { CommonScript } from './script.ts';
 
 /**
@@ -11,19 +11,19 @@ import type { CommonScript } from './script.ts';
  * @param folder the ceremony's, beside which snapshots go where the script names no other place.
  * @throws QuorateError `usage`, which repeats nothing of it.
  */
-export function refuseUnrecordable(
+export function assertSafeToRecord(
   script: CommonScript,
-  setting: { readonly cluster: Cluster; readonly scriptFolder: string },
+  setting: { readonly cluster: CeremonyCluster; readonly scriptFolder: string },
   folder: string,
 ): void {
   for (const [index, { name, address }] of setting.cluster.peers.entries()) {
     const peer = `of the cluster's peer ${index + 1}`;
-    if (looksSecret(name)) throw refused(`the name ${peer}`);
-    if (!takesPlace(address)) throw refused(`the address ${peer}`);
+    if (mayContainSecret(name)) throw refused(`the name ${peer}`);
+    if (!isRecordableLocation(address)) throw refused(`the address ${peer}`);
   }
   const { snapshot } = script as { snapshot?: { folder?: string } };
   const place = snapshot?.folder === undefined ? dirname(folder) : resolve(setting.scriptFolder, snapshot.folder);
-  if (!takesPlace(join(place, 'snapshot'))) throw refused('the path of the records or snapshots folder');
+  if (!isRecordableLocation(join(place, 'snapshot'))) throw refused('the path of the records or snapshots folder');
 }
 
 function refused(what: string): QuorateError {

@@ -1,8 +1,8 @@
 import { QuorateError } from '../core/errors.ts';
 import { apiCall } from '../vault/api/commands.ts';
 import type { PolicyRule } from '../vault/setup/resource.ts';
-import type { Session } from '../vault/peer.ts';
-import { payloadOf } from '../vault/responses.ts';
+import type { PeerSession } from '../vault/peer.ts';
+import { getResponseData } from '../vault/responses.ts';
 
 /**
  * The rules that the session's token lacks, as the server itself says: each path with what is missing there.
@@ -10,7 +10,7 @@ import { payloadOf } from '../vault/responses.ts';
  * @throws QuorateError `denied` when the server does not tell.
  */
 export async function missingRules(
-  session: Session,
+  session: PeerSession,
   rules: readonly PolicyRule[],
   { reading, signal }: { readonly reading: boolean; readonly signal: AbortSignal },
 ): Promise<readonly PolicyRule[]> {
@@ -24,7 +24,7 @@ export async function missingRules(
   const looks = (needs: readonly string[]): readonly string[] =>
     needs.includes('read') ? needs.filter((one) => one === 'read' || one === 'sudo') : [];
   const wanted = reading ? rules.map(([path, ...needs]): PolicyRule => [path, ...looks(needs)]) : rules;
-  return lackedRules(payloadOf(reply), wanted);
+  return lackedRules(getResponseData(reply), wanted);
 }
 
 /** The rules that a token lacks, each path with what is missing there, by the answer of `sys/capabilities-self`. */

@@ -1,6 +1,6 @@
 import { QuorateError } from '../core/errors.ts';
-import { hexValue } from '../core/hex.ts';
-import { base64Value } from './share-text.ts';
+import { parseHexDigit } from '../core/hex.ts';
+import { decodeBase64Digit } from './share-text.ts';
 
 const SHAPE = 'A share is 66 hexadecimal or 44 base64 characters.';
 const COUNT = `${SHAPE} Whitespace is ignored.`;
@@ -11,13 +11,17 @@ const ALIKE = 'Check for look-alike characters: 0 and O, 1 and l, 5 and S, 8 and
  * It tells kinds, counts and positions (from 1, blanks not counted), and never a character of the text.
  * @param raw the text as it was given. @param text the same without blanks.
  */
-export function diagnose(raw: Uint8Array, text: Uint8Array, options: { readonly single: boolean }): QuorateError {
+export function diagnoseInvalidShare(
+  raw: Uint8Array,
+  text: Uint8Array,
+  options: { readonly single: boolean },
+): QuorateError {
   const [message, hint] = explain(raw, text, options.single);
   return new QuorateError('share-invalid', message, { hint });
 }
 
 /** For a well-formed share of the other size: with an x-coordinate where the cluster has a single share, or the reverse. */
-export function diagnoseSize({ single }: { readonly single: boolean }): QuorateError {
+export function diagnoseShareSize({ single }: { readonly single: boolean }): QuorateError {
   const [message, hint] = single ? notSingle() : withoutX();
   return new QuorateError('share-invalid', message, { hint });
 }
@@ -106,9 +110,9 @@ function isQuote(character = 0): boolean {
   return character === 0x22 || character === 0x27 || character === 0x60;
 }
 
-const isHex = (character: number): boolean => hexValue(character) >= 0;
+const isHex = (character: number): boolean => parseHexDigit(character) >= 0;
 
-const isBase64 = (character: number): boolean => base64Value(character) >= 0 || character === 0x3d;
+const isBase64 = (character: number): boolean => decodeBase64Digit(character) >= 0 || character === 0x3d;
 
 function wordCount(raw: Uint8Array): number {
   let words = 0;

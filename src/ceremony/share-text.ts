@@ -6,16 +6,16 @@ import { decodeHex } from '../core/hex.ts';
  */
 
 /** A secret of Kubernetes is in base64 once more, and what was put into it may have been as well. */
-const LAYERS = 2;
-const LONGEST = 64 << 10;
+const MAX_BASE64_LAYERS = 2;
+const MAX_INPUT_BYTES = 64 << 10;
 
 /**
  * Every share of `size` bytes in `text`, each once, in their order. The caller wipes them.
  * Only what stands alone counts, or behind a label, in quotes or in brackets: no stretch of a longer text is ever one.
  */
-export function sharesIn(text: Uint8Array, size: number, layers = LAYERS): readonly Uint8Array[] {
-  if (text.length > LONGEST) return [];
-  const whole = sharesOf(text, size, layers);
+export function extractShares(text: Uint8Array, size: number, layers = MAX_BASE64_LAYERS): readonly Uint8Array[] {
+  if (text.length > MAX_INPUT_BYTES) return [];
+  const whole = decodeShares(text, size, layers);
   if (whole.length > 0 || !isLabelled(text)) return whole;
   const found: Uint8Array[] = [];
   const add = (shares: readonly Uint8Array[]): void => {
@@ -28,17 +28,17 @@ export function sharesIn(text: Uint8Array, size: number, layers = LAYERS): reado
   for (let at = 0; at <= text.length; at += 1) {
     const width = at === text.length ? 1 : separatorAt(text, at);
     if (width === 0) continue;
-    add(sharesOf(text.subarray(start, at), size, layers));
+    add(decodeShares(text.subarray(start, at), size, layers));
     start = at + width;
     at += width - 1;
   }
   // One that a mail has broken into lines.
-  if (found.length === 0) add(sharesOf(text.subarray(text.lastIndexOf(COLON) + 1), size, layers));
+  if (found.length === 0) add(decodeShares(text.subarray(text.lastIndexOf(COLON) + 1), size, layers));
   return found;
 }
 
 /** The text without the blanks that come with a paste, visible or not; a copy, which the caller wipes. */
-export function withoutBlanks(text: Uint8Array): Uint8Array {
+export function stripWhitespaceBytes(text: Uint8Array): Uint8Array {
   const characters = new Uint8Array(text.length);
   let count = 0;
   for (let at = 0; at < text.length; at += 1) {
@@ -56,14 +56,14 @@ export function withoutBlanks(text: Uint8Array): Uint8Array {
 }
 
 /** What `text` is as a whole: a share, or in base64 another text with shares in it. */
-function sharesOf(text: Uint8Array, size: number, layers: number): readonly Uint8Array[] {
-  const characters = withoutBlanks(text);
+function decodeShares(text: Uint8Array, size: number, layers: number): readonly Uint8Array[] {
+  const characters = stripWhitespaceBytes(text);
   const bytes = decodeHex(characters, size) ?? decodeBase64(characters);
   try {
     if (bytes?.length === size) return [Uint8Array.from(bytes)];
     // Text alone: the bytes of an encrypted message are none.
     const isText = bytes !== undefined && bytes.length > size && bytes.every((one) => one < 0x7f && one > 0x08);
-    return isText && layers > 0 ? sharesIn(bytes, size, layers - 1) : [];
+    return isText && layers > 0 ? extractShares(bytes, size, layers - 1) : [];
   } finally {
     characters.fill(0);
     bytes?.fill(0);
@@ -120,7 +120,7 @@ function decodeBase64(text: Uint8Array): Uint8Array | undefined {
   let held = 0;
   let count = 0;
   for (let index = 0; index < length; index += 1) {
-    const value = base64Value(text[index]);
+    const value = decodeBase64Digit(text[index]);
     if (value < 0) {
       bytes.fill(0);
       return undefined;
@@ -139,7 +139,7 @@ function decodeBase64(text: Uint8Array): Uint8Array | undefined {
 }
 
 /** Of a digit of base64, standard or for URLs; -1 for anything else. */
-export function base64Value(character = 0): number {
+export function decodeBase64Digit(character = 0): number {
   if (character >= 0x41 && character <= 0x5a) return character - 0x41;
   if (character >= 0x61 && character <= 0x7a) return character - 0x47;
   if (character >= 0x30 && character <= 0x39) return character + 4;

@@ -1,15 +1,15 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
-import { hexText } from '../core/hex.ts';
+import { encodeSecretHex } from '../core/hex.ts';
 import { Secret } from '../core/secret.ts';
-import { utf8OrBytes } from '../core/text.ts';
-import { readPaper } from './custodian/paper.ts';
-import { diagnose, diagnoseSize } from './share-diagnosis.ts';
-import { sharesIn, withoutBlanks } from './share-text.ts';
+import { tryConvertToUtf8 } from '../core/text.ts';
+import { parsePaperCopy } from './custodian/paper.ts';
+import { diagnoseInvalidShare, diagnoseShareSize } from './share-diagnosis.ts';
+import { extractShares, stripWhitespaceBytes } from './share-text.ts';
 
 /** Vault's layout: 32 bytes of data, then one byte x. The only share of a 1 of 1 has no x. */
-const WITH_X = 33;
-const WITHOUT_X = 32;
+const SHARE_BYTES = 33;
+const SINGLE_SHARE_BYTES = 32;
 const SALT_BYTES = 16;
 
 /** One Shamir part of the root key or recovery key. Whoever parsed it wipes `bytes`. */
@@ -34,7 +34,7 @@ interface Fingerprint {
 export function parseShare(text: Secret, options: { readonly single?: boolean } = {}): Share {
   const single = options.single === true;
   return text.expose((raw) =>
-    withShares(raw, single ? WITHOUT_X : WITH_X, (found, utf8) => {
+    withShares(raw, single ? SINGLE_SHARE_BYTES : SHARE_BYTES, (found, utf8) => {
       const [share, ...others] = found;
       if (share !== undefined && others.length === 0) return makeShare(share);
       if (share !== undefined) {
@@ -43,10 +43,11 @@ export function parseShare(text: Secret, options: { readonly single?: boolean } 
         });
       }
       // In quotes, behind a label or in base64 once more, its characters would not tell what is wrong with it.
-      if (withShares(raw, single ? WITH_X : WITHOUT_X, ({ length }) => length > 0)) throw diagnoseSize({ single });
-      const characters = withoutBlanks(utf8);
+      if (withShares(raw, single ? SHARE_BYTES : SINGLE_SHARE_BYTES, ({ length }) => length > 0))
+        throw diagnoseShareSize({ single });
+      const characters = stripWhitespaceBytes(utf8);
       try {
-        throw diagnose(raw, characters, { single });
+        throw diagnoseInvalidShare(raw, characters, { single });
       } finally {
         characters.fill(0);
       }
@@ -55,30 +56,30 @@ export function parseShare(text: Secret, options: { readonly single?: boolean } 
 }
 
 /**
- * One of the shares in a text that holds several, as `shareText` has it; the caller wipes it.
+ * One of the shares in a text that holds several, as `encodeShareAsHex` has it; the caller wipes it.
  * @param number from 1, in the order of the text.
  * @throws QuorateError `share-invalid` when it holds fewer.
  */
-export function shareAt(text: Secret, number: number): Secret {
+export function selectShareByNumber(text: Secret, number: number): Secret {
   const pick = (size: number): Secret | number =>
     text.expose((raw) =>
       withShares(raw, size, (found) => {
         const share = found[number - 1];
-        return share === undefined ? found.length : hexText(share);
+        return share === undefined ? found.length : encodeSecretHex(share);
       }),
     );
-  const picked = pick(WITH_X);
-  const share = picked === 0 ? pick(WITHOUT_X) : picked;
+  const picked = pick(SHARE_BYTES);
+  const share = picked === 0 ? pick(SINGLE_SHARE_BYTES) : picked;
   if (typeof share !== 'number') return share;
   throw new QuorateError('share-invalid', `share ${number} was requested, but the input contains only ${share}`);
 }
 
 function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint8Array[], utf8: Uint8Array) => T): T {
-  const utf8 = utf8OrBytes(raw);
+  const utf8 = tryConvertToUtf8(raw);
   let found: readonly Uint8Array[] = [];
   try {
-    const paper = readPaper(utf8);
-    found = paper === undefined ? sharesIn(utf8, size) : [paper];
+    const paper = parsePaperCopy(utf8);
+    found = paper === undefined ? extractShares(utf8, size) : [paper];
     return use(
       found.filter(({ length }) => length === size),
       utf8,
@@ -89,8 +90,8 @@ function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint
 }
 
 /** The share's text as the server takes it: lower-case hexadecimal, as ASCII bytes. The caller wipes it. */
-export function shareText(share: Share): Secret {
-  return share.bytes.expose((bytes) => hexText(bytes));
+export function encodeShareAsHex(share: Share): Secret {
+  return share.bytes.expose((bytes) => encodeSecretHex(bytes));
 }
 
 /**
@@ -107,13 +108,13 @@ export function fingerprintShare(share: Share, salt = randomBytes(SALT_BYTES).to
 }
 
 /** Whether `share` is the one that `fingerprint` was made of. */
-export function hasFingerprint(share: Share, fingerprint: Fingerprint): boolean {
+export function matchesShareFingerprint(share: Share, fingerprint: Fingerprint): boolean {
   return fingerprintShare(share, fingerprint.salt).sha256 === fingerprint.sha256;
 }
 
 function makeShare(bytes: Uint8Array): Share {
-  if (bytes.length === WITHOUT_X) return { bytes: new Secret(bytes), x: '00' };
-  const x = bytes[WITH_X - 1] ?? 0;
+  if (bytes.length === SINGLE_SHARE_BYTES) return { bytes: new Secret(bytes), x: '00' };
+  const x = bytes[SHARE_BYTES - 1] ?? 0;
   if (x === 0) {
     throw new QuorateError('share-invalid', 'that is not a share: its x-coordinate (the last byte) is 0', {
       hint: 'No server issues such a share. Check the last characters for a typing error.',

@@ -1,11 +1,11 @@
-import { linesOf, type RecordEvent } from './record/events.ts';
+import { filterRecordLines, type RecordEvent } from './record/events.ts';
 import type { Roster, RosterEntry } from './roster/schema.ts';
 import type { CommonScript, Custodian } from './script.ts';
 
 type Named = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
 
 /** The people whom a script names, as the record has them. */
-export function scriptParticipants(script: CommonScript, custodians: readonly Named[]): RecordEvent[] {
+export function buildParticipantEvents(script: CommonScript, custodians: readonly Named[]): RecordEvent[] {
   const event =
     (role: 'administrator' | 'custodian' | 'witness') =>
     (one: Named): RecordEvent => ({
@@ -24,7 +24,10 @@ export function scriptParticipants(script: CommonScript, custodians: readonly Na
 }
 
 /** Those of `expected` whom an interruption kept from being recorded. */
-export function missingParticipants(expected: readonly RecordEvent[], lines: readonly RecordEvent[]): RecordEvent[] {
+export function findUnrecordedParticipants(
+  expected: readonly RecordEvent[],
+  lines: readonly RecordEvent[],
+): RecordEvent[] {
   const key = (event: RecordEvent): string => (event.event === 'participant' ? `${event.role} ${event.name}` : '');
   const there = new Set(lines.map(key));
   return expected.filter((event) => !there.has(key(event)));
@@ -34,8 +37,8 @@ export function missingParticipants(expected: readonly RecordEvent[], lines: rea
  * The custodians who gave a share and whom no script named, so that they can sign what they took part in. Their keys
  * are those that a roster has beside that very share.
  */
-export function unnamedCustodians(lines: readonly RecordEvent[], rosters: readonly Roster[]): RecordEvent[] {
-  const named = namesOf(lines);
+export function findUnlistedCustodians(lines: readonly RecordEvent[], rosters: readonly Roster[]): RecordEvent[] {
+  const named = listParticipantNames(lines);
   const entries = rosters.flatMap(({ shares }) => shares);
   const found = new Map<string, RecordEvent>();
   for (const line of lines) {
@@ -48,20 +51,20 @@ export function unnamedCustodians(lines: readonly RecordEvent[], rosters: readon
 }
 
 /** Those of `holders` whom no script named: custodians who showed a share of `roster` that was sent nowhere. */
-export function shownCustodians(
+export function buildCustodianEvents(
   lines: readonly RecordEvent[],
   roster: Roster,
   holders: readonly string[],
 ): RecordEvent[] {
-  const named = namesOf(lines);
+  const named = listParticipantNames(lines);
   return [...new Set(holders)].flatMap((name) => {
     const entry = roster.shares.find(({ holder }) => holder === name);
     return entry === undefined || named.has(name) ? [] : [custodianEvent(name, entry)];
   });
 }
 
-function namesOf(lines: readonly RecordEvent[]): ReadonlySet<string> {
-  return new Set(linesOf(lines, 'participant').map(({ name }) => name));
+function listParticipantNames(lines: readonly RecordEvent[]): ReadonlySet<string> {
+  return new Set(filterRecordLines(lines, 'participant').map(({ name }) => name));
 }
 
 function custodianEvent(name: string, entry: RosterEntry | undefined): RecordEvent {

@@ -1,6 +1,6 @@
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
 
 /** What ceremonies need of OpenPGP and of the clock. */
-export interface CeremonyTools extends Pick<OpenPgp, 'checkPublicKey' | 'discardedKey' | 'encryptToKey'> {
+export interface CeremonyDependencies extends Pick<OpenPgp, 'checkPublicKey' | 'discardedKey' | 'encryptToKey'> {
   now(): Date;
 }

@@ -1,14 +1,14 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { apiCall, readPath } from '../vault/api/commands.ts';
-import type { Reply, Session } from '../vault/peer.ts';
-import type { Run } from './kind.ts';
-import { recordAuditHashes, recordReplyHashes } from './record/audit/hashes.ts';
-import { type RecordLine, type EventOf } from './record/events.ts';
-import { payloadOf } from '../vault/responses.ts';
-import { makeOtp } from './root-generation/otp.ts';
-import { rootTokens } from './root-generation/tokens.ts';
-import { requestStart } from './quorum/answers.ts';
-import { cancelCommand } from './quorum/server-operation.ts';
+import type { VaultResponse, PeerSession } from '../vault/peer.ts';
+import type { CeremonyContext } from './kind.ts';
+import { recordAuditHashes, recordResponseAuditHashes } from './record/audit/hashes.ts';
+import { type RecordLine, type NamedRecordEvent } from './record/events.ts';
+import { getResponseData } from '../vault/responses.ts';
+import { generateOtp } from './root-generation/otp.ts';
+import { listRootTokens } from './root-generation/tokens.ts';
+import { requestOperationStart } from './quorum/answers.ts';
+import { formatCancelCommand } from './quorum/server-operation.ts';
 
 /**
  * Proves that a login can start a rotation of the root key (or of the recovery key, under an auto-unseal seal) and the
@@ -17,7 +17,11 @@ import { cancelCommand } from './quorum/server-operation.ts';
  * must not go before this has been seen.
  * @throws QuorateError `no-way-back` when either cannot be started, `server-error` when one could not be cancelled.
  */
-export async function proveWayBack(run: Run, session: Session, recoverySeal: boolean): Promise<void> {
+export async function verifyBreakGlassAccess(
+  run: CeremonyContext,
+  session: PeerSession,
+  recoverySeal: boolean,
+): Promise<void> {
   const purpose = recoverySeal ? 'rotate-recovery-key' : 'rotate-root-key';
   await startAndCancel(run, session, {
     what: recoverySeal ? 'a rotation of the recovery key' : 'a rotation of the root key',
@@ -29,7 +33,7 @@ export async function proveWayBack(run: Run, session: Session, recoverySeal: boo
   const attempt = readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
   const before = await mustRead(session, attempt);
   const length = Number(before['otp_length']);
-  const otp = makeOtp(Number.isInteger(length) && length > 0 ? length : 26);
+  const otp = generateOtp(Number.isInteger(length) && length > 0 ? length : 26);
   try {
     await startAndCancel(run, session, {
       what: 'the generation of a root token',
@@ -43,7 +47,7 @@ export async function proveWayBack(run: Run, session: Session, recoverySeal: boo
 }
 
 /** Whether a ceremony's events show both ways back in, each started and cancelled. */
-export function wayBackProved(events: readonly RecordLine[]): boolean {
+export function isBreakGlassVerified(events: readonly RecordLine[]): boolean {
   const requests = events.flatMap((one) =>
     one.event === 'capability.proved' && one.started && one.cancelled ? [one.request] : [],
   );
@@ -51,16 +55,21 @@ export function wayBackProved(events: readonly RecordLine[]): boolean {
   return generated && requests.some((request) => !request.includes('/generate-root'));
 }
 
-interface Start {
+interface AccessProbe {
   readonly what: string;
-  readonly purpose: EventOf<'capability.testing'>['purpose'];
+  readonly purpose: NamedRecordEvent<'capability.testing'>['purpose'];
   readonly path: string;
   readonly body: () => unknown;
 }
 
-const nonceOf = ({ nonce }: Readonly<Record<string, unknown>>): string => (typeof nonce === 'string' ? nonce : 'NONCE');
+const readNonce = ({ nonce }: Readonly<Record<string, unknown>>): string =>
+  typeof nonce === 'string' ? nonce : 'NONCE';
 
-async function startAndCancel(run: Run, session: Session, { what, purpose, path, body }: Start): Promise<void> {
+async function startAndCancel(
+  run: CeremonyContext,
+  session: PeerSession,
+  { what, purpose, path, body }: AccessProbe,
+): Promise<void> {
   const before = await mustRead(session, path);
   if (before['started'] === true && wasTestInterrupted(run.events, { purpose, path }) && before['progress'] === 0) {
     await cancel(session, path, before);
@@ -70,17 +79,17 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
     });
   } else if (before['started'] === true) {
     throw new QuorateError('no-way-back', `cannot test ${what}: one is already in progress`, {
-      hint: `Find out who started it. Resume this ceremony when it has finished, or cancel it: ${cancelCommand(session.peer, path, nonceOf(before))}`,
+      hint: `Find out who started it. Resume this ceremony when it has finished, or cancel it: ${formatCancelCommand(session.peer, path, readNonce(before))}`,
     });
   }
   await run.record({ event: 'capability.testing', purpose });
   let lost: QuorateError | undefined;
-  const started = await requestStart(session, path, body()).catch((error: unknown) => {
+  const started = await requestOperationStart(session, path, body()).catch((error: unknown) => {
     if (!isQuorateError(error)) throw error;
     lost = error;
     return undefined;
   });
-  const running = started === undefined ? await mustRead(session, path) : payloadOf(started);
+  const running = started === undefined ? await mustRead(session, path) : getResponseData(started);
   const ok = started?.status === 200 && running['started'] === true;
   const nonce = ok && typeof running['nonce'] === 'string' ? running['nonce'] : undefined;
   // Cancelled also where the start seems to have failed: a lost or odd reply may hide one that runs.
@@ -90,7 +99,7 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
   // No other login is sure to be there while a cluster is new.
   if (nonce !== undefined && started !== undefined) {
     await recordAuditHashes(run, { nonce }, () => session.at(session.peer));
-    await recordReplyHashes(run, session, { purpose, nonce, replyText: started.text });
+    await recordResponseAuditHashes(run, session, { purpose, nonce, replyText: started.text });
   }
   await run.record({
     event: 'capability.proved',
@@ -104,7 +113,9 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
     throw new QuorateError(
       'server-error',
       `${what} was started as a test and could not be cancelled (${cancelled.status})`,
-      { hint: `Cancel it with a token that is permitted to: ${cancelCommand(session.peer, path, nonceOf(after))}` },
+      {
+        hint: `Cancel it with a token that is permitted to: ${formatCancelCommand(session.peer, path, readNonce(after))}`,
+      },
     );
   }
   if (lost !== undefined) throw lost;
@@ -122,21 +133,25 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
 /** Whether the ceremony was interrupted between starting this operation as a test and recording the result. */
 export function wasTestInterrupted(
   events: readonly RecordLine[],
-  { purpose, path }: Pick<Start, 'purpose' | 'path'>,
+  { purpose, path }: Pick<AccessProbe, 'purpose' | 'path'>,
 ): boolean {
   const started = events.findLastIndex((one) => one.event === 'capability.testing' && one.purpose === purpose);
   return started > events.findLastIndex((one) => one.event === 'capability.proved' && one.request.endsWith(` ${path}`));
 }
 
 /** Vault needs the nonce to cancel a rekey from 1.20 on; the other servers ignore it. */
-async function cancel(session: Session, path: string, running: Readonly<Record<string, unknown>>): Promise<Reply> {
+async function cancel(
+  session: PeerSession,
+  path: string,
+  running: Readonly<Record<string, unknown>>,
+): Promise<VaultResponse> {
   const { nonce } = running;
   return session.request('DELETE', path, typeof nonce === 'string' && nonce !== '' ? { nonce } : undefined);
 }
 
-async function mustRead(session: Session, path: string): Promise<Readonly<Record<string, unknown>>> {
+async function mustRead(session: PeerSession, path: string): Promise<Readonly<Record<string, unknown>>> {
   const reply = await session.request('GET', path);
-  if (reply.status === 200) return payloadOf(reply);
+  if (reply.status === 200) return getResponseData(reply);
   throw new QuorateError('no-way-back', `the ceremony token cannot read ${path} (status ${reply.status})`, {
     hint: `Grant create, read, update and delete on ${path} in its policy, then resume. The root token was not revoked.`,
   });
@@ -147,7 +162,11 @@ async function mustRead(session: Session, path: string): Promise<Readonly<Record
  * A lost reply is settled by the proof: the token is looked up afterwards in any case.
  * @throws QuorateError `server-error` while the token still lives or nobody can tell.
  */
-export async function revokeAndProve(run: Run, session: Session, accessor: string): Promise<void> {
+export async function revokeTokenAndVerify(
+  run: CeremonyContext,
+  session: PeerSession,
+  accessor: string,
+): Promise<void> {
   let lost: QuorateError | undefined;
   try {
     await session.request(...apiCall('tokenRevokeSelf'), {}, { signal: run.signal });
@@ -172,9 +191,9 @@ export async function revokeAndProve(run: Run, session: Session, accessor: strin
  * Counts the root tokens that are left, where the login may list accessors.
  * @returns the number, or undefined when this login may not look.
  */
-export async function countRootTokens(session: Session): Promise<number | undefined> {
+export async function countRootTokens(session: PeerSession): Promise<number | undefined> {
   try {
-    return (await rootTokens(session)).length;
+    return (await listRootTokens(session)).length;
   } catch (error) {
     if (isQuorateError(error, 'denied')) return undefined;
     throw error;

@@ -1,17 +1,17 @@
-import type { Context } from './context.ts';
+import type { CommandContext } from './context.ts';
 import { QuorateError } from '../core/errors.ts';
-import type { Change } from '../vault/setup/changes.ts';
+import type { ResourceChange } from '../vault/setup/changes.ts';
 
 /** A change as people read it: what it is about, and every line that goes or comes. */
-export function changeLines({ output }: Context, { resource, state, lines }: Change): string[] {
+export function renderChange({ output }: CommandContext, { resource, state, lines }: ResourceChange): string[] {
   const { paint } = output;
   const colour = (line: string): string => (line.startsWith('+') ? paint.good(line) : paint.bad(line));
   return [paint.strong(`${resource.path} (${state})`), ...lines.map((line) => `  ${colour(line)}`)];
 }
 
 /** How a setup ended, in one line. */
-export function changesSummary(
-  { output }: Context,
+export function summariseChanges(
+  { output }: CommandContext,
   { differing, all, applied }: { readonly differing: number; readonly all: number; readonly applied: boolean },
 ): string {
   const { paint } = output;
@@ -21,8 +21,8 @@ export function changesSummary(
 }
 
 /** @throws QuorateError `cancelled` when the answer is no, `terminal-needed` where nobody can be asked. */
-export async function agree(
-  context: Context,
+export async function requireConfirmation(
+  context: CommandContext,
   yes: boolean,
   question: string,
   refused = 'nothing was changed',

@@ -1,5 +1,5 @@
-import { defined } from '../core/defined.ts';
-import type { ClusterChoice } from './connect-cluster.ts';
+import { omitUndefined } from '../core/defined.ts';
+import type { ClusterSelection } from './connect-cluster.ts';
 
 /** The options by which a command learns which servers are meant. */
 export const clusterOptions = {
@@ -24,7 +24,7 @@ export const loginOption = {
 } as const;
 
 /** The part of a command's values that chooses servers: empty where none of them does. */
-export function clusterChoice(values: ClusterChoice): ClusterChoice {
+export function pickClusterOptions(values: ClusterSelection): ClusterSelection {
   const { cluster, peer, address, ca, pin, namespace, login } = values;
-  return defined({ cluster, peer, address, ca, pin, namespace, login });
+  return omitUndefined({ cluster, peer, address, ca, pin, namespace, login });
 }

@@ -1,35 +1,37 @@
 import { CommanderError } from 'commander';
-import { defined } from '../core/defined.ts';
-import { type Command, COMMON_OPTIONS, type Entry, type Given } from './command.ts';
-import { programOf } from './command-line/program.ts';
+import { omitUndefined } from '../core/defined.ts';
+import { type Command, COMMON_OPTIONS, type CommandTableEntry, type ParsedArguments } from './command.ts';
+import { buildCommanderProgram } from './command-line/program.ts';
 import { waitForSecretPipes } from './command-line/secret-pipes.ts';
-import { refuseSecretWords, secretWordWarning } from './command-line/secret-words.ts';
-import { createContext, type Streams } from './context.ts';
+import { assertNoSecretArguments, buildSecretArgumentWarning } from './command-line/secret-words.ts';
+import { createContext, type ProcessIo } from './context.ts';
 import { version } from '../core/build.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
-import type { Format } from './terminal/terminal.ts';
-import { resetServerCli } from '../vault/server-cli.ts';
+import type { OutputFormat } from './terminal/terminal.ts';
+import { resetCliDetection } from '../vault/server-cli.ts';
 import { suggestFormatOption, suggestNestedCommands } from './command-line/suggestions.ts';
 
 /** `-help` is how the servers' own CLIs are asked. */
-const HELP = new Set(['--help', '-h', '-help']);
+const HELP_FLAGS = new Set(['--help', '-h', '-help']);
 
 /**
  * Has commander find the verb in `argv` and read its options, and runs it. Only that verb is loaded.
  * @throws QuorateError `usage`; whatever the command throws.
  */
 export async function runCommandLine(
-  table: Readonly<Record<string, Entry>>,
+  table: Readonly<Record<string, CommandTableEntry>>,
   argv: readonly string[],
-  streams: Streams,
+  streams: ProcessIo,
 ): Promise<number> {
-  resetServerCli(streams.env);
+  resetCliDetection(streams.env);
   const end = argv.indexOf('--');
   const own = end === -1 ? argv : argv.slice(0, end);
   // What follows -- is another program, with its arguments.
   const others = end === -1 ? [] : argv.slice(end);
-  const asksForHelp = own[0] === 'help' || own.some((word) => HELP.has(word));
-  const words = asksForHelp ? own.filter((word, index) => !HELP.has(word) && (index > 0 || word !== 'help')) : argv;
+  const asksForHelp = own[0] === 'help' || own.some((word) => HELP_FLAGS.has(word));
+  const words = asksForHelp
+    ? own.filter((word, index) => !HELP_FLAGS.has(word) && (index > 0 || word !== 'help'))
+    : argv;
   if (!asksForHelp && streams.stderr.isTTY) await waitForSecretPipes(own, streams.cwd);
 
   const path: string[] = [];
@@ -37,11 +39,11 @@ export async function runCommandLine(
   let exit: number = EXIT.done;
   const valueTypes = new Map<string, string>();
   const warnOfSecrets = (given: readonly string[]): void => {
-    const warning = secretWordWarning(given, valueTypes);
+    const warning = buildSecretArgumentWarning(given, valueTypes);
     if (warning !== '') streams.stderr.write(warning);
   };
   const progress = { isParsed: false };
-  const program = programOf(table, version, streams, {
+  const program = buildCommanderProgram(table, version, streams, {
     get help() {
       return asksForHelp ? streams.stdout : streams.stderr;
     },
@@ -50,12 +52,12 @@ export async function runCommandLine(
       failure = entry.failure;
       for (const { long = '', flags } of verb.options) valueTypes.set(long, /<(.+)>/.exec(flags)?.[1] ?? '');
       if (asksForHelp && entry.load !== undefined) verb.help();
-      const mistaken = asksForHelp ? undefined : singleDash(own);
+      const mistaken = asksForHelp ? undefined : findSingleDashError(own);
       if (mistaken !== undefined) throw mistaken;
     },
     run: async (command, given, repeated) => {
       progress.isParsed = true;
-      refuseSecretWords(command, given, Math.max(others.length - 1, 0));
+      assertNoSecretArguments(command, given, Math.max(others.length - 1, 0));
       warnOfSecrets(own);
       for (const name of repeated)
         streams.stderr.write(`warning  --${name} is given more than once: the last one is used\n`);
@@ -79,13 +81,13 @@ export async function runCommandLine(
   }
 }
 
-async function run(command: Command, given: Given, streams: Streams): Promise<number> {
+async function run(command: Command, given: ParsedArguments, streams: ProcessIo): Promise<number> {
   const { format: asked, config, ...others } = given.values as { format?: string; config?: string };
   const known = COMMON_OPTIONS.format.choices.find((one) => one === asked);
   // A command with formats of its own prints those itself.
   const own = asked === undefined || known !== undefined ? others : { ...others, format: asked };
   const format = known ?? (asked === undefined ? defaultFormat(streams) : 'table');
-  const context = await createContext(streams, { format, ...defined({ config }) });
+  const context = await createContext(streams, { format, ...omitUndefined({ config }) });
   try {
     return (await command.run(context, own, given.args)) ?? EXIT.done;
   } finally {
@@ -94,20 +96,20 @@ async function run(command: Command, given: Given, streams: Streams): Promise<nu
 }
 
 /** `BAO_FORMAT` and `VAULT_FORMAT` as the servers' own CLIs take them, where they name a format of ours. */
-function defaultFormat({ env }: Streams): Format {
+function defaultFormat({ env }: ProcessIo): OutputFormat {
   const named = env['BAO_FORMAT'] ?? env['VAULT_FORMAT'];
   return COMMON_OPTIONS.format.choices.find((format) => format === named) ?? 'table';
 }
 
 /** commander reads `-address=x` as `-a ddress=x`: the single-dash long flags of `bao` and `vault` are refused. */
-function singleDash(words: readonly string[]): QuorateError | undefined {
+function findSingleDashError(words: readonly string[]): QuorateError | undefined {
   const flag = words.map((word) => /^-([a-z][a-z-]+)(=.*)?$/.exec(word)?.[1]).find((name) => name !== undefined);
   if (flag === undefined) return undefined;
   return new QuorateError('usage', `unknown option -${flag}`, { hint: `Long options take two dashes: --${flag}.` });
 }
 
-interface Unread {
-  readonly table: Readonly<Record<string, Entry>>;
+interface UnparsedCommandLine {
+  readonly table: Readonly<Record<string, CommandTableEntry>>;
   readonly words: readonly string[];
   /** The names that commander found. */
   readonly path: readonly string[];
@@ -116,9 +118,13 @@ interface Unread {
 }
 
 /** What is wrong with words that commander cannot read. */
-async function usageError(error: CommanderError, { table, words, path, forgotten }: Unread): Promise<QuorateError> {
-  const foreign = path.length > 0 ? undefined : (await import('./command-line/foreign.ts')).foreignCommand(words);
-  const better = foreign ?? singleDash(words);
+async function usageError(
+  error: CommanderError,
+  { table, words, path, forgotten }: UnparsedCommandLine,
+): Promise<QuorateError> {
+  const foreign =
+    path.length > 0 ? undefined : (await import('./command-line/foreign.ts')).suggestForVaultCommand(words);
+  const better = foreign ?? findSingleDashError(words);
   if (better !== undefined) return better;
   // Commander's guess at what was meant. Names of ours alone stand in it.
   const similar = /Did you mean [^?\n]+\?/.exec(error.message)?.[0];

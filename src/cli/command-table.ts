@@ -1,9 +1,9 @@
-import type { Entry } from './command.ts';
+import type { CommandTableEntry } from './command.ts';
 import { EXIT } from '../core/errors.ts';
-import type { Streams } from './context.ts';
+import type { ProcessIo } from './context.ts';
 
 /** All commands, in the order and groups of `quorate help`. */
-export const COMMANDS: Readonly<Record<string, Entry>> = {
+export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {
   'rehearse': {
     group: 'Set up a cluster',
     summary: 'Practise a ceremony or demo on a temporary local cluster',
@@ -425,19 +425,19 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
   },
   'completion': {
     summary: 'Print completion for bash, zsh, fish or powershell',
-    load: async () => ({ command: (await import('./commands/completion.ts')).completionOf(COMMANDS) }),
+    load: async () => ({ command: (await import('./commands/completion.ts')).createCompletionCommand(COMMANDS) }),
   },
 };
 
 /** Includes the spellings that `bao` and `vault` accept. */
-const VERSION: readonly string[] = ['--version', '-V', 'version', '-version', '-v'];
+const VERSION_ARGUMENTS: readonly string[] = ['--version', '-V', 'version', '-version', '-v'];
 
 /**
  * Runs one command line and returns its exit status. Errors become messages and exit statuses only here.
  * @param argv the words after `quorate`.
  */
-export async function main(argv: readonly string[], streams: Streams): Promise<number> {
-  if (argv.length === 1 && VERSION.includes(argv[0] ?? '')) {
+export async function main(argv: readonly string[], streams: ProcessIo): Promise<number> {
+  if (argv.length === 1 && VERSION_ARGUMENTS.includes(argv[0] ?? '')) {
     const { version } = await import('../core/build.ts');
     streams.stdout.write(`quorate ${version}\n`);
     return EXIT.done;
@@ -452,7 +452,7 @@ export async function main(argv: readonly string[], streams: Streams): Promise<n
 }
 
 /** Reports a failed write to standard output on `stderr`. */
-export async function reportUnsaid(error: Error, stderr: Streams['stderr']): Promise<void> {
-  const { unsaidLines } = await import('./terminal/errors.ts');
-  stderr.write(unsaidLines(error));
+export async function reportOutputFailure(error: Error, stderr: ProcessIo['stderr']): Promise<void> {
+  const { formatStdoutError } = await import('./terminal/errors.ts');
+  stderr.write(formatStdoutError(error));
 }

@@ -1,4 +1,4 @@
-import type { Context } from './context.ts';
+import type { CommandContext } from './context.ts';
 
 export interface OptionSpec {
   /** The placeholder in help, such as `FILE`; without one the option is a switch. */
@@ -47,9 +47,9 @@ export interface Command<S extends Readonly<Record<string, OptionSpec>> = Readon
   readonly examples: readonly Example[];
   /**
    * The exit status, 0 when nothing is returned: quorate's own, or that of a program which it ran. Throws QuorateError for
-   * what failed. A command that has a `format` option of its own is given its value where that is no format of `Output`.
+   * what failed. A command that has a `format` option of its own is given its value where that is no format of `CommandOutput`.
    */
-  run(context: Context, values: OptionValues<S>, args: readonly string[]): Promise<number | undefined>;
+  run(context: CommandContext, values: OptionValues<S>, args: readonly string[]): Promise<number | undefined>;
 }
 
 /** Types a command's option values from its specification. */
@@ -58,19 +58,19 @@ export function defineCommand<const S extends Readonly<Record<string, OptionSpec
 }
 
 /** What a verb is given. */
-export interface Given {
+export interface ParsedArguments {
   readonly args: readonly string[];
   /** By long name without dashes: a text, a list of texts for an option that repeats, or true for a switch. */
   readonly values: Readonly<Record<string, unknown>>;
 }
 
 /** One name on the command line: a verb with a body that is loaded when chosen, or a group of verbs. */
-export interface Entry {
+export interface CommandTableEntry {
   readonly summary: string;
   /** The heading under which help lists it; entries of one group stand together. */
   readonly group?: string;
   readonly load?: () => Promise<{ readonly command: Command }>;
-  readonly commands?: Readonly<Record<string, Entry>>;
+  readonly commands?: Readonly<Record<string, CommandTableEntry>>;
   /** The status of every failure of quorate itself, for a verb that else exits with the status of a program it ran. */
   readonly failure?: number;
 }

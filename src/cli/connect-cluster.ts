@@ -1,18 +1,24 @@
 import { resolve } from 'node:path';
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import type { AuthSettings } from '../config/logins.ts';
-import type { ClusterConfig, Config, PeerConfig, Policy } from '../config/config.ts';
+import type { ClusterConfig, Config, PeerConfig, CeremonyPolicy } from '../config/config.ts';
 import { QuorateError } from '../core/errors.ts';
 import { isTokenLike } from '../core/secret-shapes.ts';
 import { connectPeer } from '../vault/connect.ts';
 import { isSameAddress } from '../vault/address.ts';
-import { addressFromEnvironment, chooseProxy, limitsFrom, readVariable, settingsFor } from '../vault/environment.ts';
+import {
+  readAddressVariable,
+  chooseProxy,
+  readTimeoutSettings,
+  readVaultVariable,
+  readPeerSettingsFromEnv,
+} from '../vault/environment.ts';
 import type { PeerSettings, PodSettings } from '../vault/settings.ts';
 import type { Peer } from '../vault/peer.ts';
-import { cliVariable } from '../vault/server-cli.ts';
+import { getVaultVariableName } from '../vault/server-cli.ts';
 
 /** The limits where no `quorate.yaml` sets others; the same as the defaults of its schema (a test compares them). */
-export const DEFAULT_POLICY: Policy = {
+export const DEFAULT_CEREMONY_POLICY: CeremonyPolicy = {
   'smallest-threshold': 2,
   'largest-clock-skew-seconds': 5,
   'shortest-key-validity-days': 365,
@@ -28,7 +34,7 @@ const isSecretLike = (word: string): boolean => isTokenLike(word) || SHARE.test(
 type ClusterList = Pick<Config, 'clusters' | 'policy' | 'file'>;
 
 /** What a cluster is called that no config describes. */
-const SINGLE = 'server';
+const ADHOC_CLUSTER_NAME = 'server';
 
 /**
  * Resolves what a command's options name: an address of its own, or a cluster of the config, which is the only one or the
@@ -38,16 +44,18 @@ const SINGLE = 'server';
  *   cluster in Kubernetes as `discoverPods`.
  */
 export async function connectCluster(
-  choice: ClusterChoice,
+  choice: ClusterSelection,
   config: ClusterList | undefined,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
   signal?: AbortSignal,
 ): Promise<ConnectedCluster> {
   const auth =
-    choice.login === undefined ? choice.auth : (await import('../config/logins.ts')).parseLogin(choice.login, cwd);
-  const cluster = await chosenCluster({ ...choice, ...defined({ auth }) }, config, env, cwd, signal);
-  const namespace = (choice.namespace ?? readVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
+    choice.login === undefined
+      ? choice.auth
+      : (await import('../config/logins.ts')).parseLoginOption(choice.login, cwd);
+  const cluster = await chosenCluster({ ...choice, ...omitUndefined({ auth }) }, config, env, cwd, signal);
+  const namespace = (choice.namespace ?? readVaultVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
   // It goes into titles and records: nothing that was given in the wrong place may get there.
   if (namespace.split('/').some((part) => part !== '' && (!NAME.test(part) || isSecretLike(part)))) {
     throw new QuorateError('usage', 'invalid namespace name', {
@@ -58,13 +66,13 @@ export async function connectCluster(
 }
 
 async function chosenCluster(
-  choice: ClusterChoice,
+  choice: ClusterSelection,
   config: ClusterList | undefined,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
   signal: AbortSignal | undefined,
 ): Promise<ConnectedCluster> {
-  const policy = config?.policy ?? DEFAULT_POLICY;
+  const policy = config?.policy ?? DEFAULT_CEREMONY_POLICY;
   const given = choice.auth ?? { method: 'token' };
   if (choice.address !== undefined) {
     if (choice.cluster !== undefined || choice.peer !== undefined) {
@@ -73,12 +81,17 @@ async function chosenCluster(
         '--address cannot be combined with --cluster or --peer, which select from quorate.yaml',
       );
     }
-    const peers = [choice.address].flat().map((address) => connectPeer(singleServer(address, choice, env, cwd)));
-    return { name: SINGLE, policy, auth: given, peers };
+    const peers = [choice.address]
+      .flat()
+      .map((address) => connectPeer(resolveServerSettings(address, choice, env, cwd)));
+    return { name: ADHOC_CLUSTER_NAME, policy, auth: given, peers };
   }
-  const surrounding = addressFromEnvironment(env);
+  const surrounding = readAddressVariable(env);
   // Records of ceremonies on a server that no config describes have its name.
-  const isDescribed = choice.cluster !== SINGLE || config?.clusters[SINGLE] !== undefined || surrounding === undefined;
+  const isDescribed =
+    choice.cluster !== ADHOC_CLUSTER_NAME ||
+    config?.clusters[ADHOC_CLUSTER_NAME] !== undefined ||
+    surrounding === undefined;
   if (config !== undefined && isDescribed) {
     const { chooseCluster } = await import('../config/config.ts');
     const matching = surrounding === undefined ? [] : findClustersAt(config.clusters, [surrounding.address]);
@@ -88,7 +101,7 @@ async function chosenCluster(
     );
     const isNamed = choice.cluster !== undefined || choice.peer !== undefined;
     const auth = choice.auth ?? cluster.auth;
-    const own = { ...certificateOf(auth), ...homeOf(choice) };
+    const own = { ...pickClientCertificate(auth), ...pickHomeNamespace(choice) };
     const near = matching.includes(name) ? surrounding?.address : undefined;
     const { kubernetes } = cluster;
     const route = chooseProxy(env, choice.isDirect === true || kubernetes !== undefined ? 'none' : cluster.proxy);
@@ -99,18 +112,18 @@ async function chosenCluster(
             await import('./connect-cluster/kubernetes.ts')
           ).listPodPeers(kubernetes, env, [auth, cluster.auth], signal);
     const peers = choosePeers(all, choice.peer).map((peer) =>
-      connectPeer({ ...settingsOf(peer, cluster, env, near), ...route, ...own }),
+      connectPeer({ ...resolvePeerSettings(peer, cluster, env, near), ...route, ...own }),
     );
     const passedOver = isNamed || near !== undefined ? undefined : surrounding?.variable;
-    return { name, policy, auth, config: { ...cluster, peers: all }, peers, ...defined({ passedOver }) };
+    return { name, policy, auth, config: { ...cluster, peers: all }, peers, ...omitUndefined({ passedOver }) };
   }
-  if (surrounding === undefined || (choice.cluster ?? SINGLE) !== SINGLE) {
+  if (surrounding === undefined || (choice.cluster ?? ADHOC_CLUSTER_NAME) !== ADHOC_CLUSTER_NAME) {
     throw new QuorateError('cluster-unknown', 'no cluster specified, and no quorate.yaml in the current folder', {
-      hint: `Create a quorate.yaml, pass --config or --address, or set ${cliVariable('ADDR')}.`,
+      hint: `Create a quorate.yaml, pass --config or --address, or set ${getVaultVariableName('ADDR')}.`,
     });
   }
-  const settings = { ...settingsFor(surrounding.address, env), ...chooseProxy(env), ...flags(choice, cwd) };
-  return { name: SINGLE, policy, auth: given, peers: [connectPeer(settings)] };
+  const settings = { ...readPeerSettingsFromEnv(surrounding.address, env), ...chooseProxy(env), ...flags(choice, cwd) };
+  return { name: ADHOC_CLUSTER_NAME, policy, auth: given, peers: [connectPeer(settings)] };
 }
 
 /** Returns the names of the clusters that have a peer at each of these addresses. */
@@ -121,9 +134,9 @@ export function findClustersAt(clusters: Config['clusters'], addresses: readonly
 }
 
 /** How to reach a server that no config describes. @throws QuorateError `usage`, `environment-hostile`. */
-export function singleServer(
+export function resolveServerSettings(
   address: string,
-  choice: ClusterChoice,
+  choice: ClusterSelection,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
 ): PeerSettings {
@@ -134,24 +147,24 @@ export function singleServer(
       hint: "Use a URL such as https://vault.example:8200. If the value is a token or a share, treat it as compromised: it is in your shell's history.",
     });
   }
-  return { ...settingsFor(address, env), ...chooseProxy(env), ...flags(choice, cwd) };
+  return { ...readPeerSettingsFromEnv(address, env), ...chooseProxy(env), ...flags(choice, cwd) };
 }
 
-function flags(choice: ClusterChoice, cwd: string): Partial<PeerSettings> {
+function flags(choice: ClusterSelection, cwd: string): Partial<PeerSettings> {
   return {
     ...(choice.ca === undefined ? {} : { ca: resolve(cwd, choice.ca) }),
-    ...defined({ pin: choice.pin }),
-    ...(choice.auth === undefined ? {} : certificateOf(choice.auth)),
-    ...homeOf(choice),
+    ...omitUndefined({ pin: choice.pin }),
+    ...(choice.auth === undefined ? {} : pickClientCertificate(choice.auth)),
+    ...pickHomeNamespace(choice),
   };
 }
 
-function homeOf({ homeNamespace }: ClusterChoice): Pick<PeerSettings, 'namespace'> {
-  return defined({ namespace: homeNamespace });
+function pickHomeNamespace({ homeNamespace }: ClusterSelection): Pick<PeerSettings, 'namespace'> {
+  return omitUndefined({ namespace: homeNamespace });
 }
 
 /** A login by certificate is good only with connections that show it, renewals too. */
-function certificateOf(auth: AuthSettings): Pick<PeerSettings, 'clientCertificate' | 'clientKey'> {
+function pickClientCertificate(auth: AuthSettings): Pick<PeerSettings, 'clientCertificate' | 'clientKey'> {
   if (auth.method !== 'cert' || auth.certificate === undefined || auth.key === undefined) return {};
   return { clientCertificate: auth.certificate, clientKey: auth.key };
 }
@@ -169,7 +182,7 @@ function choosePeers(peers: readonly PeerConfig[], names: readonly string[] | un
  * A peer as `quorate.yaml` describes it. What that leaves open the environment says, where it names a peer of the same
  * cluster: `surrounding`.
  */
-function settingsOf(
+function resolvePeerSettings(
   peer: PeerConfig & { readonly pod?: PodSettings },
   cluster: ClusterConfig,
   env: Readonly<Record<string, string | undefined>>,
@@ -177,18 +190,18 @@ function settingsOf(
 ): PeerSettings {
   const { name, address, pin, pod, 'server-name': serverName } = peer;
   const { ca, 'client-certificate': clientCertificate, 'client-key': clientKey, namespace } = cluster;
-  const near = surrounding === undefined ? undefined : settingsFor(surrounding, env);
+  const near = surrounding === undefined ? undefined : readPeerSettingsFromEnv(surrounding, env);
   const trust = ca !== undefined ? { ca } : pin !== undefined ? {} : pick(near, ['ca', 'authorities']);
   const shown = clientCertificate ?? clientKey;
   return {
-    ...limitsFrom(env),
+    ...readTimeoutSettings(env),
     ...(surrounding !== undefined && isSameAddress(surrounding, address) ? pick(near, ['serverName']) : {}),
     ...(shown === undefined ? pick(near, ['clientCertificate', 'clientKey']) : {}),
     ...pick(near, ['namespace']),
     ...trust,
     name,
     address,
-    ...defined({ pin, pod, serverName, clientCertificate, clientKey, namespace }),
+    ...omitUndefined({ pin, pod, serverName, clientCertificate, clientKey, namespace }),
   };
 }
 
@@ -202,7 +215,7 @@ function pick(settings: PeerSettings | undefined, keys: readonly (keyof PeerSett
 export interface ConnectedCluster {
   readonly name: string;
   readonly peers: readonly Peer[];
-  readonly policy: Policy;
+  readonly policy: CeremonyPolicy;
   /** How to log in there. */
   readonly auth: AuthSettings;
   /** The namespace that the options, else the environment, name. */
@@ -214,7 +227,7 @@ export interface ConnectedCluster {
 }
 
 /** Which cluster, and which peers of it, the options of a command name. */
-export interface ClusterChoice {
+export interface ClusterSelection {
   readonly cluster?: string;
   readonly peer?: readonly string[];
   /** A single server that no config describes, or the peers of one cluster. */
@@ -227,7 +240,7 @@ export interface ClusterChoice {
   readonly homeNamespace?: string;
   /** Connects to a described cluster without its forward proxy. */
   readonly isDirect?: boolean;
-  /** How to log in, in place of what `quorate.yaml` says of the cluster: as `parseLogin` reads it, or read already. */
+  /** How to log in, in place of what `quorate.yaml` says of the cluster: as `parseLoginOption` reads it, or read already. */
   readonly login?: string;
   readonly auth?: AuthSettings;
 }

@@ -2,25 +2,25 @@ import { homedir } from 'node:os';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AuthSettings } from '../config/logins.ts';
-import type { Config, Policy } from '../config/config.ts';
-import type { Unwritten } from './connect-cluster/unwritten.ts';
+import type { Config, CeremonyPolicy } from '../config/config.ts';
+import type { ConfigDraft } from './connect-cluster/unwritten.ts';
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
-import type { Job, JobRequest } from '../core/programs/job.ts';
-import type { Programs } from '../core/programs/programs.ts';
-import type { TakeSignals } from './process-guard.ts';
+import type { ChildJob, ChildJobOptions } from '../core/programs/job.ts';
+import type { ExternalPrograms } from '../core/programs/programs.ts';
+import type { SignalInterceptor } from './process-guard.ts';
 import type { SecretOutput } from './terminal/secret-output.ts';
-import type { Format, Output, Prompts } from './terminal/terminal.ts';
+import type { OutputFormat, CommandOutput, Prompts } from './terminal/terminal.ts';
 import { isQuorateError } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
-import type { HeldLogin } from '../vault/login/held.ts';
-import { MAX_TYPED_PASSWORDS, type Surroundings } from '../vault/login/method.ts';
-import type { ClusterLogin, Login } from '../vault/login/outcome.ts';
-import type { Entered } from '../vault/namespace.ts';
+import type { CachedLogin } from '../vault/login/held.ts';
+import { MAX_PASSWORD_ATTEMPTS, type LoginEnvironment } from '../vault/login/method.ts';
+import type { ClusterLoginResult, LoginResult } from '../vault/login/outcome.ts';
+import type { NamespacePeers } from '../vault/namespace.ts';
 import type { Peer } from '../vault/peer.ts';
-import type { ConnectedCluster, ClusterChoice } from './connect-cluster.ts';
+import type { ConnectedCluster, ClusterSelection } from './connect-cluster.ts';
 
 /** The world outside, as `main` was given it. */
-export interface Streams {
+export interface ProcessIo {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
   readonly stdin: NodeJS.ReadStream;
@@ -29,11 +29,11 @@ export interface Streams {
   /** Aborted by the first SIGINT, SIGTERM or SIGHUP. */
   readonly signal: AbortSignal;
   /** Takes all signals for a command that runs a program, until what it returns is called. */
-  readonly takeSignals?: TakeSignals;
+  readonly takeSignals?: SignalInterceptor;
 }
 
-interface LoginOptions extends Pick<Surroundings, 'refusals'> {
-  /** Saves a request: a token that is at hand is not looked up first (see `Surroundings` in vault/login). */
+interface LoginOptions extends Pick<LoginEnvironment, 'refusals'> {
+  /** Saves a request: a token that is at hand is not looked up first (see `LoginEnvironment` in vault/login). */
   readonly unchecked?: boolean;
   /** A token that quorate made is not revoked when the command ends: something hangs on it that outlives the command. */
   readonly lasting?: boolean;
@@ -43,63 +43,63 @@ interface LoginOptions extends Pick<Surroundings, 'refusals'> {
 
 /** The administrator's login for as long as a command runs. */
 export interface CeremonyLogin {
-  readonly login: (peer: Peer) => Promise<Login>;
+  readonly login: (peer: Peer) => Promise<LoginResult>;
   /** Revokes it. @returns what names the tokens that may live on. */
   readonly end: () => Promise<readonly string[]>;
 }
 
 /** What a command runs with. Everything that touches the world outside comes from here. */
-export interface Context {
+export interface CommandContext {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
   readonly stdin: NodeJS.ReadStream;
-  readonly output: Output;
+  readonly output: CommandOutput;
   readonly prompts: Prompts;
   readonly signal: AbortSignal;
-  readonly takeSignals: TakeSignals;
+  readonly takeSignals: SignalInterceptor;
   /** `quorate.yaml`, read once; undefined where there is none. @throws as `findConfig`. */
   config(): Promise<Config | undefined>;
   /** For who writes `quorate.yaml`: `config` reads it anew afterwards. */
-  unwritten(): Promise<Unwritten>;
+  unwritten(): Promise<ConfigDraft>;
   /**
    * The cluster that the options name, else that of `quorate.yaml`, else the server of BAO_ADDR or VAULT_ADDR; says which
    * where these differ. Sends nothing yet. @throws QuorateError `cluster-unknown`, `environment-hostile`, `usage`.
    */
-  cluster(choice: ClusterChoice): Promise<ConnectedCluster>;
+  cluster(choice: ClusterSelection): Promise<ConnectedCluster>;
   /** The limits that `quorate.yaml` sets, or the default ones. */
-  policy(): Promise<Policy>;
+  policy(): Promise<CeremonyPolicy>;
   /** The peers of a cluster that another config file describes, and nothing but that file. */
   peersOf(configFile: string, cluster: string): Promise<readonly Peer[]>;
   /**
    * Logs in on a peer (default: with a token from the environment, the helper or the token file). A token that is made
    * by this is revoked when the command ends.
    */
-  login(peer: Peer, auth?: AuthSettings, options?: LoginOptions): Promise<Login>;
+  login(peer: Peer, auth?: AuthSettings, options?: LoginOptions): Promise<LoginResult>;
   /**
    * Logs in to a cluster by `logInAt`, at the peer that leads; the session goes where the leadership goes.
    * @throws QuorateError as `logInAt`; the last peer's fault when none answers.
    */
   atLeader(
     peers: readonly Peer[],
-    logInAt: (peer: Peer) => Promise<Login>,
+    logInAt: (peer: Peer) => Promise<LoginResult>,
     signal?: AbortSignal,
-  ): Promise<ClusterLogin>;
+  ): Promise<ClusterLoginResult>;
   /**
-   * The cluster's peers, and logins on them, in the root or in a namespace with a seal of its own: see `enterNamespace`.
-   * `logIn` logs in on the servers themselves.
+   * The cluster's peers, and logins on them, in the root or in a namespace with a seal of its own: see `scopePeersToNamespace`.
+   * `logInToCluster` logs in on the servers themselves.
    */
-  enter(cluster: ConnectedCluster, logIn: CeremonyLogin['login'], namespace?: string): Promise<Entered>;
+  enter(cluster: ConnectedCluster, logIn: CeremonyLogin['login'], namespace?: string): Promise<NamespacePeers>;
   /** A login on the peers of a cluster that is made once, and revoked by `end` where quorate itself logged in for it. */
   heldLogin(cluster: ConnectedCluster): CeremonyLogin;
   /**
    * The environment of a program of the user's: this one's, without what quorate logs in with (unless `keepToken`): see
-   * `programEnvironment`.
+   * `buildProgramEnvironment`.
    */
   programEnvironment(keepToken?: boolean): Promise<Record<string, string>>;
   /** Runs a program of the user's, with this one's standard streams. @throws QuorateError `program-missing` (126, 127). */
-  startJob(request: JobRequest): Promise<Job>;
+  startJob(request: ChildJobOptions): Promise<ChildJob>;
   /** gpg, ssh-keygen and what runs them, loaded at the first call. */
-  programs(): Promise<Programs>;
+  programs(): Promise<ExternalPrograms>;
   /** OpenPGP with keys in files, loaded at the first call. */
   openpgp(): Promise<OpenPgp>;
   /** Standard output, or another open descriptor, for a secret: never a terminal, but where somebody asked for that. */
@@ -112,9 +112,9 @@ export interface Context {
 
 /** Builds the context of one command. Adapters are loaded when a command first asks for them. */
 export async function createContext(
-  streams: Streams,
-  options: { readonly format: Format; readonly config?: string },
-): Promise<Context> {
+  streams: ProcessIo,
+  options: { readonly format: OutputFormat; readonly config?: string },
+): Promise<CommandContext> {
   const { env, cwd, signal } = streams;
   const { format } = options;
   const [{ createOutput }, { createPrompts }] = await Promise.all([
@@ -132,7 +132,7 @@ export async function createContext(
   const connected: Peer[] = [];
   const ends: (() => void)[] = [];
   const clusters: (readonly Peer[])[] = [];
-  const logins: { readonly login: Login; readonly peers: readonly Peer[] }[] = [];
+  const logins: { readonly login: LoginResult; readonly peers: readonly Peer[] }[] = [];
   const unwrapped = new Map<string, Secret>();
   /** The variables that held what somebody was logged in with. */
   const spent = new Set<string>();
@@ -144,8 +144,8 @@ export async function createContext(
     peer: Peer,
     auth: AuthSettings,
     { unchecked = false, signal: cancel, refusals }: LoginOptions = {},
-  ): Promise<Login> => {
-    const { login } = await import('../vault/login/login.ts');
+  ): Promise<LoginResult> => {
+    const { loginToPeer } = await import('../vault/login/login.ts');
     if (auth.method === 'jwt' && auth.variable !== undefined) spent.add(auth.variable);
     let passwordCount = 0;
     const password = async (): Promise<Secret> => {
@@ -160,9 +160,9 @@ export async function createContext(
     const home = env['HOME'] ?? homedir();
     for (;;) {
       try {
-        return await login(peer, auth, { env, home, signal: heard, password, unchecked, unwrapped, refusals });
+        return await loginToPeer(peer, auth, { env, home, signal: heard, password, unchecked, unwrapped, refusals });
       } catch (error) {
-        if (!isQuorateError(error, 'denied') || passwordCount === 0 || passwordCount >= MAX_TYPED_PASSWORDS)
+        if (!isQuorateError(error, 'denied') || passwordCount === 0 || passwordCount >= MAX_PASSWORD_ATTEMPTS)
           throw error;
         context.output.warn(error.message);
       }
@@ -173,7 +173,7 @@ export async function createContext(
     clusters.push(cluster.peers);
     return cluster;
   };
-  const context: Context = {
+  const context: CommandContext = {
     env,
     cwd,
     signal,
@@ -188,7 +188,7 @@ export async function createContext(
     config: () => (config ??= readConfig(cwd, options.config, output)),
     unwritten: async () => {
       config = undefined;
-      return (await import('./connect-cluster/unwritten.ts')).unwritten(env, cwd, options.config, keep, signal);
+      return (await import('./connect-cluster/unwritten.ts')).createConfigDraft(env, cwd, options.config, keep, signal);
     },
     cluster: async (choice) => {
       const { connectCluster } = await import('./connect-cluster.ts');
@@ -199,7 +199,8 @@ export async function createContext(
       }
       return cluster;
     },
-    policy: async () => (await context.config())?.policy ?? (await import('./connect-cluster.ts')).DEFAULT_POLICY,
+    policy: async () =>
+      (await context.config())?.policy ?? (await import('./connect-cluster.ts')).DEFAULT_CEREMONY_POLICY,
     peersOf: async (configFile, cluster) => {
       const [{ connectCluster }, { loadConfig }] = await Promise.all([
         import('./connect-cluster.ts'),
@@ -218,23 +219,23 @@ export async function createContext(
       return made;
     },
     atLeader: async (peers, logInAt, cancel = signal) =>
-      (await import('../vault/login/at-leader.ts')).logInAtLeader(peers, logInAt, cancel),
+      (await import('../vault/login/at-leader.ts')).loginAtActiveNode(peers, logInAt, cancel),
     enter: async (cluster, logIn, namespace = '') => {
-      const { enterNamespace } = await import('../vault/namespace.ts');
-      const entered = enterNamespace(cluster.peers, namespace, { home: cluster.config?.namespace ?? '', logIn });
+      const { scopePeersToNamespace } = await import('../vault/namespace.ts');
+      const entered = scopePeersToNamespace(cluster.peers, namespace, { home: cluster.config?.namespace ?? '', logIn });
       connected.push(...entered.peers);
       return entered;
     },
     heldLogin: ({ peers, auth }) => {
-      const make = (peer: Peer): Promise<Login> => logIn(peer, auth);
+      const make = (peer: Peer): Promise<LoginResult> => logIn(peer, auth);
       // A token that somebody else made is theirs to revoke.
       if (auth.method === 'token' || auth.method === 'token-file') {
         return { login: make, end: () => Promise.resolve([]) };
       }
-      let held: HeldLogin | undefined;
+      let held: CachedLogin | undefined;
       return {
         login: async (peer) => {
-          const { HeldLogin: Held } = await import('../vault/login/held.ts');
+          const { CachedLogin: Held } = await import('../vault/login/held.ts');
           return (held ??= new Held(make)).login(peer);
         },
         end: () => held?.end(peers) ?? Promise.resolve([]),
@@ -242,16 +243,16 @@ export async function createContext(
     },
     takeSignals: streams.takeSignals ?? (() => () => undefined),
     programEnvironment: async (keepToken) =>
-      (await import('../core/programs/program-environment.ts')).programEnvironment(
+      (await import('../core/programs/program-environment.ts')).buildProgramEnvironment(
         env,
         keepToken === true ? undefined : spent,
       ),
     startJob: async (request) => {
-      const { underCallersUmask } = await import('../core/programs/program-environment.ts');
-      const { startJob } = await import('../core/programs/job.ts');
-      return underCallersUmask(env, () => startJob(request));
+      const { withCallerUmask } = await import('../core/programs/program-environment.ts');
+      const { startChildJob } = await import('../core/programs/job.ts');
+      return withCallerUmask(env, () => startChildJob(request));
     },
-    programs: async () => (await import('../core/programs/programs.ts')).loadPrograms(env),
+    programs: async () => (await import('../core/programs/programs.ts')).loadExternalPrograms(env),
     openpgp: async () => (await import('../core/openpgp/keys.ts')).openPgp,
     secretOutput: async (descriptor, options) =>
       (await import('./terminal/secret-output.ts')).createSecretOutput(descriptor, options),
@@ -261,8 +262,8 @@ export async function createContext(
     close: async () => {
       try {
         if (logins.length > 0) {
-          const { endLogins } = await import('../vault/login/held.ts');
-          for (const left of await endLogins(logins.splice(0))) {
+          const { revokeLoginTokens } = await import('../vault/login/held.ts');
+          for (const left of await revokeLoginTokens(logins.splice(0))) {
             output.warn(
               `could not confirm that quorate's own token was revoked; it may work until it expires. Accessor: ${left}`,
             );
@@ -278,7 +279,7 @@ export async function createContext(
   return context;
 }
 
-async function readConfig(cwd: string, named: string | undefined, output: Output): Promise<Config | undefined> {
+async function readConfig(cwd: string, named: string | undefined, output: CommandOutput): Promise<Config | undefined> {
   // Without a file there is nothing to check, and the checker need not be loaded.
   if (named === undefined && !existsSync(join(cwd, 'quorate.yaml'))) {
     if (existsSync(join(cwd, 'quorate.yml'))) {

@@ -1,11 +1,11 @@
 import type { Finding } from '../core/finding.ts';
-import { hangingLines, wrapLines } from '../core/layout.ts';
-import type { Paint } from './terminal/terminal.ts';
+import { wrapWithHangingIndent, wrapLines } from '../core/layout.ts';
+import type { TextColours } from './terminal/terminal.ts';
 
 const INDENT = ' '.repeat(9);
 
 /** Findings as people read them: what is wrong first to catch the eye, then how to mend it. */
-export function findingLines(findings: readonly Finding[], paint: Paint): string[] {
+export function renderFindings(findings: readonly Finding[], paint: TextColours): string[] {
   const words = {
     ok: paint.good('ok     '),
     note: paint.dim('note   '),
@@ -15,6 +15,6 @@ export function findingLines(findings: readonly Finding[], paint: Paint): string
   };
   return findings.flatMap(({ severity, code, subject = code, message, fix }) => {
     const fixLines = fix === undefined ? [] : wrapLines(fix, 80, INDENT);
-    return [...hangingLines(`${words[severity]}  `, `${subject}: ${message}`), ...fixLines];
+    return [...wrapWithHangingIndent(`${words[severity]}  `, `${subject}: ${message}`), ...fixLines];
   });
 }

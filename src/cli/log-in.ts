@@ -1,11 +1,11 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import type { AuthSettings } from '../config/logins.ts';
-import type { Context } from './context.ts';
-import type { ClusterLogin } from '../vault/login/outcome.ts';
-import type { ClusterChoice } from './connect-cluster.ts';
+import type { CommandContext } from './context.ts';
+import type { ClusterLoginResult } from '../vault/login/outcome.ts';
+import type { ClusterSelection } from './connect-cluster.ts';
 
 interface LogInOptions {
-  /** As `LoginOptions` of the context. */
+  /** As `DatabaseTimeouts` of the context. */
   readonly unchecked: boolean;
   readonly lasting?: boolean;
   /** In place of what the choice or `quorate.yaml` says. */
@@ -16,8 +16,12 @@ interface LogInOptions {
  * Logs in to the cluster that is chosen, at the peer that leads. The session is closed when the command has ended.
  * @throws QuorateError as `Context.cluster`, `Context.login` and `Context.atLeader`.
  */
-export async function logIn(context: Context, choice: ClusterChoice, options: LogInOptions): Promise<ClusterLogin> {
-  const { peers, auth } = await context.cluster({ ...choice, ...defined({ auth: options.auth }) });
+export async function logInToCluster(
+  context: CommandContext,
+  choice: ClusterSelection,
+  options: LogInOptions,
+): Promise<ClusterLoginResult> {
+  const { peers, auth } = await context.cluster({ ...choice, ...omitUndefined({ auth: options.auth }) });
   const login = await context.atLeader(peers, (peer) => context.login(peer, auth, options));
   context.atEnd(() => {
     login.session.close();

@@ -1,7 +1,7 @@
-import { main, reportUnsaid } from './command-table.ts';
-import { guardProcess } from './process-guard.ts';
+import { main, reportOutputFailure } from './command-table.ts';
+import { hardenProcess } from './process-guard.ts';
 
-const { signal, refusal, takeSignals } = guardProcess(process);
+const { signal, refusal, takeSignals } = hardenProcess(process);
 
 /** Whether something that was to be said could not be written. */
 let unsaid = false;
@@ -26,7 +26,7 @@ const stderr = openedOnce(
 const stdout = openedOnce(
   () => process.stdout,
   (error) => {
-    void reportUnsaid(error, stderr());
+    void reportOutputFailure(error, stderr());
   },
 );
 if (refusal !== undefined) {

@@ -1,16 +1,16 @@
 import { Secret } from '../core/secret.ts';
-import { chooseMaskOutput, renderMasks } from '../credentials/mask.ts';
-import type { Context } from './context.ts';
+import { chooseMaskDescriptor, renderGithubMaskCommands } from '../credentials/mask.ts';
+import type { CommandContext } from './context.ts';
 
 /** Returns a function that masks values in GitHub's log, and throws QuorateError `file-invalid` if it cannot write. */
-export function createMasker(context: Context): (secrets: readonly string[]) => Promise<void> {
-  const descriptor = chooseMaskOutput(context.env);
+export function createMasker(context: CommandContext): (secrets: readonly string[]) => Promise<void> {
+  const descriptor = chooseMaskDescriptor(context.env);
   if (typeof descriptor === 'string') {
     context.output.warn(`secrets are not masked: ${descriptor}`);
     return () => Promise.resolve();
   }
   return async (secrets) => {
-    const commands = Secret.fromText(renderMasks(secrets));
+    const commands = Secret.fromText(renderGithubMaskCommands(secrets));
     try {
       await (await context.secretOutput(descriptor)).write(commands);
     } finally {

@@ -1,5 +1,5 @@
 /** The options that `exec` and `db exec` declare alike. `runProgram` reads them. */
-export const programOptions = {
+export const childProgramOptions = {
   'drain': {
     value: 'TIME',
     description:

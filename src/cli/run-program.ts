@@ -1,23 +1,23 @@
 import { resolve } from 'node:path';
-import { defined } from '../core/defined.ts';
-import { durationOption } from '../core/duration.ts';
+import { omitUndefined } from '../core/defined.ts';
+import { parseDurationOption } from '../core/duration.ts';
 import { QuorateError, rethrowBug } from '../core/errors.ts';
-import { fileSink } from '../core/files/sink.ts';
-import { exitStatus } from '../core/programs/job.ts';
-import { inheritedDescriptors } from '../core/programs/program-environment.ts';
+import { createFileSink } from '../core/files/sink.ts';
+import { toShellExitStatus } from '../core/programs/job.ts';
+import { listInheritedDescriptors } from '../core/programs/program-environment.ts';
 import { Secret } from '../core/secret.ts';
-import type { Provider } from '../credentials/credential.ts';
+import type { CredentialProvider } from '../credentials/credential.ts';
 import { buildEnvironment } from '../credentials/environment.ts';
-import { JobLogin } from '../credentials/login.ts';
+import { JobAuthenticator } from '../credentials/login.ts';
 import { PrivateFolder } from '../credentials/private-folder.ts';
 import type { ProviderContext } from '../credentials/provider-context.ts';
-import { type RunRequest, type RunResult, runWithCredentials } from '../credentials/runner.ts';
-import { failedRevocations, type ReplacementPolicy } from '../credentials/slot.ts';
-import type { ClusterChoice } from './connect-cluster.ts';
-import type { Context } from './context.ts';
+import { type CredentialRunRequest, type CredentialRunResult, runWithCredentials } from '../credentials/runner.ts';
+import { listFailedRevocations, type CredentialReplacementPolicy } from '../credentials/slot.ts';
+import type { ClusterSelection } from './connect-cluster.ts';
+import type { CommandContext } from './context.ts';
 
 /** The options that the commands which run a program have in common. */
-export interface ProgramOptions extends ClusterChoice {
+export interface ExecCommandOptions extends ClusterSelection {
   readonly 'drain'?: string;
   readonly 'token-ttl'?: string;
   readonly 'revoke-timeout'?: string;
@@ -30,25 +30,25 @@ export interface ProgramOptions extends ClusterChoice {
 }
 
 /** The context of providers that a command creates. */
-export interface ProgramContext extends ProviderContext {
+export interface ExecProviderContext extends ProviderContext {
   /** Aborted when the run is cancelled or over. */
   readonly signal: AbortSignal;
   /** Registers work for the time after all credentials are revoked. */
   readonly atEnd: (work: () => Promise<void>) => void;
 }
 
-interface ProgramRequest extends Pick<ReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
+interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
   readonly command: readonly string[];
   /** Called after the login. */
-  readonly providers: readonly ((context: ProgramContext) => Provider | Promise<Provider>)[];
+  readonly providers: readonly ((context: ExecProviderContext) => CredentialProvider | Promise<CredentialProvider>)[];
   /** Variables that hold no credential. */
   readonly plain?: ReadonlyMap<string, string>;
-  readonly receipt?: (result: RunResult) => object;
-  /** As in `JobRequest`. */
+  readonly receipt?: (result: CredentialRunResult) => object;
+  /** As in `ChildJobOptions`. */
   readonly capture?: number;
   /** Runs after the program has exited, with its environment. */
   readonly afterExit?: (
-    ...run: [...Parameters<NonNullable<RunRequest['afterExit']>>, Record<string, string>]
+    ...run: [...Parameters<NonNullable<CredentialRunRequest['afterExit']>>, Record<string, string>]
   ) => Promise<void>;
 }
 
@@ -63,11 +63,15 @@ const GITHUB_KILL_AFTER_MS = 4_000;
  * @returns the program's exit status, or 125 if a revocation was not confirmed.
  * @throws QuorateError `usage`; as the login and `runWithCredentials`.
  */
-export async function runProgram(context: Context, options: ProgramOptions, request: ProgramRequest): Promise<number> {
+export async function runProgram(
+  context: CommandContext,
+  options: ExecCommandOptions,
+  request: ProgramRequest,
+): Promise<number> {
   const { command, plain, capture, afterExit } = request;
   const { warn, say } = context.output;
   const durationMs = (name: 'drain' | 'token-ttl' | 'revoke-timeout' | 'watch-interval'): number | undefined =>
-    options[name] === undefined ? undefined : durationOption(name, options[name], '30s or 2m', 1) * 1000;
+    options[name] === undefined ? undefined : parseDurationOption(name, options[name], '30s or 2m', 1) * 1000;
   const policy = {
     onExpiry: request.onExpiry,
     reloadSignal: request.reloadSignal,
@@ -77,7 +81,7 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
   const [tokenTtlMs, revokeTimeoutMs = 60_000] = [durationMs('token-ttl'), durationMs('revoke-timeout')];
   if (command.length === 0) throw new QuorateError('usage', 'no program to run was given after --');
 
-  const sink = options.receipt === undefined ? undefined : await fileSink(resolve(context.cwd, options.receipt));
+  const sink = options.receipt === undefined ? undefined : await createFileSink(resolve(context.cwd, options.receipt));
   const cancelling = new AbortController();
   const cleanUps: (() => Promise<void>)[] = [];
   let hasReceipt = false;
@@ -86,7 +90,7 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
     cleanUps.push(() => login.close());
     let folder: Promise<PrivateFolder> | undefined;
     cleanUps.push(async () => (await folder?.catch(() => undefined))?.remove());
-    const run: ProgramContext = {
+    const run: ExecProviderContext = {
       login,
       folder: () => (folder ??= PrivateFolder.make(context.env, warn)),
       idempotencyKey: options['idempotency-key'],
@@ -114,8 +118,8 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
           ignored.add(name);
         });
         const input = credentials.find((credential) => credential.input !== undefined)?.input;
-        const descriptors = inheritedDescriptors(context.env, options.login);
-        const job = { command, env, cwd: context.cwd, descriptors, ...defined({ input, capture }) };
+        const descriptors = listInheritedDescriptors(context.env, options.login);
+        const job = { command, env, cwd: context.cwd, descriptors, ...omitUndefined({ input, capture }) };
         return (guard) => context.startJob({ ...job, guard });
       },
       mask: async (secrets) => mask?.(secrets),
@@ -126,7 +130,7 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
       warn,
       say,
     });
-    const failed = failedRevocations(result.reports);
+    const failed = listFailedRevocations(result.reports);
     for (const line of failed.flatMap(({ left }) => left)) warn(line);
     hasReceipt = true;
     await sink
@@ -136,7 +140,7 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
         // The program's result and the revocations stand.
         warn(`the receipt could not be written: ${error.message}`);
       });
-    return failed.length === 0 ? exitStatus(result.program) : EXEC_FAILED;
+    return failed.length === 0 ? toShellExitStatus(result.program) : EXEC_FAILED;
   } finally {
     cancelling.abort();
     for (const cleanUp of cleanUps.toReversed()) await cleanUp();
@@ -144,11 +148,11 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
   }
 }
 
-/** All logins of a run share the cluster's connections, and `JobLogin` revokes them. */
-async function openLogin(context: Context, choice: ClusterChoice): Promise<JobLogin> {
+/** All logins of a run share the cluster's connections, and `JobAuthenticator` revokes them. */
+async function openLogin(context: CommandContext, choice: ClusterSelection): Promise<JobAuthenticator> {
   const { peers, auth } = await context.cluster(choice);
   const options = { unchecked: true, lasting: true, refusals: new Map() };
-  const logIn = (signal?: AbortSignal): ReturnType<Context['atLeader']> =>
+  const logIn = (signal?: AbortSignal): ReturnType<CommandContext['atLeader']> =>
     context.atLeader(peers, (peer) => context.login(peer, auth, { ...options, signal }), signal);
-  return new JobLogin(await logIn(), logIn, context.output.warn);
+  return new JobAuthenticator(await logIn(), logIn, context.output.warn);
 }

@@ -1,22 +1,22 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { EXIT, isQuorateError } from '../core/errors.ts';
-import { applyChanges, type ApplyOptions } from '../vault/setup/apply.ts';
-import type { Change } from '../vault/setup/changes.ts';
-import { type Leftover, removeLeftovers } from '../vault/setup/leftovers.ts';
-import type { Session } from '../vault/peer.ts';
-import { agree, changeLines, changesSummary } from './changes.ts';
-import type { Context } from './context.ts';
+import { applyResourceChanges, type ApplyChangesOptions } from '../vault/setup/apply.ts';
+import type { ResourceChange } from '../vault/setup/changes.ts';
+import { type StaleResource, deleteStaleResources } from '../vault/setup/leftovers.ts';
+import type { PeerSession } from '../vault/peer.ts';
+import { requireConfirmation, renderChange, summariseChanges } from './changes.ts';
+import type { CommandContext } from './context.ts';
 
 /** One server or namespace of a setup, and how it differs from the file. */
 export interface SetupTarget {
   /** Labels the target's output in a setup with several targets. */
   readonly node?: string;
-  readonly session: Session;
-  readonly changes: readonly Change[];
-  readonly leftovers: readonly Leftover[];
-  /** Receives the paths that will be written or deleted, after the confirmation: see `announceSetup`. */
+  readonly session: PeerSession;
+  readonly changes: readonly ResourceChange[];
+  readonly leftovers: readonly StaleResource[];
+  /** Receives the paths that will be written or deleted, after the confirmation: see `recordPlannedSetupChanges`. */
   readonly announce: (paths: readonly string[]) => Promise<void>;
-  readonly also?: ApplyOptions['also'];
+  readonly also?: ApplyChangesOptions['also'];
 }
 
 interface SetupRun {
@@ -41,8 +41,8 @@ interface SetupRun {
  * Runs a search for leftovers. A token that may write everything in the file may still lack `list`, which is a warning.
  * @param what names the objects searched for, in the plural.
  */
-export async function lookForLeftovers<T>(
-  { output }: Context,
+export async function findLeftoversIfPermitted<T>(
+  { output }: CommandContext,
   what: string,
   find: () => Promise<readonly T[]>,
 ): Promise<readonly T[]> {
@@ -58,18 +58,23 @@ export async function lookForLeftovers<T>(
 /**
  * Shows how the targets differ from a reviewed file and, after one confirmation, changes them to match it.
  * @returns the exit status: 5 if a check found a difference, or if manual steps are still needed.
- * @throws QuorateError as `agree`, `removeLeftovers`, `applyChanges`, `prepare` and `finish`.
+ * @throws QuorateError as `agree`, `deleteStaleResources`, `applyResourceChanges`, `prepare` and `finish`.
  */
-export async function runSetup(context: Context, run: SetupRun): Promise<number> {
+export async function runSetup(context: CommandContext, run: SetupRun): Promise<number> {
   const { output } = context;
   const { targets, again, waiting = [] } = run;
   const count = targets.flatMap(pendingPaths).length;
   const report = (applied: boolean): void => {
     const rows = targets.flatMap(({ node, changes, leftovers }) => [
-      ...changes.map(({ resource, state, lines }) => ({ ...defined({ node }), path: resource.path, state, lines })),
-      ...leftovers.map((one) => ({ ...defined({ node }), ...one, state: 'extra' })),
+      ...changes.map(({ resource, state, lines }) => ({
+        ...omitUndefined({ node }),
+        path: resource.path,
+        state,
+        lines,
+      })),
+      ...leftovers.map((one) => ({ ...omitUndefined({ node }), ...one, state: 'extra' })),
     ]);
-    const summary = changesSummary(context, { differing: count, all: rows.length, applied });
+    const summary = summariseChanges(context, { differing: count, all: rows.length, applied });
     const isWaiting = waiting.length > 0;
     const details = run.details?.();
     output.result({ changes: rows, applied, ...(isWaiting && { waiting }), ...details?.keys }, () => [
@@ -85,7 +90,7 @@ export async function runSetup(context: Context, run: SetupRun): Promise<number>
   }
   if (count > 0 || again !== undefined) {
     await run.prepare?.();
-    await agree(context, run.yes, count === 0 && again !== undefined ? again : `Apply ${count} changes?`);
+    await requireConfirmation(context, run.yes, count === 0 && again !== undefined ? again : `Apply ${count} changes?`);
     await changeTargets(context, targets);
     await run.finish?.();
   }
@@ -93,16 +98,16 @@ export async function runSetup(context: Context, run: SetupRun): Promise<number>
   return waiting.length === 0 ? EXIT.done : EXIT.unverified;
 }
 
-const differs = ({ state }: Change): boolean => state !== 'same';
+const differs = ({ state }: ResourceChange): boolean => state !== 'same';
 
 function pendingPaths({ changes, leftovers }: SetupTarget): string[] {
   return [...changes.filter(differs).map(({ resource }) => resource.path), ...leftovers.map(({ path }) => path)];
 }
 
-function showDifferences(context: Context, { node, changes, leftovers }: SetupTarget): void {
+function showDifferences(context: CommandContext, { node, changes, leftovers }: SetupTarget): void {
   const { say, paint } = context.output;
   const differences = [
-    ...changes.filter(differs).flatMap((one) => changeLines(context, one)),
+    ...changes.filter(differs).flatMap((one) => renderChange(context, one)),
     ...leftovers.flatMap(({ path, lines }) => [
       paint.strong(`${path} (not in the file)`),
       ...lines.map((line) => `  ${paint.bad(line)}`),
@@ -112,14 +117,14 @@ function showDifferences(context: Context, { node, changes, leftovers }: SetupTa
   for (const line of differences) say(node === undefined ? line : `  ${line}`);
 }
 
-async function changeTargets({ output, signal }: Context, targets: readonly SetupTarget[]): Promise<void> {
+async function changeTargets({ output, signal }: CommandContext, targets: readonly SetupTarget[]): Promise<void> {
   const sayDone = (verb: string, { node }: SetupTarget, path: string): void => {
     output.say(`${verb}  ${node === undefined ? '' : `${node}: `}${path}`);
   };
   // Removals come first: revoking access must not wait for a database, and a renamed AppRole needs the old one's role id.
   for (const target of targets) {
     await target.announce(pendingPaths(target));
-    await removeLeftovers(target.session, target.leftovers, {
+    await deleteStaleResources(target.session, target.leftovers, {
       signal,
       onDone: (path) => {
         sayDone('removed', target, path);
@@ -127,8 +132,8 @@ async function changeTargets({ output, signal }: Context, targets: readonly Setu
     });
   }
   for (const target of targets) {
-    await applyChanges(target.session, target.changes, {
-      ...defined({ also: target.also }),
+    await applyResourceChanges(target.session, target.changes, {
+      ...omitUndefined({ also: target.also }),
       signal,
       onDone: ({ resource }) => {
         sayDone('written', target, resource.path);

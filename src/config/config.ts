@@ -2,13 +2,13 @@ import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
 import { edgeSchema } from './edge.ts';
-import { kubernetesSchema, serverName } from './kubernetes.ts';
-import { authSchema, path, withAbsoluteFiles } from './logins.ts';
+import { kubernetesSchema, tlsServerNameSchema } from './kubernetes.ts';
+import { authSchema, filePathSchema, resolveAuthPaths } from './logins.ts';
 import { QuorateError } from '../core/errors.ts';
-import { readText } from '../core/files/files.ts';
-import { parseDocument } from '../core/documents/document.ts';
-import { watchSchema, withAbsolutePlaces } from './watch.ts';
-import { haveOwnNames, namespacePath, shareName, walletSchema } from './wallets.ts';
+import { readTextFile } from '../core/files/files.ts';
+import { parseYamlDocument } from '../core/documents/document.ts';
+import { watchSchema, resolveWatchPaths } from './watch.ts';
+import { hasUniqueNodeNames, namespacePathSchema, walletIdentifierSchema, createWalletSchema } from './wallets.ts';
 
 /** The name that is looked for in the working folder when no `--config` is given. */
 export const CONFIG_FILE = 'quorate.yaml';
@@ -33,7 +33,7 @@ const peer = v.strictObject({
       v.regex(/^sha256:[0-9a-f]{64}$/, 'expected sha256: followed by 64 lower-case hexadecimal digits'),
     ),
   ),
-  'server-name': v.optional(serverName),
+  'server-name': v.optional(tlsServerNameSchema),
 });
 
 const clusterEntries = v.strictObject({
@@ -49,9 +49,9 @@ const clusterEntries = v.strictObject({
     ),
   ),
   'kubernetes': v.optional(kubernetesSchema),
-  'ca': v.optional(path),
-  'client-certificate': v.optional(path),
-  'client-key': v.optional(path),
+  'ca': v.optional(filePathSchema),
+  'client-certificate': v.optional(filePathSchema),
+  'client-key': v.optional(filePathSchema),
   'proxy': v.optional(
     v.pipe(
       v.string(),
@@ -63,13 +63,13 @@ const clusterEntries = v.strictObject({
   ),
   'namespace': v.optional(v.pipe(v.string(), v.minLength(1))),
   'auth': v.optional(authSchema, { method: 'token' }),
-  'roster': v.optional(path),
+  'roster': v.optional(filePathSchema),
   /** As `quorate status` shows it: another cluster under the same addresses is then refused. */
   'cluster-id': v.optional(v.pipe(v.string(), v.uuid('expected a cluster ID, as shown by quorate status'))),
   /** Those that have seals of their own, and the rosters of their shares. */
   'namespaces': v.optional(
     v.pipe(
-      v.array(v.strictObject({ path: namespacePath, roster: v.optional(path) })),
+      v.array(v.strictObject({ path: namespacePathSchema, roster: v.optional(filePathSchema) })),
       v.check((list) => new Set(list.map((one) => one.path)).size === list.length, 'a namespace is listed twice'),
     ),
     [],
@@ -95,7 +95,7 @@ const cluster = v.pipe(
   v.transform(({ peers = [], ...rest }) => ({ peers, ...rest })),
 );
 
-const wallet = walletSchema(authSchema);
+const wallet = createWalletSchema(authSchema);
 
 const policy = v.strictObject({
   'smallest-threshold': v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 2),
@@ -114,9 +114,9 @@ export const configSchema = v.pipe(
     policy: v.optional(policy, {}),
     wallets: v.optional(
       v.pipe(
-        v.record(shareName, wallet),
+        v.record(walletIdentifierSchema, wallet),
         v.check(
-          (wallets) => haveOwnNames(wallets),
+          (wallets) => hasUniqueNodeNames(wallets),
           'two nodes would get the same policy and role names (WALLET-NODE, WALLET-NODE-operator): rename one',
         ),
       ),
@@ -127,7 +127,7 @@ export const configSchema = v.pipe(
     /** The proxies in front of each cluster that has some, by its name. */
     edge: v.optional(v.record(name, edgeSchema), {}),
     watch: v.optional(watchSchema, {}),
-    records: v.optional(path, 'records'),
+    records: v.optional(filePathSchema, 'records'),
   }),
   v.check(
     ({ clusters, edge }) => Object.keys(edge).every((key) => Object.hasOwn(clusters, key)),
@@ -142,7 +142,7 @@ export const configSchema = v.pipe(
 export type PeerConfig = v.InferOutput<typeof peer>;
 export type ClusterConfig = v.InferOutput<typeof cluster>;
 export type WalletConfig = v.InferOutput<typeof wallet>;
-export type Policy = v.InferOutput<typeof policy>;
+export type CeremonyPolicy = v.InferOutput<typeof policy>;
 
 export interface Config extends v.InferOutput<typeof configSchema> {
   /** The file it came from, and the folder that its relative paths start from. */
@@ -156,16 +156,16 @@ export interface Config extends v.InferOutput<typeof configSchema> {
  * @throws QuorateError `file-missing`, `file-invalid`, or `document-invalid` with every fault at once.
  */
 export async function loadConfig(file: string): Promise<Config> {
-  const text = await readText(file);
+  const text = await readTextFile(file);
   const folder = dirname(resolve(file));
-  const config = parseDocument(text, configSchema, { file });
+  const config = parseYamlDocument(text, configSchema, { file });
   const clusters = Object.fromEntries(
     Object.entries(config.clusters).map(([key, one]) => [key, withAbsolutePaths(one, folder)]),
   );
   const wallets = Object.fromEntries(
     Object.entries(config.wallets).map(([key, one]) => [key, { ...one, nodes: withAbsoluteLogins(one.nodes, folder) }]),
   );
-  const watch = withAbsolutePlaces(config.watch, folder);
+  const watch = resolveWatchPaths(config.watch, folder);
   const records = resolve(folder, config.records);
   return { ...config, clusters, wallets, watch, records, file: resolve(file), folder, text };
 }
@@ -202,13 +202,13 @@ function withAbsoluteLogins(nodes: WalletConfig['nodes'], folder: string): Walle
   return Object.fromEntries(
     Object.entries(nodes).map(([key, { auth, ...node }]) => [
       key,
-      auth === undefined ? node : { ...node, auth: withAbsoluteFiles(auth, folder) },
+      auth === undefined ? node : { ...node, auth: resolveAuthPaths(auth, folder) },
     ]),
   );
 }
 
 function withAbsolutePaths(cluster: ClusterConfig, folder: string): ClusterConfig {
-  const absolute = { ...cluster, auth: withAbsoluteFiles(cluster.auth, folder) };
+  const absolute = { ...cluster, auth: resolveAuthPaths(cluster.auth, folder) };
   for (const key of ['ca', 'client-certificate', 'client-key', 'roster'] as const) {
     const value = cluster[key];
     if (value !== undefined) absolute[key] = resolve(folder, value);

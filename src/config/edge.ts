@@ -1,8 +1,8 @@
 import { isIP } from 'node:net';
 import * as v from 'valibot';
-import { cidr } from '../core/cidr.ts';
-import { DURATION } from '../core/duration.ts';
-import { path } from './logins.ts';
+import { cidrSchema } from '../core/cidr.ts';
+import { DURATION_PATTERN } from '../core/duration.ts';
+import { filePathSchema } from './logins.ts';
 
 /** What `quorate.yaml` says of the proxies in front of a cluster's servers. */
 
@@ -35,7 +35,7 @@ const limit = (perMinute: number) =>
   );
 
 const oldest = (time: string) =>
-  v.optional(v.pipe(v.string(), v.regex(DURATION, 'expected a duration such as 90s, 15m or 1h30m')), time);
+  v.optional(v.pipe(v.string(), v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m')), time);
 const listName = v.pipe(
   v.string(),
   v.regex(/^(?!(?:countries|trial)$)[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
@@ -49,12 +49,12 @@ const codes = v.optional(
 
 /** Whom the proxies refuse: networks in files that something else keeps up to date. */
 const refuse = v.strictObject({
-  lists: v.optional(v.record(listName, v.strictObject({ file: path, oldest: oldest('2d') })), {}),
+  lists: v.optional(v.record(listName, v.strictObject({ file: filePathSchema, oldest: oldest('2d') })), {}),
   countries: v.optional(
     v.pipe(
       v.strictObject({
         /** In MaxMind's format. */
-        database: path,
+        database: filePathSchema,
         oldest: oldest('60d'),
         /** All others, as far as an address has a country. */
         only: codes,
@@ -121,7 +121,7 @@ export const edgeSchema = v.strictObject({
   'tls-certificate': v.optional(file),
   'tls-key': v.optional(file),
   /** Who comes, and how many nodes stand behind one address of theirs. */
-  'networks': v.optional(v.array(v.strictObject({ network: cidr, nodes: v.optional(most, 1) }))),
+  'networks': v.optional(v.array(v.strictObject({ network: cidrSchema, nodes: v.optional(most, 1) }))),
   'pods': v.optional(pods),
   'refuse': v.optional(refuse),
   'clients': v.optional(clients),

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 
 /** The name that a server's certificate must have. */
-export const serverName = v.pipe(
+export const tlsServerNameSchema = v.pipe(
   v.string(),
   v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$/, 'expected up to 253 letters, digits, dots and dashes'),
 );
@@ -19,7 +19,7 @@ export const kubernetesSchema = v.strictObject({
     v.regex(/^[\w!][\w./=!(), -]{0,999}$/, 'expected a label selector such as app.kubernetes.io/name=vault'),
   ),
   'port': v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535))),
-  'server-name': v.optional(serverName),
+  'server-name': v.optional(tlsServerNameSchema),
   'accept-plaintext': v.optional(v.boolean()),
 });
 

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
-import { isFileContent } from '../core/secret-shapes.ts';
+import { isInlineCredential } from '../core/secret-shapes.ts';
 
 const PART = '[A-Za-z0-9][A-Za-z0-9._-]{0,63}';
 const mount = v.pipe(
@@ -13,10 +13,10 @@ const mount = v.pipe(
 );
 const name = v.pipe(v.string(), v.regex(new RegExp(`^${PART}$`), 'expected only letters, digits, dots and dashes'));
 /** A setting that names a file. */
-export const path = v.pipe(
+export const filePathSchema = v.pipe(
   v.string(),
   v.minLength(1, 'expected a file path'),
-  v.check((one) => !isFileContent(one), 'expected a file path, but found a key, a certificate or a token'),
+  v.check((one) => !isInlineCredential(one), 'expected a file path, but found a key, a certificate or a token'),
 );
 const text = v.pipe(v.string(), v.regex(/^[\x21-\x7e]{1,256}$/, 'expected printable ASCII without spaces'));
 const variable = v.pipe(v.string(), v.regex(/^[A-Za-z_][A-Za-z0-9_]{0,127}$/, 'expected an environment variable name'));
@@ -32,9 +32,9 @@ const approle = v.pipe(
     'method': v.literal('approle'),
     'mount': v.optional(mount, 'approle'),
     'role-id': text,
-    'secret-id-file': v.optional(path),
+    'secret-id-file': v.optional(filePathSchema),
     /** A file with a wrapping token, which opens once. */
-    'wrapped-secret-id-file': v.optional(path),
+    'wrapped-secret-id-file': v.optional(filePathSchema),
   }),
   v.check(
     (one) => exactlyOne(one['secret-id-file'], one['wrapped-secret-id-file']),
@@ -51,7 +51,7 @@ const jwt = v.pipe(
     'github-audience': v.optional(text),
     /** A variable that holds the token, as GitLab's `id_tokens` makes. */
     'variable': v.optional(variable),
-    'file': v.optional(path),
+    'file': v.optional(filePathSchema),
   }),
   v.check(
     (one) => exactlyOne(one['github-audience'], one.variable, one.file),
@@ -66,8 +66,8 @@ const cert = v.pipe(
     /** Without one the server looks through all of them. */
     role: v.optional(name),
     /** PEM; without them the client certificate of the cluster, or of the environment. */
-    certificate: v.optional(path),
-    key: v.optional(path),
+    certificate: v.optional(filePathSchema),
+    key: v.optional(filePathSchema),
   }),
   v.check(
     (one) => (one.certificate === undefined) === (one.key === undefined),
@@ -78,13 +78,13 @@ const cert = v.pipe(
 /** How to log in: `auth` in `quorate.yaml`, and what `--login` says in one line. */
 export const authSchema = v.variant('method', [
   v.strictObject({ method: v.literal('token') }),
-  v.strictObject({ method: v.literal('token-file'), file: path }),
+  v.strictObject({ method: v.literal('token-file'), file: filePathSchema }),
   approle,
   v.strictObject({
     'method': v.literal('userpass'),
     'mount': v.optional(mount, 'userpass'),
     'username': name,
-    'password-file': v.optional(path),
+    'password-file': v.optional(filePathSchema),
   }),
   jwt,
   cert,
@@ -92,19 +92,19 @@ export const authSchema = v.variant('method', [
     method: v.literal('kubernetes'),
     mount: v.optional(mount, 'kubernetes'),
     role: name,
-    file: v.optional(path, SERVICE_ACCOUNT_TOKEN),
+    file: v.optional(filePathSchema, SERVICE_ACCOUNT_TOKEN),
   }),
 ]);
 
 export type AuthSettings = v.InferOutput<typeof authSchema>;
 export type AuthMethod = AuthSettings['method'];
 /** The settings of one method. */
-export type AuthOf<M extends AuthMethod> = Extract<AuthSettings, { readonly method: M }>;
+export type AuthMethodSettings<M extends AuthMethod> = Extract<AuthSettings, { readonly method: M }>;
 
 const FILES = ['file', 'secret-id-file', 'wrapped-secret-id-file', 'password-file', 'certificate', 'key'] as const;
 
 /** The same with its files named absolutely; relative ones start from `folder`. */
-export function withAbsoluteFiles(auth: AuthSettings, folder: string): AuthSettings {
+export function resolveAuthPaths(auth: AuthSettings, folder: string): AuthSettings {
   const absolute: Record<string, unknown> = { ...auth };
   for (const key of FILES) {
     const value = absolute[key];
@@ -118,7 +118,7 @@ export function withAbsoluteFiles(auth: AuthSettings, folder: string): AuthSetti
  * @param option by which it was given.
  * @throws QuorateError `usage`. Values are not quoted: somebody may put a secret there.
  */
-export function parseLogin(line: string, folder: string, option = '--login'): AuthSettings {
+export function parseLoginOption(line: string, folder: string, option = '--login'): AuthSettings {
   const [method = '', ...parts] = line.split(',');
   const settings: Record<string, string> = { method };
   for (const part of parts) {
@@ -131,7 +131,7 @@ export function parseLogin(line: string, folder: string, option = '--login'): Au
     settings[key] = value;
   }
   const result = v.safeParse(authSchema, settings);
-  if (result.success) return withAbsoluteFiles(result.output, folder);
+  if (result.success) return resolveAuthPaths(result.output, folder);
   const faults = result.issues.map(({ path: at, kind, message }) => {
     const own = kind === 'validation' ? message : 'missing, or not valid for this auth method';
     const [key] = at ?? [];

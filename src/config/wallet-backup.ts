@@ -4,7 +4,7 @@ import * as v from 'valibot';
 
 const path = v.pipe(v.string(), v.regex(/^[^\p{Cc}]{1,1000}$/u, 'expected a path'));
 
-export const regionName = v.pipe(
+export const regionNameSchema = v.pipe(
   v.string(),
   v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected a region name: letters, digits, dots and dashes'),
 );
@@ -36,7 +36,7 @@ const custodian = v.strictObject({
 });
 
 const copy = v.pipe(
-  v.union([path, v.strictObject({ folder: path, region: v.optional(regionName) })]),
+  v.union([path, v.strictObject({ folder: path, region: v.optional(regionNameSchema) })]),
   v.transform((one): { folder: string; region?: string | undefined } =>
     typeof one === 'string' ? { folder: one } : one,
   ),
@@ -58,7 +58,7 @@ export const backupSchema = v.pipe(
     'the threshold is larger than the number of custodians',
   ),
   v.check(
-    ({ custodians }) => areDistinct(custodians.flatMap(identitiesOf)),
+    ({ custodians }) => areDistinct(custodians.flatMap(listCustodianIdentifiers)),
     'two custodians have the same name or the same key',
   ),
 );
@@ -67,12 +67,12 @@ export type BackupConfig = v.InferOutput<typeof backupSchema>;
 export type BackupCustodian = v.InferOutput<typeof custodian>;
 
 /** The values by which two entries are recognised as one person: the name, and each key. */
-export function identitiesOf({ name, pgp, ssh }: BackupCustodian): string[] {
-  return [pieceName(name), pgp.fingerprint, ...(ssh === undefined ? [] : [ssh.fingerprint])];
+export function listCustodianIdentifiers({ name, pgp, ssh }: BackupCustodian): string[] {
+  return [slugifyCustodianName(name), pgp.fingerprint, ...(ssh === undefined ? [] : [ssh.fingerprint])];
 }
 
 /** A custodian's name in file names: `Ann Example` is `ann-example`. */
-export function pieceName(name: string): string {
+export function slugifyCustodianName(name: string): string {
   return name
     .toLowerCase()
     .replaceAll(/[^\p{L}\p{N}\p{M}]+/gu, '-')

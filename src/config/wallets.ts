@@ -1,7 +1,7 @@
 import * as v from 'valibot';
-import { cidr } from '../core/cidr.ts';
-import { DURATION } from '../core/duration.ts';
-import { backupSchema, regionName } from './wallet-backup.ts';
+import { cidrSchema } from '../core/cidr.ts';
+import { DURATION_PATTERN } from '../core/duration.ts';
+import { backupSchema, regionNameSchema } from './wallet-backup.ts';
 
 /** What `quorate.yaml` says of wallets: who their nodes are, where each keeps its share, and how it gets there. */
 
@@ -10,16 +10,16 @@ const mount = v.pipe(
   v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected a mount name: letters, digits, dots and dashes'),
 );
 /** Names of wallets, nodes and roles: they become segments of paths, and need no escaping in a policy. */
-export const shareName = v.pipe(
+export const walletIdentifierSchema = v.pipe(
   v.string(),
   v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
 );
 const text = v.pipe(v.string(), v.minLength(1));
 const texts = v.pipe(v.array(text), v.minLength(1));
-const duration = v.pipe(v.string(), v.regex(DURATION, 'expected a duration such as 90s, 15m or 1h30m'));
+const duration = v.pipe(v.string(), v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m'));
 
 /** A namespace, named from the root: `team/a`. */
-export const namespacePath = v.pipe(
+export const namespacePathSchema = v.pipe(
   v.string(),
   v.regex(
     /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za-z0-9._-]{0,63}){0,9}$/,
@@ -31,7 +31,7 @@ const roleCommon = {
   /** Default: that of the node's `auth`, else what the method is called. */
   mount: v.optional(mount),
   /** Default: that of the node's `auth`, else WALLET-NODE. */
-  name: v.optional(shareName),
+  name: v.optional(walletIdentifierSchema),
   /** How long a login is good for. */
   ttl: v.optional(duration, '10m'),
 };
@@ -56,8 +56,8 @@ const role = v.variant('method', [
   v.strictObject({
     'method': v.literal('kubernetes'),
     ...roleCommon,
-    'service-account': shareName,
-    'service-account-namespace': shareName,
+    'service-account': walletIdentifierSchema,
+    'service-account-namespace': walletIdentifierSchema,
     'audience': text,
   }),
   v.strictObject({
@@ -80,15 +80,15 @@ const signingKey = v.pipe(
 );
 
 /** A wallet; `auth` is the schema of a login. */
-export function walletSchema<A extends v.GenericSchema>(auth: A) {
+export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
   return v.strictObject({
     'threshold': v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
     'nodes': v.pipe(
       v.record(
-        shareName,
+        walletIdentifierSchema,
         v.strictObject({
           'cluster': mount,
-          'namespace': v.optional(namespacePath),
+          'namespace': v.optional(namespacePathSchema),
           'mount': v.optional(mount, 'mpc'),
           /** The public half of its signing key, as `quorate shares enroll` prints it. */
           'signing-key': signingKey,
@@ -100,7 +100,7 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
             [],
           ),
           /** Where the node and its cluster are. Default: the cluster's name. */
-          'region': v.optional(regionName),
+          'region': v.optional(regionNameSchema),
           'backup': v.optional(backupSchema),
           /** Its root certificate for TLS between the nodes, as `quorate node tls --root` prints it. */
           'tls-root': v.optional(
@@ -115,7 +115,7 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
           /** How the node itself logs in; an operator logs in as the cluster says. */
           'auth': v.optional(auth),
           /** Where the node's logins may come from. */
-          'network': v.optional(v.array(cidr), []),
+          'network': v.optional(v.array(cidrSchema), []),
           'role': v.optional(role),
         }),
       ),
@@ -142,7 +142,7 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
  * Whether each name that is made of a wallet's and a node's (policies, roles, namespaces) stands for one thing: `a-b` and
  * `c` make the same as `a` and `b-c`.
  */
-export function haveOwnNames(wallets: Readonly<Record<string, { readonly nodes: object }>>): boolean {
+export function hasUniqueNodeNames(wallets: Readonly<Record<string, { readonly nodes: object }>>): boolean {
   const names = Object.entries(wallets).flatMap(([wallet, { nodes }]) =>
     Object.keys(nodes).flatMap((node) => [`${wallet}-${node}`, `${wallet}-${node}-operator`]),
   );
@@ -168,7 +168,7 @@ interface NodeLogin {
 }
 
 /** The login of a node of a wallet: as its `role` says, then its `auth`, where that is of the same method. */
-export function nodeLogin(
+export function resolveNodeAuth(
   wallet: string,
   node: string,
   { role: given, auth }: { readonly role?: NodeRoleConfig | undefined; readonly auth?: NodeAuth | undefined },
@@ -184,5 +184,5 @@ export function nodeLogin(
 }
 
 /** What a node names itself by to its AppRole: no secret, and the same in its setup and in its unit. */
-export const appRoleId = (wallet: string, node: string, auth: NodeAuth | undefined): string =>
+export const resolveAppRoleId = (wallet: string, node: string, auth: NodeAuth | undefined): string =>
   (auth?.method === 'approle' ? auth['role-id'] : undefined) ?? `${wallet}-${node}`;

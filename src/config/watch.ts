@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
-import { cidr } from '../core/cidr.ts';
-import { authSchema, path, withAbsoluteFiles } from './logins.ts';
+import { cidrSchema } from '../core/cidr.ts';
+import { authSchema, filePathSchema, resolveAuthPaths } from './logins.ts';
 
 /** What `quorate.yaml` says of `quorate watch`: which logs it follows, whom it tells, and what is to be expected. */
 
@@ -43,7 +43,7 @@ const exception = v.strictObject({
   /** True for refused requests only, false for successful ones only. */
   refused: v.optional(v.boolean()),
   who: v.optional(text),
-  from: v.optional(cidr),
+  from: v.optional(cidrSchema),
   reason: text,
   since: v.optional(time),
   until: time,
@@ -60,7 +60,7 @@ const rule = v.strictObject({
 });
 
 export const watchSchema = v.strictObject({
-  'logs': v.optional(v.array(path), []),
+  'logs': v.optional(v.array(filePathSchema), []),
   /** How to log in, to be told of API keys that are about to expire; all else needs no login. */
   'auth': v.optional(authSchema),
   'alertmanager': v.optional(
@@ -69,9 +69,9 @@ export const watchSchema = v.strictObject({
         v.string(),
         v.regex(/^https?:\/\/[^\s?#@]+$/, 'expected an address such as http://127.0.0.1:9093'),
       ),
-      'ca': v.optional(path),
+      'ca': v.optional(filePathSchema),
       /** For a proxy in front of it that wants one. */
-      'token-file': v.optional(path),
+      'token-file': v.optional(filePathSchema),
     }),
   ),
   /** Where people find docs/watch.md; `#` and the rule's name are put behind it. */
@@ -90,15 +90,15 @@ export const watchSchema = v.strictObject({
 
 export type WatchConfig = v.InferOutput<typeof watchSchema>;
 export type WatchException = WatchConfig['exceptions'][number];
-export type OwnRule = WatchConfig['rules'][number];
+export type CustomAlertRule = WatchConfig['rules'][number];
 
 /** The same with its files named absolutely; relative ones start from `folder`. */
-export function withAbsolutePlaces(watch: WatchConfig, folder: string): WatchConfig {
+export function resolveWatchPaths(watch: WatchConfig, folder: string): WatchConfig {
   const { logs, auth, alertmanager, ...rest } = watch;
   const absolute = {
     ...rest,
     logs: logs.map((log) => resolve(folder, log)),
-    ...(auth === undefined ? {} : { auth: withAbsoluteFiles(auth, folder) }),
+    ...(auth === undefined ? {} : { auth: resolveAuthPaths(auth, folder) }),
   };
   if (alertmanager === undefined) return absolute;
   const { address, ca, 'token-file': token } = alertmanager;

@@ -2,7 +2,7 @@
  * Does `work` for every item, so many at a time; the results in the order of the items. The first failure ends it: no
  * more items are begun.
  */
-export async function atOnce<T, R>(
+export async function mapConcurrent<T, R>(
   items: readonly T[],
   limit: number,
   work: (item: T) => Promise<R>,

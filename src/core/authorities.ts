@@ -17,10 +17,14 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE----
 /**
  * The certificate authorities, in PEM, that are trusted where none is named: the machine's, as for `bao` and `vault`,
  * those that Node brings, and those that NODE_EXTRA_CA_CERTS adds. Whoever connects and has no other gives these to
- * Node by name, as the launcher and `leaveOutDefaultAuthorities` leave Node no default.
+ * Node by name, as the launcher and `clearNodeDefaultCas` leave Node no default.
  */
-export function defaultAuthorities(): readonly string[] {
-  const all = [...getCACertificates('bundled'), ...getCACertificates('extra'), ...machineAuthorities(process.env)];
+export function loadDefaultCaCertificates(): readonly string[] {
+  const all = [
+    ...getCACertificates('bundled'),
+    ...getCACertificates('extra'),
+    ...loadSystemCaCertificates(process.env),
+  ];
   // Most come twice, and reading one takes longer than comparing all, by the end of their signatures.
   return [...new Map(all.map((one) => [one.trimEnd().slice(-120).replaceAll(/\s/g, ''), one])).values()];
 }
@@ -29,28 +33,28 @@ export function defaultAuthorities(): readonly string[] {
  * What this machine trusts. SSL_CERT_FILE and SSL_CERT_DIR name other places, as for OpenSSL and programs written in Go.
  * (Node's own list of these reads every file several times, which takes longer than a whole command.)
  */
-function machineAuthorities(env: Readonly<Record<string, string | undefined>>): readonly string[] {
+function loadSystemCaCertificates(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   if (HAS_CERTIFICATE_STORE) return getCACertificates('system');
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: folders = '' } = env;
-  const bundle = (file === '' ? BUNDLES : [file]).map(certificatesIn).find((found) => found.length > 0) ?? [];
+  const bundle = (file === '' ? BUNDLES : [file]).map(readPemCertificates).find((found) => found.length > 0) ?? [];
   const single = (folders === '' ? FOLDERS : folders.split(':')).flatMap((folder) =>
-    filesOf(folder, bundle.length > 0),
+    listCertificateFiles(folder, bundle.length > 0),
   );
-  return [...bundle, ...single.flatMap(certificatesIn)];
+  return [...bundle, ...single.flatMap(readPemCertificates)];
 }
 
 /**
  * The files with what this machine trusts, for programs that take one: the most likely first. A folder of single
  * certificates is none.
  */
-export function authorityFiles(env: Readonly<Record<string, string | undefined>>): readonly string[] {
+export function findCaBundleFiles(env: Readonly<Record<string, string | undefined>>): readonly string[] {
   const { SSL_CERT_FILE: file = '', NODE_EXTRA_CA_CERTS: extra = '' } = env;
-  const bundle = (file === '' ? BUNDLES : [file]).find((one) => certificatesIn(one).length > 0);
+  const bundle = (file === '' ? BUNDLES : [file]).find((one) => readPemCertificates(one).length > 0);
   return [bundle ?? '', extra].filter((one) => one !== '');
 }
 
 /** @param isBundled whether links, which lead to what is in the bundle too, are left out. */
-function filesOf(folder: string, isBundled: boolean): readonly string[] {
+function listCertificateFiles(folder: string, isBundled: boolean): readonly string[] {
   try {
     const entries = readdirSync(folder, { withFileTypes: true });
     return entries.filter((one) => one.isFile() || !isBundled).map(({ name }) => join(folder, name));
@@ -59,7 +63,7 @@ function filesOf(folder: string, isBundled: boolean): readonly string[] {
   }
 }
 
-function certificatesIn(file: string): readonly string[] {
+function readPemCertificates(file: string): readonly string[] {
   try {
     return readFileSync(file, 'latin1').match(CERTIFICATE) ?? [];
   } catch {
@@ -71,7 +75,7 @@ function certificatesIn(file: string): readonly string[] {
  * Makes Node trust nobody by default. With the first context for TLS Node reads all its default authorities, also
  * where others are given (they would not be trusted there): that takes longer than asking a server does.
  */
-export function leaveOutDefaultAuthorities(): void {
+export function clearNodeDefaultCas(): void {
   // Node 22.15 to 22.18 and 24.0 to 24.4 cannot, and could import no such name; there it only takes longer.
   const tls: Partial<typeof import('node:tls')> = process.getBuiltinModule('node:tls');
   tls.setDefaultCACertificates?.([]);

@@ -15,7 +15,7 @@ export const version: string = typeof QUORATE_VERSION === 'string' ? QUORATE_VER
  * bundle as `sha256sum -c` checks them. `source` when quorate runs from its source, or the list is missing.
  * Reads one file; call it only where it is recorded or shown.
  */
-export function buildHash(): string {
+export function readBuildHash(): string {
   if (typeof QUORATE_VERSION !== 'string') return 'source';
   // Not loaded for the version alone.
   const { createHash } = process.getBuiltinModule('node:crypto');

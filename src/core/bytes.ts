@@ -1,7 +1,7 @@
 /**
  * One array of bytes out of several, in memory of its own: that of `Buffer.concat` may be a part of Node's shared pool.
  */
-export function joined(parts: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   const all = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
   let offset = 0;
   for (const part of parts) {

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
-import { readBounded } from './files/files.ts';
-import { looseText } from './text.ts';
+import { readFileWithLimit } from './files/files.ts';
+import { decodeTextLeniently } from './text.ts';
 
 /*
  * Certificates as authorities, Windows and Kubernetes hand them over: PEM with anything around it, DER, a PKCS#7 chain, or
@@ -12,41 +12,41 @@ const CHAIN = /-----BEGIN (?:PKCS7|CMS)-----([^]+?)-----END/;
 
 /** A file of certificates as PEM: its own text where that is PEM already, or no certificate is found in it. */
 export async function readCertificates(path: string): Promise<string> {
-  const bytes = await readBounded(path);
-  const text = looseText(bytes);
-  return text.includes('-----BEGIN CERTIFICATE') ? text : certificatesIn(bytes).join('\n') || text;
+  const bytes = await readFileWithLimit(path);
+  const text = decodeTextLeniently(bytes);
+  return text.includes('-----BEGIN CERTIFICATE') ? text : extractCertificates(bytes).join('\n') || text;
 }
 
 /** Every certificate in a file, in PEM; one that is broken stays as it is. */
-export function certificatesIn(bytes: Uint8Array): readonly string[] {
+export function extractCertificates(bytes: Uint8Array): readonly string[] {
   if (bytes[0] === SEQUENCE && (bytes[1] ?? 0) >= 0x80) return inDer(bytes);
-  const text = looseText(bytes);
+  const text = decodeTextLeniently(bytes);
   const blocks = text.match(PEM);
   if (blocks !== null) return blocks;
   const [, chain] = CHAIN.exec(text) ?? [];
   const dense = (chain ?? text).replaceAll(/\s+/g, '');
   if (dense === '' || !/^[A-Za-z0-9+/]+={0,2}$/.test(dense)) return [];
-  return certificatesIn(Buffer.from(dense, 'base64'));
+  return extractCertificates(Buffer.from(dense, 'base64'));
 }
 
 const SEQUENCE = 0x30;
 /** `[0]`: the content of a PKCS#7 message, and the certificates in it. */
-const FIRST = 0xa0;
+const CONTEXT_TAG_0 = 0xa0;
 
 function inDer(bytes: Uint8Array): readonly string[] {
   try {
     return [new X509Certificate(bytes).toString()];
   } catch {
-    return chainOf(bytes).flatMap((one) => inDer(one));
+    return readPkcs7Certificates(bytes).flatMap((one) => inDer(one));
   }
 }
 
 /** The certificates of a PKCS#7 SignedData (RFC 2315, section 9.1), which is in DER where it only carries certificates. */
-function chainOf(bytes: Uint8Array): readonly Uint8Array[] {
+function readPkcs7Certificates(bytes: Uint8Array): readonly Uint8Array[] {
   const inside = (from: Uint8Array, tag: number): Uint8Array =>
-    partsOf(from).find((part) => part.tag === tag)?.content ?? new Uint8Array();
-  const signedData = inside(inside(inside(bytes, SEQUENCE), FIRST), SEQUENCE);
-  return partsOf(inside(signedData, FIRST)).map(({ whole }) => whole);
+    splitDerValues(from).find((part) => part.tag === tag)?.content ?? new Uint8Array();
+  const signedData = inside(inside(inside(bytes, SEQUENCE), CONTEXT_TAG_0), SEQUENCE);
+  return splitDerValues(inside(signedData, CONTEXT_TAG_0)).map(({ whole }) => whole);
 }
 
 interface Part {
@@ -56,7 +56,7 @@ interface Part {
 }
 
 /** The values that follow each other in DER; up to the first that is none. */
-function partsOf(bytes: Uint8Array): readonly Part[] {
+function splitDerValues(bytes: Uint8Array): readonly Part[] {
   const parts: Part[] = [];
   for (let at = 0; at + 2 <= bytes.length;) {
     const short = bytes[at + 1] ?? 0;

@@ -18,7 +18,7 @@ function readNetwork(text: string): Network | undefined {
 }
 
 /** Why servers would refuse it, or take it for something else. */
-function faultOf(text: string): string {
+function describeCidrError(text: string): string {
   if (/(?:^|\.)0\d/.test(text)) return 'remove leading zeros: some programs read such numbers as octal';
   if (/\/\d+\./.test(text)) return 'use a prefix length, such as /24, instead of a netmask';
   if (text.includes('%')) return 'remove the IPv6 zone (% and the interface name)';
@@ -29,11 +29,11 @@ function faultOf(text: string): string {
  * A network, or one address, as people write it; it comes out with its length and as servers store it: `10.20.0.0/16`,
  * `fd00::/8`. Zeros that could be left out make them store an AppRole's IPv6 networks broken (OpenBao 2.7.2, Vault 1.14.0).
  */
-export const cidr = v.pipe(
+export const cidrSchema = v.pipe(
   v.string(),
   v.rawTransform(({ dataset, addIssue, NEVER }): string => {
     const network = readNetwork(dataset.value);
-    if (network === undefined) addIssue({ message: faultOf(dataset.value) });
+    if (network === undefined) addIssue({ message: describeCidrError(dataset.value) });
     else if (network.family === 'ipv6' && network.address.includes('.'))
       addIssue({ message: 'use plain IPv4 notation, such as 10.0.0.1' });
     else return `${network.address}/${network.length}`;
@@ -42,7 +42,7 @@ export const cidr = v.pipe(
 );
 
 /** Whether two lists mean the same networks, however they are written. */
-export function sameNetworks(some: readonly string[], others: readonly string[]): boolean {
+export function areSameNetworks(some: readonly string[], others: readonly string[]): boolean {
   const isIn = (list: readonly string[], one: string): boolean => list.some((other) => sameNetwork(one, other));
   return some.every((one) => isIn(others, one)) && others.every((one) => isIn(some, one));
 }

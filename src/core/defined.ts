@@ -4,6 +4,6 @@ type Defined<T> = { [K in keyof T as undefined extends T[K] ? never : K]: T[K] }
 };
 
 /** The properties that have a value: an optional property is left out, and never set to undefined. */
-export function defined<T extends object>(properties: T): Defined<T> {
+export function omitUndefined<T extends object>(properties: T): Defined<T> {
   return Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined)) as Defined<T>;
 }

@@ -1,4 +1,4 @@
-import { defined } from './defined.ts';
+import { omitUndefined } from './defined.ts';
 import { inspect } from 'node:util';
 
 /** Exit statuses of the quorate command. Commands that run a program exit with its status instead. */
@@ -13,7 +13,7 @@ export const EXIT = {
   cancelled: 130,
 } as const;
 
-export type Exit = (typeof EXIT)[keyof typeof EXIT];
+export type ExitStatus = (typeof EXIT)[keyof typeof EXIT];
 
 /**
  * Every way in which quorate fails, with the exit status it leads to.
@@ -135,12 +135,12 @@ export const ERROR_CODES = {
   // The rest.
   'bug': EXIT.bug,
   'cancelled': EXIT.cancelled,
-} as const satisfies Record<string, Exit>;
+} as const satisfies Record<string, ExitStatus>;
 
 export type ErrorCode = keyof typeof ERROR_CODES;
 
 /** A fault in a document that a person wrote, with its place where that is known (both from 1). */
-export interface Fault {
+export interface DocumentIssue {
   readonly message: string;
   readonly line?: number;
   readonly column?: number;
@@ -150,7 +150,7 @@ export interface QuorateErrorDetails {
   /** What the reader should do now. One or two sentences. */
   readonly hint?: string | undefined;
   /** For documents: every fault found. */
-  readonly faults?: readonly Fault[];
+  readonly faults?: readonly DocumentIssue[];
   /** In place of the code's own exit status, for commands that exit with the status of another program. */
   readonly exit?: number;
 }
@@ -164,7 +164,7 @@ export interface QuorateErrorDetails {
 export class QuorateError extends Error {
   readonly code: ErrorCode;
   readonly hint: string | undefined;
-  readonly faults: readonly Fault[];
+  readonly faults: readonly DocumentIssue[];
   readonly #exit: number | undefined;
 
   constructor(code: ErrorCode, message: string, details: QuorateErrorDetails = {}) {
@@ -196,7 +196,7 @@ export class QuorateError extends Error {
     return {
       code: this.code,
       message: this.message,
-      ...defined({ hint: this.hint }),
+      ...omitUndefined({ hint: this.hint }),
       ...(this.faults.length === 0 ? {} : { faults: this.faults }),
       exit: this.exit,
     };
@@ -208,7 +208,7 @@ export class QuorateError extends Error {
 }
 
 /** Somebody has left at a question. */
-export class LeftAtPrompt extends QuorateError {
+export class PromptCancelledError extends QuorateError {
   constructor() {
     super('cancelled', 'cancelled at a prompt');
   }
@@ -218,7 +218,7 @@ export class LeftAtPrompt extends QuorateError {
  * Lets through what a server, a file or a person did wrong, for those who go on all the same.
  * @throws `error` itself when somebody has cancelled, and when it is a bug.
  */
-export function assertFault(error: unknown): asserts error is QuorateError {
+export function rethrowUnexpected(error: unknown): asserts error is QuorateError {
   if (!isQuorateError(error) || error.code === 'cancelled' || error.code === 'bug') throw error;
 }
 
@@ -233,10 +233,10 @@ export function isQuorateError(error: unknown, code?: ErrorCode): error is Quora
 }
 
 /** Whether no whole answer came to a request, so that nobody knows from it whether it was carried out. */
-export const isUnanswered = (error: unknown): boolean =>
+export const isNoResponseError = (error: unknown): boolean =>
   isQuorateError(error, 'server-unreachable') || isQuorateError(error, 'server-timeout');
 
 /** Reads the code of a system or TLS error, in a form that a message can quote. */
-export function readSystemCode(error: unknown): string {
+export function readSystemErrorCode(error: unknown): string {
   return ((error as NodeJS.ErrnoException).code ?? 'UNKNOWN').replace(/[^A-Z0-9_]/g, '');
 }

@@ -1,4 +1,4 @@
-import { defined } from './defined.ts';
+import { omitUndefined } from './defined.ts';
 import { type ErrorCode } from './errors.ts';
 
 /** `unchecked` is neither a pass nor a failure: the check did not run. A `note` informs and decides nothing. */
@@ -23,23 +23,23 @@ export type CheckId = string | Pick<Finding, 'code' | 'subject'>;
 
 export function createFinding(severity: Severity, check: CheckId, message: string, fix?: string): Finding {
   const id = typeof check === 'string' ? { code: check } : check;
-  return { ...id, severity, message, ...defined({ fix }) };
+  return { ...id, severity, message, ...omitUndefined({ fix }) };
 }
 
 /** Identifies a check of a named object, which is displayed as `token "a"`. */
 export const namedCheck = (code: string, name: string): CheckId => ({ code, subject: `${code} "${name}"` });
 
-export const ok = (check: CheckId, message: string): Finding => createFinding('ok', check, message);
+export const okFinding = (check: CheckId, message: string): Finding => createFinding('ok', check, message);
 
-export const warning = (check: CheckId, message: string, fix?: string): Finding =>
+export const warningFinding = (check: CheckId, message: string, fix?: string): Finding =>
   createFinding('warning', check, message, fix);
 
-export const fault = (check: CheckId, message: string, fix?: string): Finding =>
+export const errorFinding = (check: CheckId, message: string, fix?: string): Finding =>
   createFinding('error', check, message, fix);
 
 export const isErrorFinding = ({ severity }: Finding): boolean => severity === 'error';
 
-export const hasFault = (findings: readonly Finding[]): boolean => findings.some(isErrorFinding);
+export const hasErrorFinding = (findings: readonly Finding[]): boolean => findings.some(isErrorFinding);
 
 /** A finding in the JSON output of the doctors and of the `edge` commands. */
 export interface FindingJson {
@@ -52,5 +52,5 @@ export interface FindingJson {
 
 export function toFindingJson({ code, severity, subject = code, message, fix }: Finding): FindingJson {
   const level = severity === 'error' ? 'fault' : severity;
-  return { level, code, about: subject, text: message, ...defined({ mend: fix }) };
+  return { level, code, about: subject, text: message, ...omitUndefined({ mend: fix }) };
 }

@@ -3,7 +3,7 @@ import { Secret } from './secret.ts';
 /** Hexadecimal for secrets: from bytes to bytes, without a string in between, which could not be wiped. */
 
 /** Lower-case hexadecimal as ASCII bytes, followed by `ending`. The caller wipes it. */
-export function hexText(bytes: Uint8Array, ending = ''): Secret {
+export function encodeSecretHex(bytes: Uint8Array, ending = ''): Secret {
   const suffix = new TextEncoder().encode(ending);
   const text = new Uint8Array(bytes.length * 2 + suffix.length);
   try {
@@ -23,8 +23,8 @@ export function decodeHex(text: Uint8Array, size: number): Uint8Array | undefine
   if (text.length !== size * 2) return undefined;
   const bytes = new Uint8Array(size);
   for (let index = 0; index < text.length; index += 2) {
-    const high = hexValue(text[index]);
-    const low = hexValue(text[index + 1]);
+    const high = parseHexDigit(text[index]);
+    const low = parseHexDigit(text[index + 1]);
     if (high < 0 || low < 0) {
       bytes.fill(0);
       return undefined;
@@ -35,7 +35,7 @@ export function decodeHex(text: Uint8Array, size: number): Uint8Array | undefine
 }
 
 /** The value of a hexadecimal digit; -1 for any other character. */
-export function hexValue(character = 0): number {
+export function parseHexDigit(character = 0): number {
   if (character >= 0x30 && character <= 0x39) return character - 0x30;
   const letter = character | 0x20;
   return letter >= 0x61 && letter <= 0x66 ? letter - 0x57 : -1;

@@ -8,18 +8,18 @@ export class Html {
   }
 }
 
-export type Content = Html | string | number | boolean | null | undefined | readonly Content[];
+export type HtmlContent = Html | string | number | boolean | null | undefined | readonly HtmlContent[];
 
 /**
  * A template whose parts are markup and whose values are escaped, unless they are `Html` themselves. A list is joined;
  * undefined and null are nothing. The indentation of the template is left out.
  */
-export function markup(parts: TemplateStringsArray, ...values: readonly Content[]): Html {
+export function markup(parts: TemplateStringsArray, ...values: readonly HtmlContent[]): Html {
   const tidy = parts.map((part) => part.replaceAll(/\n\s+/g, '\n').replace(/> $/, '>\n'));
   return new Html(tidy.reduce((page, part, index) => page + render(values[index - 1]) + part));
 }
 
-function render(value: Content): string {
+function render(value: HtmlContent): string {
   if (value === undefined || value === null) return '';
   if (value instanceof Html) return value.text;
   if (typeof value === 'object') return value.map((each) => render(each)).join('');
@@ -42,17 +42,17 @@ function escape(text: string): string {
 }
 
 /** Text in the type that digests and requests are read in. */
-export function code(text: string | undefined): Html | undefined {
+export function renderCode(text: string | undefined): Html | undefined {
   return text === undefined ? undefined : markup`<code>${text}</code>`;
 }
 
 /** A short value, such as a date or a name, that a table must not break across lines. */
-export function unbroken(text: string | undefined): Html | undefined {
+export function renderNoWrap(text: string | undefined): Html | undefined {
   return text === undefined ? undefined : markup`<span class="unbroken">${text}</span>`;
 }
 
 /** A list of names and values; entries without a value are left out. */
-export function facts(entries: readonly (readonly [string, Content])[]): Html {
+export function renderDefinitionList(entries: readonly (readonly [string, HtmlContent])[]): Html {
   const known = entries.filter(([, value]) => value !== undefined && value !== '');
   if (known.length === 0) return markup``;
   return markup`<dl>
@@ -70,16 +70,16 @@ export function facts(entries: readonly (readonly [string, Content])[]): Html {
  * A table, which a narrow screen shows as one block a row. Columns that are empty in every row are left out.
  * @param details for each row, long values such as digests: they get the table's full width below the row.
  */
-export function table(
+export function renderHtmlTable(
   columns: readonly string[],
-  rows: readonly (readonly Content[])[],
+  rows: readonly (readonly HtmlContent[])[],
   details: readonly Html[] = [],
 ): Html {
   const used = columns.map((_, index) => rows.some((row) => row[index] !== undefined && row[index] !== ''));
   const head = columns.map((column, index) =>
     used[index] === true ? markup`<th scope="col">${column}</th>` : undefined,
   );
-  const cell = (value: Content, index: number): Html | undefined =>
+  const cell = (value: HtmlContent, index: number): Html | undefined =>
     used[index] === true ? markup`<td data-name="${columns[index]}">${value}</td>` : undefined;
   const detailRow = (detail: Html | undefined): Html | undefined =>
     detail === undefined || detail.text === ''
@@ -103,7 +103,7 @@ export function table(
 }
 
 /** A section with a heading, or nothing when there is nothing in it. */
-export function section(title: string, content: Html | undefined): Html | undefined {
+export function renderHtmlSection(title: string, content: Html | undefined): Html | undefined {
   return content === undefined
     ? undefined
     : markup`<section>
@@ -200,7 +200,7 @@ code { overflow-wrap: anywhere; }
  * A whole page that runs no script and loads nothing from anywhere.
  * @param more rules of its own, after those that all pages have; never anybody's text, as a style is not escaped.
  */
-export function page(title: string, body: Html, more = ''): string {
+export function renderHtmlPage(title: string, body: Html, more = ''): string {
   const style = STYLE + more;
   const hash = createHash('sha256').update(style).digest('base64');
   const policy = `default-src 'none'; style-src 'sha256-${hash}'; base-uri 'none'; form-action 'none'`;

@@ -1,4 +1,4 @@
-import { joined } from './bytes.ts';
+import { concatBytes } from './bytes.ts';
 
 /*
  * The part of Protocol Buffers (proto3 wire format) that KMS plugins and Raft snapshots use: varints and length-delimited
@@ -19,7 +19,7 @@ interface Field {
 }
 
 /** A message that breaks the wire format. Carries nothing of the message. */
-export class MalformedMessage extends Error {
+export class MalformedProtobufError extends Error {
   constructor() {
     super('the message is not a protobuf message');
     this.name = 'MalformedMessage';
@@ -27,7 +27,7 @@ export class MalformedMessage extends Error {
 }
 
 /** The fields of a message in their order; those of fixed size are left out. @throws MalformedMessage */
-export function fieldsOf(bytes: Uint8Array): Field[] {
+export function decodeProtobuf(bytes: Uint8Array): Field[] {
   const fields: Field[] = [];
   let at = 0;
   const varint = (): number => {
@@ -35,70 +35,70 @@ export function fieldsOf(bytes: Uint8Array): Field[] {
     let factor = 1;
     for (let index = 0; index < MAX_VARINT_BYTES; index += 1) {
       const byte = bytes[at];
-      if (byte === undefined) throw new MalformedMessage();
+      if (byte === undefined) throw new MalformedProtobufError();
       at += 1;
       value += (byte & 0x7f) * factor;
       if (byte < 0x80) return value;
       factor *= 0x80;
     }
-    throw new MalformedMessage();
+    throw new MalformedProtobufError();
   };
   const take = (length: number): Uint8Array => {
-    if (length > bytes.length - at) throw new MalformedMessage();
+    if (length > bytes.length - at) throw new MalformedProtobufError();
     at += length;
     return bytes.subarray(at - length, at);
   };
   while (at < bytes.length) {
     const tag = varint();
     const number = Math.floor(tag / 8);
-    if (number === 0) throw new MalformedMessage();
+    if (number === 0) throw new MalformedProtobufError();
     const type = tag % 8;
     if (type === VARINT) fields.push({ number, value: varint() });
     else if (type === LENGTH) fields.push({ number, value: take(varint()) });
     else if (type === FIXED64) take(8);
     else if (type === FIXED32) take(4);
-    else throw new MalformedMessage();
+    else throw new MalformedProtobufError();
   }
   return fields;
 }
 
 /** The last bytes of field `number`, which is what counts in proto3; empty without one. */
-export function bytesOf(fields: readonly Field[], number: number): Uint8Array {
+export function readBytesField(fields: readonly Field[], number: number): Uint8Array {
   const value = fields.findLast((field) => field.number === number)?.value;
   return value instanceof Uint8Array ? value : new Uint8Array();
 }
 
-/** As `bytesOf`, as text. @throws MalformedMessage when it is not UTF-8. */
-export function textOf(fields: readonly Field[], number: number): string {
+/** As `readBytesField`, as text. @throws MalformedMessage when it is not UTF-8. */
+export function readStringField(fields: readonly Field[], number: number): string {
   try {
-    return UTF8.decode(bytesOf(fields, number));
+    return UTF8.decode(readBytesField(fields, number));
   } catch {
-    throw new MalformedMessage();
+    throw new MalformedProtobufError();
   }
 }
 
 /** The last number of field `number`, 0 without one. */
-export function numberOf(fields: readonly Field[], number: number): number {
+export function readNumberField(fields: readonly Field[], number: number): number {
   const value = fields.findLast((field) => field.number === number)?.value;
   return typeof value === 'number' ? value : 0;
 }
 
 /** A `map<string, string>`: entries of {1: key, 2: value}, a later one replacing an earlier one. */
-export function mapOf(fields: readonly Field[], number: number): Map<string, string> {
+export function readMapField(fields: readonly Field[], number: number): Map<string, string> {
   const map = new Map<string, string>();
   for (const { number: of, value } of fields) {
     if (of !== number || !(value instanceof Uint8Array)) continue;
-    const entry = fieldsOf(value);
-    map.set(textOf(entry, 1), textOf(entry, 2));
+    const entry = decodeProtobuf(value);
+    map.set(readStringField(entry, 1), readStringField(entry, 2));
   }
   return map;
 }
 
 /** A field for `message`: bytes (a message inside it too), text, a whole number, or a flag. Empty ones are left out. */
-type Written = readonly [number: number, value: Uint8Array | string | number | boolean];
+type FieldToEncode = readonly [number: number, value: Uint8Array | string | number | boolean];
 
 /** Writes a message. Wipes nothing: the result holds copies of the bytes given. */
-export function message(...fields: readonly Written[]): Uint8Array {
+export function encodeProtobuf(...fields: readonly FieldToEncode[]): Uint8Array {
   const parts: Uint8Array[] = [];
   for (const [number, value] of fields) {
     if (typeof value === 'number' || typeof value === 'boolean') {
@@ -108,12 +108,12 @@ export function message(...fields: readonly Written[]): Uint8Array {
     const bytes = typeof value === 'string' ? new TextEncoder().encode(value) : value;
     if (bytes.length > 0) parts.push(varintBytes(number * 8 + LENGTH), varintBytes(bytes.length), bytes);
   }
-  return joined(parts);
+  return concatBytes(parts);
 }
 
 /** The fields of a `map<string, string>`. An empty value is an entry too. */
-export function mapFields(number: number, map: Readonly<Record<string, string>>): Written[] {
-  return Object.entries(map).map(([key, value]) => [number, message([1, key], [2, value])] as const);
+export function encodeMapField(number: number, map: Readonly<Record<string, string>>): FieldToEncode[] {
+  return Object.entries(map).map(([key, value]) => [number, encodeProtobuf([1, key], [2, value])] as const);
 }
 
 /** A number in groups of seven bits, the lowest first. */

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { assertFault, QuorateError } from './errors.ts';
+import { rethrowUnexpected, QuorateError } from './errors.ts';
 
 /** The source of time for retries and renewals. Tests replace it. */
 export interface Clock {
@@ -23,7 +23,7 @@ export interface Backoff {
 }
 
 /** Returns the delay after `failures` consecutive failures. It is randomised, so that clients do not retry in step. */
-export function backoffDelay({ firstDelayMs, maxDelayMs }: Backoff, failures: number): number {
+export function computeBackoffMs({ firstDelayMs, maxDelayMs }: Backoff, failures: number): number {
   return Math.ceil(Math.min(maxDelayMs, firstDelayMs * 2 ** (failures - 1)) * (0.5 + Math.random() / 2));
 }
 
@@ -54,12 +54,12 @@ export async function retry<T>(attempt: (remainingMs: number) => Promise<T>, opt
       const result = await attempt(remaining());
       if (remaining() <= 0 || retryResult?.(result) !== true) return result;
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       if (retryError?.(error, clock.now() - started) !== true || remaining() <= 0) throw error;
       if (error.message !== reported) onError?.(error);
       reported = error.message;
     }
-    await clock.sleep(Math.min(remaining(), backoffDelay(options, failures)), signal);
+    await clock.sleep(Math.min(remaining(), computeBackoffMs(options, failures)), signal);
     if (signal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while waiting for the server');
   }
 }
@@ -71,7 +71,7 @@ export interface PollOptions {
 }
 
 /**
- * Calls `check` at a fixed interval until `isDone` accepts its result or the timeout is over.
+ * Calls `check` at a fixed interval until `isPlanActionDone` accepts its result or the timeout is over.
  * @returns the last result, which the caller must test. @throws the error of `check`; `AbortError` if `signal` is aborted.
  */
 export async function pollUntil<T>(

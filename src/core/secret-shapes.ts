@@ -10,11 +10,11 @@ const VAULT_TOKEN = /\bhv[sbr]\.[\w-]{20}/i;
  */
 const TOKEN = /\b[sbr]\.(?=[\w-]*[A-Z])[\w-]{20}|\b[SBR]\.[\w-]{20}|(?<![\w-])[sbr]\.\w{20}/;
 /** 33 bytes (a share) in base64, much like a path without dots or dashes; or 32, padded. */
-const LENGTH = 44;
+const BASE64_SHARE_LENGTH = 44;
 const LONG_WORD = /[A-Za-z0-9+/]{43,}[A-Za-z0-9+/=]/g;
 const WORDS = /[A-Z]?[a-z]{3,}/g;
 /** Of 44 random characters so many stand in words once in 100,000 times. */
-const MOST_IN_WORDS = 33;
+const MAX_CHARACTERS_IN_WORDS = 33;
 /** Vault's; a token of 24 letters and digits; a batch token, which is longer and in base64. None is without capitals. */
 const WHOLE_TOKEN =
   /(?<![A-Za-z0-9])(?:hv[sbr]\.(?=[\w-]{0,23}[A-Z])[\w-]{20}|[sbr]\.(?=[a-z0-9]{0,23}[A-Z])(?=[A-Z0-9]{0,23}[a-z])[A-Za-z0-9]{24}|[sbr]\.(?=[\w-]{0,59}[A-Z])[\w-]{60})/;
@@ -25,8 +25,8 @@ const ADDRESS = /\b(?:https?|unix):\/\/[^\s"'<>]+/g;
  * A base64 run is told from a path by what 44 random characters have with near certainty: both cases, a digit or a
  * plus, few slashes, and few words. Addresses in it are looked at as such.
  */
-export function looksSecret(text: string): boolean {
-  if ((text.match(ADDRESS) ?? []).some(placeLooksSecret)) return true;
+export function mayContainSecret(text: string): boolean {
+  if ((text.match(ADDRESS) ?? []).some(pathContainsSecret)) return true;
   const rest = text.replaceAll(ADDRESS, ' ; ');
   if (HEXADECIMAL.test(rest) || HEXADECIMAL.test(rest.replaceAll(/[\s:-]/g, ''))) return true;
   if (PADDED.test(rest) || VAULT_TOKEN.test(rest) || TOKEN.test(rest)) return true;
@@ -37,7 +37,7 @@ export function looksSecret(text: string): boolean {
  * Whether an address, an API path or the path of a file holds a whole token or a whole share. Names of hosts, groups
  * and folders may be long, and are no secrets: only the exact shapes are refused.
  */
-export function placeLooksSecret(place: string): boolean {
+export function pathContainsSecret(place: string): boolean {
   if (WHOLE_TOKEN.test(place) || HEXADECIMAL.test(place)) return true;
   return (place.match(LONG_WORD) ?? []).some((word) =>
     anyStretch(word, ({ text, isWhole, isNames }) => isWhole && !isNames && isMixed(text)),
@@ -57,11 +57,11 @@ const LEASE = /\/creds\//;
  * Whether a word of a command line is itself a share, in hexadecimal or base64, or a token, or holds a private key. A
  * longer path with a hash in it is none, nor is the id of a lease.
  */
-export const isSecretWord = (word: string): boolean =>
+export const isSecretArgument = (word: string): boolean =>
   /-----BEGIN [A-Z0-9 ]*PRIVATE KEY|(?<![\w-])eyJ[\w-]{10,}\.eyJ[\w-]{10,}/.test(word) ||
   /^[0-9a-f]{48,}$/i.test(word) ||
   (isTokenLike(word) && (VAULT_TOKEN.test(word) || TOKEN.test(word))) ||
-  (word.length <= LENGTH && !LEASE.test(word) && placeLooksSecret(word));
+  (word.length <= BASE64_SHARE_LENGTH && !LEASE.test(word) && pathContainsSecret(word));
 
 /** What can only be the content of a file, however a path was made of it. */
 const CONTENTS: readonly (readonly [shape: RegExp, name: string])[] = [
@@ -74,16 +74,16 @@ const CONTENTS: readonly (readonly [shape: RegExp, name: string])[] = [
 ];
 
 /** Whether `text` is a key, a certificate or a token, which no file is called. */
-export const isFileContent = (text: string): boolean => CONTENTS.some(([shape]) => shape.test(text));
+export const isInlineCredential = (text: string): boolean => CONTENTS.some(([shape]) => shape.test(text));
 
 /**
  * What is given where the path of a file belongs, by name, when it is the content of one. A name that a file really has
  * may look so too: ask only about what is not there.
  */
-export function contentGivenAsPath(path: string): string | undefined {
+export function detectContentAsPath(path: string): string | undefined {
   const known = CONTENTS.find(([shape]) => shape.test(path));
   if (known !== undefined) return known[1];
-  if (isSecretWord(path) || placeLooksSecret(path)) return 'a value that looks like a share or a token';
+  if (isSecretArgument(path) || pathContainsSecret(path)) return 'a value that looks like a share or a token';
   return /[\r\n]/.test(path) ? 'multi-line text' : undefined;
 }
 
@@ -106,9 +106,9 @@ interface Stretch {
 function anyStretch(word: string, is: (stretch: Stretch) => boolean): boolean {
   // What stands in words, marked by a character that no word has.
   const words = word.replaceAll(WORDS, (one) => '\0'.repeat(one.length));
-  for (let start = 0; start + LENGTH <= word.length; start += 1) {
-    const end = start + LENGTH;
-    const isNames = words.slice(start, end).split('\0').length > MOST_IN_WORDS;
+  for (let start = 0; start + BASE64_SHARE_LENGTH <= word.length; start += 1) {
+    const end = start + BASE64_SHARE_LENGTH;
+    const isNames = words.slice(start, end).split('\0').length > MAX_CHARACTERS_IN_WORDS;
     const isWhole = !/[^/]/.test(`${word[start - 1] ?? ''}${word[end] ?? ''}`);
     if (is({ text: word.slice(start, end), isWhole, isNames })) return true;
   }

@@ -12,7 +12,7 @@ export function encodeUint32(value: number): Buffer {
 }
 
 /** Encodes strings as in RFC 4251, section 5. */
-export const encodeStrings = (...parts: readonly (string | Uint8Array)[]): Buffer =>
+export const encodeSshStrings = (...parts: readonly (string | Uint8Array)[]): Buffer =>
   Buffer.concat(parts.flatMap((part) => [encodeUint32(Buffer.byteLength(part)), Buffer.from(part)]));
 
 export interface SshPublicKey {
@@ -24,7 +24,7 @@ export interface SshPublicKey {
 
 /** Describes the 32 bytes of an Ed25519 public key as OpenSSH does (RFC 8709). */
 export function describeSshKey(publicKey: Uint8Array): SshPublicKey {
-  const blob = encodeStrings(KEY_TYPE, publicKey);
+  const blob = encodeSshStrings(KEY_TYPE, publicKey);
   const digest = createHash('sha256').update(blob).digest('base64');
   return { line: `${KEY_TYPE} ${blob.toString('base64')}`, fingerprint: `SHA256:${digest.replace(/=+$/, '')}` };
 }
@@ -38,15 +38,15 @@ export function createSshSignature(
   namespace: string,
   bytes: Uint8Array,
 ): Uint8Array {
-  const scope = encodeStrings(namespace, '', SIGNATURE_HASH);
+  const scope = encodeSshStrings(namespace, '', SIGNATURE_HASH);
   const digest = createHash(SIGNATURE_HASH).update(bytes).digest();
-  const signature = sign(null, Buffer.concat([SIGNATURE_MAGIC, scope, encodeStrings(digest)]), key.privateKey);
+  const signature = sign(null, Buffer.concat([SIGNATURE_MAGIC, scope, encodeSshStrings(digest)]), key.privateKey);
   const envelope = Buffer.concat([
     SIGNATURE_MAGIC,
     encodeUint32(SIGNATURE_VERSION),
-    encodeStrings(encodeStrings(KEY_TYPE, key.publicKey)),
+    encodeSshStrings(encodeSshStrings(KEY_TYPE, key.publicKey)),
     scope,
-    encodeStrings(encodeStrings(KEY_TYPE, signature)),
+    encodeSshStrings(encodeSshStrings(KEY_TYPE, signature)),
   ]);
   const lines = envelope.toString('base64').match(/.{1,70}/g) ?? [];
   return new TextEncoder().encode(

@@ -9,7 +9,7 @@ import { QuorateError } from './errors.ts';
 type Encoding = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE';
 
 /** Blanks that look like the ordinary one, as web pages, PDFs and word processors have them. */
-export const OTHER_BLANKS = /[\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]/g;
+export const UNICODE_SPACES = /[\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]/g;
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
@@ -20,7 +20,7 @@ const CARRIAGE_RETURN = 0x0d;
  * @throws QuorateError `file-invalid` with the line, and nothing of the text, where it is in another encoding.
  */
 export function toUtf8(bytes: Uint8Array, name: string): Uint8Array<ArrayBuffer> {
-  const [encoding, mark] = encodingOf(bytes);
+  const [encoding, mark] = detectEncoding(bytes);
   const text = encoding === 'UTF-8' ? Uint8Array.from(bytes.subarray(mark)) : fromUtf16(bytes, mark, encoding);
   if (text !== undefined && isUtf8(text)) return text;
   const line = text === undefined ? undefined : firstBadLine(text);
@@ -34,7 +34,7 @@ export function decodeText(bytes: Uint8Array, name: string): string {
 }
 
 /** `toUtf8`, or a copy of the bytes as they are where they are no text: whoever reads them says what they are not. */
-export function utf8OrBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
+export function tryConvertToUtf8(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   try {
     return toUtf8(bytes, '');
   } catch {
@@ -43,11 +43,11 @@ export function utf8OrBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
 }
 
 /** For armour and PEM, which are ASCII: ordinary blanks and line ends, whatever is around them in an older code page. */
-export function looseText(bytes: Uint8Array): string {
-  const text = utf8OrBytes(bytes);
+export function decodeTextLeniently(bytes: Uint8Array): string {
+  const text = tryConvertToUtf8(bytes);
   return new TextDecoder(isUtf8(text) ? 'utf-8' : 'latin1')
     .decode(text)
-    .replaceAll(OTHER_BLANKS, ' ')
+    .replaceAll(UNICODE_SPACES, ' ')
     .replaceAll(/\r(?!\n)/g, '\n');
 }
 
@@ -55,8 +55,8 @@ export function looseText(bytes: Uint8Array): string {
  * What a program reads that takes UTF-8 only, with its mark if it has one: nothing is converted that the program would
  * not convert. @throws QuorateError `file-invalid`, also for UTF-16.
  */
-export function decodeExactly(bytes: Uint8Array, name: string): string {
-  const [encoding] = encodingOf(bytes);
+export function decodeStrictUtf8(bytes: Uint8Array, name: string): string {
+  const [encoding] = detectEncoding(bytes);
   if (encoding !== 'UTF-8') {
     throw new QuorateError('file-invalid', `${name} is encoded as ${encoding}, which the server cannot read`, {
       hint: 'Save it as UTF-8: iconv -f UTF-16 -t UTF-8 FILE > NEW',
@@ -75,7 +75,7 @@ const NAMES: Readonly<Record<string, string>> = {
 };
 
 /** `U+00A0 (a no-break space)`: how messages call a character that one cannot see, or takes for another. */
-export function characterCode(character: string): string {
+export function describeCharacter(character: string): string {
   const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
   const name =
     NAMES[character] ?? (/[^\p{C}\p{Z}\p{M}\p{Default_Ignorable_Code_Point}]/u.test(character) ? character : undefined);
@@ -86,19 +86,19 @@ export function characterCode(character: string): string {
  * `U+00A0 (a no-break space): ` where such a blank or a typographic quote is at this place, else nothing. No other character
  * is told: it could be one of a secret.
  */
-export function lookalikeAt(text: string, at: number): string {
+export function describeLookalikeCharacter(text: string, at: number): string {
   const [character = ''] = text.slice(at, at + 1);
-  return /^[^\P{Z} ]$|^[\p{Cf}\p{Pi}\p{Pf}]$/u.test(character) ? `${characterCode(character)}: ` : '';
+  return /^[^\P{Z} ]$|^[\p{Cf}\p{Pi}\p{Pf}]$/u.test(character) ? `${describeCharacter(character)}: ` : '';
 }
 
 /** Without the blanks and line ends around it. A view, not a copy. */
-export function wordIn(text: Uint8Array): Uint8Array {
+export function trimWhitespaceBytes(text: Uint8Array): Uint8Array {
   const isInk = (byte: number): boolean => byte > 0x20;
   return text.subarray(Math.max(text.findIndex(isInk), 0), text.findLastIndex(isInk) + 1);
 }
 
 /** Without the empty lines behind the text, of which editors add one and people another. A view, not a copy. */
-export function withoutLineEnds(text: Uint8Array): Uint8Array {
+export function trimTrailingNewlines(text: Uint8Array): Uint8Array {
   for (let end = text.length; ;) {
     let line = end;
     while (text[line - 1] === 0x20 || text[line - 1] === 0x09) line -= 1;
@@ -108,7 +108,7 @@ export function withoutLineEnds(text: Uint8Array): Uint8Array {
 }
 
 /** The encoding, and how many bytes its mark takes. Without a mark UTF-16 is known by the zeros that no text has. */
-function encodingOf([first, second, third]: Uint8Array): readonly [Encoding, number] {
+function detectEncoding([first, second, third]: Uint8Array): readonly [Encoding, number] {
   if (first === 0xef && second === 0xbb && third === 0xbf) return ['UTF-8', 3];
   if (first === 0xff && second === 0xfe) return ['UTF-16LE', 2];
   if (first === 0xfe && second === 0xff) return ['UTF-16BE', 2];

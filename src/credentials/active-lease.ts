@@ -1,18 +1,24 @@
-import { showDuration } from '../core/duration.ts';
+import { formatDuration } from '../core/duration.ts';
 import { EXIT, isQuorateError } from '../core/errors.ts';
-import type { CallOptions } from '../vault/peer.ts';
-import { isTokenRejected, type Renewal, renewSelf, requestSelf } from '../vault/tokens.ts';
+import type { VaultRequestOptions } from '../vault/peer.ts';
+import { isTokenRejected, type RenewalResult, renewOwnToken, requestTokenLookupSelf } from '../vault/tokens.ts';
 import { discardToken, type LeaseToken } from './child-token.ts';
-import type { CredentialState, JobCredential, Lifetime, Revocation } from './credential.ts';
+import type { CredentialState, JobCredential, CredentialLifetime, RevocationResult } from './credential.ts';
 import type { IdempotencyKey } from './idempotency.ts';
-import { type ExplainRenewal, type Lease, lookUpLease, renewLease } from './lease.ts';
+import { type RenewalErrorMapper, type Lease, lookUpLease, renewLease } from './lease.ts';
 import type { LeaseSource } from './leased-secret.ts';
-import type { RenewedLogin } from './login.ts';
+import type { AutoRenewedToken } from './login.ts';
 import type { ProviderContext } from './provider-context.ts';
-import { Renewer } from './renewer.ts';
-import { awaitLeaseRevoked, describeRevocation, type Revoked, revokeLease, type Unrevoked } from './revoke.ts';
+import { AutoRenewer } from './renewer.ts';
+import {
+  awaitLeaseRevoked,
+  describeRevocation,
+  type LeaseRevoked,
+  revokeLease,
+  type LeaseRevocationFailure,
+} from './revoke.ts';
 
-/** Describes an engine's secrets for `leaseIssuer`. */
+/** Describes an engine's secrets for `createLeaseIssuer`. */
 export interface LeaseEngine<T extends { readonly lease: Lease }> extends LeaseSource<T> {
   /** The role or path, for messages. */
   readonly name: string;
@@ -21,18 +27,18 @@ export interface LeaseEngine<T extends { readonly lease: Lease }> extends LeaseS
   readonly tokenRole?: string;
   /** True if the secret may have no lease, so that a token that cannot revoke one may request it. */
   readonly isLeaseOptional?: boolean;
-  readonly explainRenewal?: ExplainRenewal;
+  readonly explainRenewal?: RenewalErrorMapper;
   readonly isRefusal?: (message: string) => boolean;
 }
 
 type LeaseDelivery = Omit<JobCredential, 'lifetime' | 'check' | 'revoke'>;
 
 /** A server shortens a lease to its token's TTL, in whole seconds. */
-export const ROUNDING_MS = 2_000;
+export const LEASE_TTL_ROUNDING_MS = 2_000;
 const RECHECK_TIMEOUT_MS = 5_000;
 
 /** A leased secret that is renewed together with its token and its login. */
-export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetime {
+export class ActiveLease<T extends { readonly lease: Lease }> implements CredentialLifetime {
   readonly secret: T;
   readonly token: LeaseToken;
   readonly ttlMs: number;
@@ -40,12 +46,12 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
   readonly issued = new Date().toISOString();
   readonly #engine: LeaseEngine<T>;
   readonly #context: ProviderContext;
-  readonly #login: RenewedLogin;
-  readonly #leaseRenewer: Renewer;
-  readonly #tokenRenewer: Renewer;
+  readonly #login: AutoRenewedToken;
+  readonly #leaseRenewer: AutoRenewer;
+  readonly #tokenRenewer: AutoRenewer;
 
   /** Takes ownership of `token` and `login`. */
-  constructor(engine: LeaseEngine<T>, context: ProviderContext, secret: T, token: LeaseToken, login: RenewedLogin) {
+  constructor(engine: LeaseEngine<T>, context: ProviderContext, secret: T, token: LeaseToken, login: AutoRenewedToken) {
     this.secret = secret;
     this.token = token;
     this.#engine = engine;
@@ -53,14 +59,14 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
     this.#login = login;
     const { lease } = secret;
     const never = { firstDelayMs: Infinity };
-    this.#tokenRenewer = new Renewer({
+    this.#tokenRenewer = new AutoRenewer({
       subject: `the token for ${engine.name}`,
       expiresAt: Date.now() + token.ttlMs,
       ...(token.renewable ? {} : never),
-      renew: (options) => renewSelf(token.session, token.ttlMs, options),
+      renew: (options) => renewOwnToken(token.session, token.ttlMs, options),
       warn: context.warn,
     });
-    this.#leaseRenewer = new Renewer({
+    this.#leaseRenewer = new AutoRenewer({
       subject: `the lease of ${engine.name}`,
       expiresAt: lease.id === '' ? Infinity : lease.expires,
       ...(lease.renewable && token.renewalObstacle === undefined ? {} : never),
@@ -88,11 +94,11 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
     const obstacle = this.token.renewalObstacle ?? (lease.renewable ? undefined : 'its role does not allow renewal');
     const loginExpiry = this.#login.expiresAt;
     const [expiresAt, reason] =
-      obstacle === undefined || loginExpiry < lease.expires + ROUNDING_MS
+      obstacle === undefined || loginExpiry < lease.expires + LEASE_TTL_ROUNDING_MS
         ? [loginExpiry, 'the auth token expires then and cannot be renewed']
         : [lease.expires, obstacle];
     if (expiresAt === Infinity) return;
-    this.#context.warn(`the credential expires in ${showDuration((expiresAt - Date.now()) / 1000)}: ${reason}`);
+    this.#context.warn(`the credential expires in ${formatDuration((expiresAt - Date.now()) / 1000)}: ${reason}`);
   }
 
   /** Completes the credential that `describe` returns, and revokes the lease if that fails. */
@@ -119,7 +125,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
     } catch (error) {
       if (!isQuorateError(error) || error.exit !== EXIT.denied) throw error;
       // quorate has no token that may look up the lease, but the lease ends with its own token.
-      return isTokenRejected(await requestSelf(this.token.session, { signal })) ? 'revoked' : 'current';
+      return isTokenRejected(await requestTokenLookupSelf(this.token.session, { signal })) ? 'revoked' : 'current';
     }
   }
 
@@ -129,7 +135,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
   }
 
   /** Revokes the lease, by its token if the policies allow nothing else. Throws only bugs. */
-  async revokeLease(): Promise<Revoked | Unrevoked> {
+  async revokeLease(): Promise<LeaseRevoked | LeaseRevocationFailure> {
     this.stopRenewing();
     const { login, revokeTimeoutMs: timeoutMs, warn } = this.#context;
     const { id } = this.secret.lease;
@@ -157,9 +163,9 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
   }
 
   /** Adds a second attempt at the end of the run to a failed revocation. @param revoked describes its success. */
-  withRecheck(revocation: Revocation, revoked: (outcome: Revoked) => Revocation): Revocation {
+  withRecheck(revocation: RevocationResult, revoked: (outcome: LeaseRevoked) => RevocationResult): RevocationResult {
     const [{ session }, { id }] = [this.#context.login, this.secret.lease];
-    const recheck = async (): Promise<Revocation> => {
+    const recheck = async (): Promise<RevocationResult> => {
       const outcome = await revokeLease([session], id, { timeoutMs: RECHECK_TIMEOUT_MS });
       return 'at' in outcome ? revoked(outcome) : revocation;
     };
@@ -170,20 +176,20 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
    * Revokes the lease and its token, for an engine whose secret has no further check.
    * @param outlivesLease true if the backend accepts the secret until it expires, whatever happens to the lease.
    */
-  async revoke(isLast: boolean, subject: string, facts: object, outlivesLease: boolean): Promise<Revocation> {
+  async revoke(isLast: boolean, subject: string, facts: object, outlivesLease: boolean): Promise<RevocationResult> {
     const outcome = await this.revokeLease();
     await this.release(isLast && 'at' in outcome);
     const { lease } = this.secret;
     const expiresAt = outlivesLease ? lease.expires : Math.max(lease.expires, this.#leaseRenewer.expiresAt);
     const credential = { subject, facts: { lease: lease.id, ...facts }, expiresAt };
-    const revoked = (): Revocation => {
+    const revoked = (): RevocationResult => {
       const result = !outlivesLease || (expiresAt < Date.now() ? 'expired' : 'expires');
       return describeRevocation(credential, { result });
     };
     return 'at' in outcome ? revoked() : this.withRecheck(describeRevocation(credential, outcome), revoked);
   }
 
-  async #renewLease(options: CallOptions): Promise<Renewal> {
+  async #renewLease(options: VaultRequestOptions): Promise<RenewalResult> {
     const { id, ttl } = this.secret.lease;
     try {
       const { lease, capped } = await renewLease(this.token.session, id, ttl, options, this.#engine.explainRenewal);

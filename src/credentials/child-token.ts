@@ -1,18 +1,18 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { apiCall, endpointPath } from '../vault/api/commands.ts';
-import type { CallOptions, Reply } from '../vault/peer.ts';
-import { isUnknownToken, refusal } from '../vault/refusal.ts';
-import { partOf, payloadOf } from '../vault/responses.ts';
+import type { VaultRequestOptions, VaultResponse } from '../vault/peer.ts';
+import { isInvalidTokenResponse, toResponseError } from '../vault/refusal.ts';
+import { getResponseSection, getResponseData } from '../vault/responses.ts';
 import {
   isRootToken,
   isTokenSubstituted,
-  lookUpSelf,
-  requestSelf,
+  lookUpOwnToken,
+  requestTokenLookupSelf,
   type TokenSession,
-  tryRevokeSelf,
+  tryRevokeOwnToken,
 } from '../vault/tokens.ts';
-import type { JobLogin, RenewedLogin } from './login.ts';
+import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
 
 /** The token that owns a lease. When the token ends, in any way, the server revokes the lease. */
 export interface LeaseToken {
@@ -33,7 +33,7 @@ export interface LeaseToken {
 /** The default maximum TTL of a token. The server shortens it to its own limit. */
 export const MAX_TOKEN_TTL_MS = 32 * 24 * 3_600_000;
 
-export interface ChildRequest {
+export interface ChildTokenRequest {
   /** A token role to try first, whose policy has the same name. */
   readonly tokenRole: string | undefined;
   readonly ttlMs: number;
@@ -48,7 +48,7 @@ export function openChildToken(parent: TokenSession, secret: Secret, ttlMs: numb
     secret,
     ttlMs,
     renewable: true,
-    revoke: async () => (isRevoked ||= await tryRevokeSelf(session, accessor)),
+    revoke: async () => (isRevoked ||= await tryRevokeOwnToken(session, accessor)),
     close() {
       session.close();
       secret.wipe();
@@ -63,8 +63,8 @@ type NoChild = 'forbidden' | 'substituted';
 /** A token whose reply is lost owns nothing and expires, so the request may be repeated. */
 async function requestChild(
   parent: TokenSession,
-  { tokenRole, ttlMs }: ChildRequest,
-  options: CallOptions,
+  { tokenRole, ttlMs }: ChildTokenRequest,
+  options: VaultRequestOptions,
 ): Promise<LeaseToken | NoChild> {
   const [method, path] =
     tokenRole === undefined ? apiCall('tokenCreate') : apiCall('tokenCreateRole', { role_name: tokenRole });
@@ -73,13 +73,13 @@ async function requestChild(
   const body = { ttl: `${Math.ceil(ttlMs / 1000)}s`, renewable: true, display_name: 'quorate-db', ...policies };
   const reply = await parent.request(method, path, body, { ...options, repeatable: true });
   if (isForbidden(reply)) return 'forbidden';
-  if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
-  const { client_token: text, lease_duration: seconds = 0, accessor } = partOf(reply, 'auth');
+  if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
+  const { client_token: text, lease_duration: seconds = 0, accessor } = getResponseSection(reply, 'auth');
   if (typeof text !== 'string')
     throw new QuorateError('server-response', `the response from ${path} contains no token`);
   const child = openChildToken(parent, Secret.fromText(text), Number(seconds) * 1000, String(accessor));
   try {
-    if (!isTokenSubstituted(await requestSelf(child.session, options), String(accessor))) return child;
+    if (!isTokenSubstituted(await requestTokenLookupSelf(child.session, options), String(accessor))) return child;
   } catch (error) {
     await discardToken(child);
     throw error;
@@ -95,8 +95,8 @@ async function requestChild(
 }
 
 /** Batch tokens and tokens with a use limit cannot have children (OpenBao 2.7.2, Vault 1.14.0). */
-const isForbidden = (reply: Reply): boolean =>
-  (reply.status === 403 && !isUnknownToken(reply)) ||
+const isForbidden = (reply: VaultResponse): boolean =>
+  (reply.status === 403 && !isInvalidTokenResponse(reply)) ||
   (reply.status === 400 &&
     reply.errors.some((line) => /unknown role|batch tokens cannot create|restricted use token cannot/i.test(line)));
 
@@ -121,26 +121,26 @@ export function discardIssuedToken(
  */
 export async function createChildToken(
   parent: TokenSession,
-  request: ChildRequest,
-  options: CallOptions,
+  request: ChildTokenRequest,
+  options: VaultRequestOptions,
 ): Promise<LeaseToken> {
   let child = await requestChild(parent, request, options);
   if (child === 'forbidden') {
-    if (isRootToken(await lookUpSelf(parent, options))) {
+    if (isRootToken(await lookUpOwnToken(parent, options))) {
       throw new QuorateError('usage', 'a root token would create a child token with root privileges', {
         hint: 'Log in with a role that may read the credentials, such as those that quorate db setup creates.',
       });
     }
     child = await requestChild(parent, { ...request, tokenRole: undefined }, options);
   }
-  if (child === 'substituted') throw tokenSubstituted('an idempotency key');
+  if (child === 'substituted') throw tokenSubstitutedError('an idempotency key');
   if (child !== 'forbidden') return child;
   throw new QuorateError('denied', 'this token may not create a child token', {
     hint: 'Use a service token without a use limit, with: path "auth/token/create" { capabilities = ["update"] }',
   });
 }
 
-export function tokenSubstituted(feature: string): QuorateError {
+export function tokenSubstitutedError(feature: string): QuorateError {
   return new QuorateError(
     'usage',
     `${feature} needs a separate token, but an agent replaces every token with its own`,
@@ -150,9 +150,9 @@ export function tokenSubstituted(feature: string): QuorateError {
   );
 }
 
-interface SelectRequest extends ChildRequest {
-  readonly login: RenewedLogin;
-  readonly jobLogin: JobLogin;
+interface SelectRequest extends ChildTokenRequest {
+  readonly login: AutoRenewedToken;
+  readonly jobLogin: JobAuthenticator;
 }
 
 /** The requests for the credential, its target and its revocation. */
@@ -163,11 +163,14 @@ const MIN_TOKEN_USES = 6;
  * else a second login.
  * @returns undefined if no token could revoke the lease. @throws QuorateError `denied`; as the requests.
  */
-export async function selectLeaseToken(request: SelectRequest, options: CallOptions): Promise<LeaseToken | undefined> {
+export async function selectLeaseToken(
+  request: SelectRequest,
+  options: VaultRequestOptions,
+): Promise<LeaseToken | undefined> {
   const { login, jobLogin, tokenRole, ttlMs } = request;
   const explainDenial = (error: unknown): never => {
     // A token that quorate has just created has neither expired nor been revoked.
-    throw isQuorateError(error, 'denied') && login.own ? boundElsewhere() : error;
+    throw isQuorateError(error, 'denied') && login.own ? tokenBoundCidrError() : error;
   };
   let child =
     tokenRole === undefined ? 'forbidden' : await requestChild(login.session, request, options).catch(explainDenial);
@@ -199,7 +202,7 @@ export async function selectLeaseToken(request: SelectRequest, options: CallOpti
   return {
     ...loginAsLeaseToken(second.session),
     renewalObstacle,
-    revoke: () => tryRevokeSelf(second.session, second.accessor),
+    revoke: () => tryRevokeOwnToken(second.session, second.accessor),
     close: () => second.release(),
   };
 }
@@ -224,14 +227,14 @@ interface TokenAbilities {
   readonly finalExpiry: number | undefined;
 }
 
-async function inspectToken(session: TokenSession, options: CallOptions): Promise<TokenAbilities> {
+async function inspectToken(session: TokenSession, options: VaultRequestOptions): Promise<TokenAbilities> {
   const paths = CHECKED_ENDPOINTS.map((name) => endpointPath(name));
   const [token, reply] = await Promise.all([
-    lookUpSelf(session, options),
+    lookUpOwnToken(session, options),
     session.request(...apiCall('capabilitiesSelf'), { paths }, { ...options, repeatable: true }),
   ]);
   const may = (name: CheckedEndpoint): boolean => {
-    const capabilities = payloadOf(reply)[endpointPath(name)];
+    const capabilities = getResponseData(reply)[endpointPath(name)];
     // A token that may not ask probably lacks the default policy, which allows renew-self.
     if (reply.status !== 200 || !Array.isArray(capabilities)) return name !== 'tokenRenewSelf';
     return ['update', 'create', 'root'].some((capability) => capabilities.includes(capability));
@@ -247,7 +250,7 @@ async function inspectToken(session: TokenSession, options: CallOptions): Promis
   };
 }
 
-function boundElsewhere(): QuorateError {
+function tokenBoundCidrError(): QuorateError {
   return new QuorateError('denied', 'the login succeeded, but its token is not accepted from this address', {
     hint: "The role's token_bound_cidrs excludes this address. Run the command from an allowed network, or add this network to the role.",
   });

@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import type { JobEnd } from '../core/programs/job.ts';
+import type { ChildJobExit } from '../core/programs/job.ts';
 import type { Secret } from '../core/secret.ts';
 
 /** A credential that a program holds while it runs. */
@@ -18,7 +18,7 @@ export interface JobCredential {
   readonly input?: { readonly descriptor: number; readonly text: Secret };
   /** Values to mask in a CI log. */
   readonly secrets: readonly string[];
-  readonly lifetime: Lifetime;
+  readonly lifetime: CredentialLifetime;
   /** Writes the files that `variables` name, in place of the previous credential's. @throws QuorateError. */
   readonly install?: () => Promise<void>;
   /** Asks the server whether the credential is still the current one. @throws QuorateError. */
@@ -26,13 +26,13 @@ export interface JobCredential {
   /** The time of a scheduled change, which is checked for at once. Milliseconds since 1970. */
   readonly changesAt?: number | undefined;
   /** Revokes the credential, verifies that, and wipes it. Called once. Throws only bugs. */
-  revoke(options: RevokeOptions): Promise<Revocation>;
+  revoke(options: CredentialRevokeOptions): Promise<RevocationResult>;
 }
 
 /** `changed`: still valid, but the server has a newer value. `revoked`: no longer valid. */
 export type CredentialState = 'current' | 'changed' | 'revoked';
 
-export interface Lifetime {
+export interface CredentialLifetime {
   /** Milliseconds since 1970, or Infinity. Renewals move it. */
   readonly expiresAt: number;
   /** The time that remains after issuance or a renewal; Infinity if the credential does not expire. */
@@ -41,19 +41,19 @@ export interface Lifetime {
   readonly renew?: () => Promise<void>;
 }
 
-export const NO_EXPIRY: Lifetime = { expiresAt: Infinity, ttlMs: Infinity };
+export const NO_EXPIRY: CredentialLifetime = { expiresAt: Infinity, ttlMs: Infinity };
 
 /** Returns the lifetime of a certificate. It counts from now, because servers backdate certificates. */
-export const lifetimeUntil = (expiresAt: number): Lifetime => ({ expiresAt, ttlMs: expiresAt - Date.now() });
+export const lifetimeUntil = (expiresAt: number): CredentialLifetime => ({ expiresAt, ttlMs: expiresAt - Date.now() });
 
-export interface RevokeOptions {
+export interface CredentialRevokeOptions {
   /** False if the provider has another credential in use. */
   readonly isLast: boolean;
   /** Absent if the program never ran, or still runs. */
-  readonly program?: JobEnd | undefined;
+  readonly program?: ChildJobExit | undefined;
 }
 
-export interface Revocation {
+export interface RevocationResult {
   /**
    * `proved`: the credential is known to be unusable, or there is nothing to revoke. `expires`: it cannot be revoked,
    * and stays valid until it expires. `failed`: revocation was attempted and not confirmed.
@@ -64,21 +64,21 @@ export interface Revocation {
   /** Lines that describe the remaining access and its fix. */
   readonly left: readonly string[];
   /** Checks a failed revocation again, when the run ends. Throws only bugs. */
-  readonly recheck?: () => Promise<Revocation>;
+  readonly recheck?: () => Promise<RevocationResult>;
 }
 
-export const NOTHING_TO_REVOKE: Revocation = { state: 'proved', facts: {}, left: [] };
+export const NOTHING_TO_REVOKE: RevocationResult = { state: 'proved', facts: {}, left: [] };
 
-export interface IssueOptions {
+export interface CredentialIssueOptions {
   readonly signal: AbortSignal;
   /** The limit for each request. */
   readonly timeout?: number;
   /** The credential to be replaced, which stays in use until then. A revoked one has expired. */
-  readonly previous?: Pick<Lifetime, 'expiresAt'>;
+  readonly previous?: Pick<CredentialLifetime, 'expiresAt'>;
 }
 
 /** A lost reply whose lease, if there is one, belongs to a token that quorate may not revoke. */
 export class OrphanedLeaseError extends QuorateError {}
 
 /** Issues one credential. @throws QuorateError, after revoking anything that it created. */
-export type Provider = (options: IssueOptions) => Promise<JobCredential>;
+export type CredentialProvider = (options: CredentialIssueOptions) => Promise<JobCredential>;

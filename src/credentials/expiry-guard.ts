@@ -1,24 +1,24 @@
 import type { JobCredential } from './credential.ts';
-import type { ReplacementPolicy, Slot } from './slot.ts';
+import type { CredentialReplacementPolicy, CredentialSlot } from './slot.ts';
 
 /** The least time between SIGTERM and SIGKILL. */
-export const MIN_STOP_MS = 1_000;
+export const MIN_KILL_DELAY_MS = 1_000;
 /** The time to exit for a program whose credential ended without notice. */
 const REVOKED_GRACE_MS = 5_000;
 
 /** Announces each credential that ends without a replacement, and decides whether the program has to stop. */
 export class ExpiryGuard {
-  readonly #onExpiry: ReplacementPolicy['onExpiry'];
+  readonly #onExpiry: CredentialReplacementPolicy['onExpiry'];
   readonly #warn: (text: string) => void;
   readonly #announced = new WeakMap<JobCredential, 'ending' | 'overdue' | 'ended'>();
 
-  constructor({ onExpiry }: ReplacementPolicy, warn: (text: string) => void) {
+  constructor({ onExpiry }: CredentialReplacementPolicy, warn: (text: string) => void) {
     this.#onExpiry = onExpiry;
     this.#warn = warn;
   }
 
   /** @returns the time at which to kill the program, if it has to be terminated now. */
-  check(slot: Slot, now: number): number | undefined {
+  check(slot: CredentialSlot, now: number): number | undefined {
     const { credential, replacement, expiresAt } = slot;
     if (now < slot.drainsAt) {
       // A renewal may have succeeded after an announcement.
@@ -36,7 +36,7 @@ export class ExpiryGuard {
     const state = `${slot.describe()}${stage === 'ending' ? ' and cannot be renewed' : ''}`;
     if (replacement === undefined ? this.#onExpiry !== 'ignore' : this.#onExpiry === 'term') {
       this.#warn(`${state}: asking the program to terminate`);
-      return stage === 'ending' ? Math.max(expiresAt, now + MIN_STOP_MS) : now + REVOKED_GRACE_MS;
+      return stage === 'ending' ? Math.max(expiresAt, now + MIN_KILL_DELAY_MS) : now + REVOKED_GRACE_MS;
     }
     // Until the expiry, a failed replacement's own warning is enough.
     if (this.#announced.get(credential) === stage || (replacement !== undefined && stage === 'ending'))

@@ -2,26 +2,26 @@ import { createHash } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { apiCall } from '../vault/api/commands.ts';
-import { refusal } from '../vault/refusal.ts';
-import { type Members, payloadOf } from '../vault/responses.ts';
-import { plain, type PolicyRule, type Resource } from '../vault/setup/resource.ts';
-import { type Asker, readVersioned, replaceVersioned, type VersionedPlace } from '../vault/versioned.ts';
+import { toResponseError } from '../vault/refusal.ts';
+import { type ResponseFields, getResponseData } from '../vault/responses.ts';
+import { createPlainResource, type PolicyRule, type VaultResource } from '../vault/setup/resource.ts';
+import { type VaultRequester, readKvV2Entry, checkAndSetKvV2Entry, type KvV2Location } from '../vault/versioned.ts';
 
 /** Where the records of idempotency keys are, and what encrypts them. The same for all that quorate issues. */
 const STORE = { kv: 'quorate-db', transit: 'quorate-transit' } as const;
 
 /** What a setup makes for it. */
-export const storeResources = (): readonly Resource[] => [
+export const idempotencyStoreResources = (): readonly VaultResource[] => [
   { path: `sys/mounts/${STORE.kv}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
   // What a record replaces is lost; a writer must know what it replaces.
-  plain(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
+  createPlainResource(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
   { path: `sys/mounts/${STORE.transit}`, data: { type: 'transit' }, kind: 'mount' },
 ];
 
 const OWN = '{{identity.entity.id}}';
 
 /** What a login needs to keep records: it reaches those of its own identity, and no other. */
-export const storeRules = (): readonly PolicyRule[] => [
+export const idempotencyStoreRules = (): readonly PolicyRule[] => [
   [`${STORE.kv}/data/${OWN}/*`, 'create', 'update', 'read'],
   [`${STORE.kv}/metadata/${OWN}`, 'list'],
   [`${STORE.kv}/metadata/${OWN}/*`, 'read', 'list', 'delete'],
@@ -30,7 +30,7 @@ export const storeRules = (): readonly PolicyRule[] => [
 ];
 
 /** What is kept for a key. Nothing in it is secret but `box`, which the server's transit engine encrypted. */
-export interface Entry {
+export interface IdempotencyEntry {
   /** `claimed`: somebody is about to ask for a credential. `issued`: it is in the box. `ended`: there is none. */
   readonly state: 'claimed' | 'issued' | 'ended';
   /** Random, to know one's own writing again. */
@@ -39,9 +39,9 @@ export interface Entry {
 }
 
 /** Version 0 where nothing was ever written. */
-export interface StoredEntry {
+export interface VersionedIdempotencyEntry {
   readonly version: number;
-  readonly entry: Entry | undefined;
+  readonly entry: IdempotencyEntry | undefined;
 }
 
 const HINT =
@@ -49,12 +49,12 @@ const HINT =
 
 /** The entry of one key of one identity: a login reads and writes those of its own entity, and no other. */
 export class IdempotencyStore {
-  readonly #caller: Asker;
+  readonly #caller: VaultRequester;
   readonly #entity: string;
-  readonly #place: VersionedPlace;
+  readonly #place: KvV2Location;
   readonly #hint: string;
 
-  private constructor(caller: Asker, entity: string, path: string, hint: string) {
+  private constructor(caller: VaultRequester, entity: string, path: string, hint: string) {
     this.#caller = caller;
     this.#entity = entity;
     this.#place = { mount: STORE.kv, path, hint };
@@ -66,11 +66,11 @@ export class IdempotencyStore {
    * @param hint what to do where there is no store.
    * @throws QuorateError `usage` for a login without an identity (a token that nobody logged in for).
    */
-  static async open(caller: Asker, of: readonly string[], hint = HINT): Promise<IdempotencyStore> {
+  static async open(caller: VaultRequester, of: readonly string[], hint = HINT): Promise<IdempotencyStore> {
     const [method, path] = apiCall('tokenLookupSelf');
     const reply = await caller.request(method, path);
-    if (reply.status !== 200) throw refusal('the server', `GET ${path}`, reply);
-    const entity = payloadOf(reply)['entity_id'];
+    if (reply.status !== 200) throw toResponseError('the server', `GET ${path}`, reply);
+    const entity = getResponseData(reply)['entity_id'];
     if (typeof entity !== 'string' || entity === '') {
       throw new QuorateError(
         'usage',
@@ -84,11 +84,11 @@ export class IdempotencyStore {
     return new IdempotencyStore(caller, entity, `${entity}/${name}`, hint);
   }
 
-  /** @throws QuorateError as `readVersioned`. */
-  async read(): Promise<StoredEntry> {
-    const { version, data } = await readVersioned(this.#caller, this.#place);
+  /** @throws QuorateError as `readKvV2Entry`. */
+  async read(): Promise<VersionedIdempotencyEntry> {
+    const { version, data } = await readKvV2Entry(this.#caller, this.#place);
     if (data === undefined) return { version, entry: undefined };
-    const { state, claim, box } = data as Members;
+    const { state, claim, box } = data as ResponseFields;
     const known = state === 'claimed' || state === 'issued' || state === 'ended';
     if (!known || typeof claim !== 'string' || typeof box !== 'string') {
       throw new QuorateError('server-response', `${this.#place.path} contains data that quorate did not write`);
@@ -100,8 +100,8 @@ export class IdempotencyStore {
    * Replaces version `version`; what it replaces is destroyed, as the mount keeps one version.
    * @returns whether it did: false when somebody else was faster. A lost reply is settled by reading.
    */
-  async replace(version: number, entry: Entry): Promise<boolean> {
-    return replaceVersioned(this.#caller, this.#place, version, entry);
+  async replace(version: number, entry: IdempotencyEntry): Promise<boolean> {
+    return checkAndSetKvV2Entry(this.#caller, this.#place, version, entry);
   }
 
   /** @throws QuorateError as `refusal`. */
@@ -110,9 +110,9 @@ export class IdempotencyStore {
     try {
       const path = `${STORE.transit}/encrypt/${this.#entity}`;
       const reply = await this.#caller.request('POST', path, { plaintext }, { repeatable: true });
-      const { ciphertext: box } = payloadOf(reply);
+      const { ciphertext: box } = getResponseData(reply);
       if (reply.status !== 200 || typeof box !== 'string')
-        throw refusal('the server', `POST ${path}`, reply, this.#hint);
+        throw toResponseError('the server', `POST ${path}`, reply, this.#hint);
       return box;
     } finally {
       plaintext.wipe();
@@ -120,14 +120,14 @@ export class IdempotencyStore {
   }
 
   /** What `seal` was given. @throws QuorateError as `refusal`. */
-  async unseal(box: string): Promise<Members> {
+  async unseal(box: string): Promise<ResponseFields> {
     const path = `${STORE.transit}/decrypt/${this.#entity}`;
     const reply = await this.#caller.request('POST', path, { ciphertext: box }, { repeatable: true });
-    const { plaintext: text } = payloadOf(reply);
+    const { plaintext: text } = getResponseData(reply);
     if (reply.status !== 200 || typeof text !== 'string')
-      throw refusal('the server', `POST ${path}`, reply, this.#hint);
+      throw toResponseError('the server', `POST ${path}`, reply, this.#hint);
     try {
-      return JSON.parse(Buffer.from(text, 'base64').toString()) as Members;
+      return JSON.parse(Buffer.from(text, 'base64').toString()) as ResponseFields;
     } catch {
       throw new QuorateError('server-response', `${path} returned data that quorate did not write`);
     }

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
-import { backoffDelay, systemClock } from '../core/retry.ts';
-import type { Members } from '../vault/responses.ts';
-import type { Asker } from '../vault/versioned.ts';
-import { type Entry, IdempotencyStore, type StoredEntry } from './idempotency-store.ts';
-import type { RoleRequest } from './role-request.ts';
+import { computeBackoffMs, systemClock } from '../core/retry.ts';
+import type { ResponseFields } from '../vault/responses.ts';
+import type { VaultRequester } from '../vault/versioned.ts';
+import { type IdempotencyEntry, IdempotencyStore, type VersionedIdempotencyEntry } from './idempotency-store.ts';
+import type { EngineRoleRequest } from './role-request.ts';
 
 type Store = Pick<IdempotencyStore, 'read' | 'replace' | 'seal' | 'unseal'>;
 
@@ -21,12 +21,16 @@ export class IdempotencyKey {
   }
 
   /** @param names the key and its purpose. They decide the entry's path, so their order and form are a stored format. */
-  static at(session: Asker, names: readonly string[], hint?: string): IdempotencyKey {
+  static at(session: VaultRequester, names: readonly string[], hint?: string): IdempotencyKey {
     return new IdempotencyKey(() => IdempotencyStore.open(session, names, hint));
   }
 
   /** Returns the entry for a role with its settings, or undefined if the run has no key. */
-  static forRole(session: Asker, { mount, role, settings }: RoleRequest, key?: string): IdempotencyKey | undefined {
+  static forRole(
+    session: VaultRequester,
+    { mount, role, settings }: EngineRoleRequest,
+    key?: string,
+  ): IdempotencyKey | undefined {
     if (key === undefined) return undefined;
     return IdempotencyKey.at(session, [mount, role, JSON.stringify([...settings].toSorted()), key]);
   }
@@ -35,9 +39,12 @@ export class IdempotencyKey {
    * Reads and decrypts the entry. Another job's claim is waited for until it has not changed for `waitMs`.
    * @returns undefined if nothing is stored. @throws QuorateError `cancelled`; as the store.
    */
-  async read(waitMs = 0, signal?: AbortSignal): Promise<(Omit<Entry, 'box'> & { content: Members }) | undefined> {
+  async read(
+    waitMs = 0,
+    signal?: AbortSignal,
+  ): Promise<(Omit<IdempotencyEntry, 'box'> & { content: ResponseFields }) | undefined> {
     const store = (this.#store ??= await this.#open());
-    let stored: StoredEntry = await store.read();
+    let stored: VersionedIdempotencyEntry = await store.read();
     for (let since = Date.now(); stored.entry?.state === 'claimed' && Date.now() - since < waitMs;) {
       await systemClock.sleep(POLL_INTERVAL_MS, signal);
       if (signal?.aborted === true) {
@@ -54,7 +61,7 @@ export class IdempotencyKey {
   }
 
   /** @returns the new entry's random ID, or undefined if another job wrote first. @throws QuorateError as the store. */
-  async write(state: Entry['state'], content?: object): Promise<string | undefined> {
+  async write(state: IdempotencyEntry['state'], content?: object): Promise<string | undefined> {
     const store = (this.#store ??= await this.#open());
     const claim = randomBytes(16).toString('hex');
     const box = content === undefined ? '' : await store.seal(content);
@@ -70,7 +77,7 @@ export class IdempotencyKey {
 }
 
 /** One attempt to issue a credential. */
-export interface Claim<T> {
+export interface IdempotencyClaim<T> {
   /** Stored before `issue`, so that the next job can clean up after a crash. */
   readonly content?: object | undefined;
   /** @param id the ID under which `content` is stored; empty if it is not. */
@@ -80,12 +87,12 @@ export interface Claim<T> {
 }
 
 /** The steps by which one kind of credential is issued at most once for a key. */
-export interface Issuance<T> {
+export interface IdempotentIssuance<T> {
   /** Returns the stored credential if it is still valid. */
-  restore(content: Members): Promise<T | undefined>;
-  claim(): Claim<T> | Promise<Claim<T>>;
+  restore(content: ResponseFields): Promise<T | undefined>;
+  claim(): IdempotencyClaim<T> | Promise<IdempotencyClaim<T>>;
   /** Handles the claim of another job: either continues it, or revokes its remains and returns undefined. */
-  readonly takeOver?: (content: Members) => Promise<Claim<T> | undefined>;
+  readonly takeOver?: (content: ResponseFields) => Promise<IdempotencyClaim<T> | undefined>;
   /** The time to wait for another job before taking over its claim. Default 0. */
   readonly claimWaitMs?: number;
   serialize(credential: T): object;
@@ -105,7 +112,10 @@ const LOST_REPLY_BACKOFF = { firstDelayMs: 500, maxDelayMs: 8_000 };
  * @param key undefined to issue without storing.
  * @throws QuorateError `idempotency-busy`, `usage` (the token has no entity), `cancelled`; as `issuance`.
  */
-export async function issueOnce<T>(key: IdempotencyKey | undefined, issuance: Issuance<T>): Promise<T> {
+export async function issueIdempotently<T>(
+  key: IdempotencyKey | undefined,
+  issuance: IdempotentIssuance<T>,
+): Promise<T> {
   const { signal } = issuance;
   for (let [round, lostReplies] = [0, 0]; round < MAX_ROUNDS + lostReplies; round += 1) {
     const stored = await key?.read(issuance.claimWaitMs, signal);
@@ -130,7 +140,7 @@ export async function issueOnce<T>(key: IdempotencyKey | undefined, issuance: Is
       if (!isRevoked || !isQuorateError(error, 'credential-reply-lost')) throw error;
       lostReplies += 1;
       if (lostReplies === MAX_LOST_REPLIES) throw error;
-      await systemClock.sleep(backoffDelay(LOST_REPLY_BACKOFF, lostReplies), signal);
+      await systemClock.sleep(computeBackoffMs(LOST_REPLY_BACKOFF, lostReplies), signal);
       if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted before a credential was issued');
       continue;
     }

@@ -1,31 +1,31 @@
 import { EXIT, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
-import type { CallOptions } from '../vault/peer.ts';
-import { isTokenSubstituted, renewSelf, requestSelf } from '../vault/tokens.ts';
-import { ActiveLease, type LeaseEngine, ROUNDING_MS } from './active-lease.ts';
+import type { VaultRequestOptions } from '../vault/peer.ts';
+import { isTokenSubstituted, renewOwnToken, requestTokenLookupSelf } from '../vault/tokens.ts';
+import { ActiveLease, type LeaseEngine, LEASE_TTL_ROUNDING_MS } from './active-lease.ts';
 import {
   createChildToken,
   type LeaseToken,
   loginAsLeaseToken,
   MAX_TOKEN_TTL_MS,
   selectLeaseToken,
-  tokenSubstituted,
+  tokenSubstitutedError,
 } from './child-token.ts';
-import { type IssueOptions, OrphanedLeaseError } from './credential.ts';
+import { type CredentialIssueOptions, OrphanedLeaseError } from './credential.ts';
 import { type Lease, renewLease } from './lease.ts';
 import { issueLeasedSecret } from './leased-secret.ts';
-import type { JobLogin, RenewedLogin } from './login.ts';
+import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
 import { DEFAULT_TOKEN_TTL_MS, type ProviderContext } from './provider-context.ts';
 
 /** Returns a function that issues the engine's next secret. It throws QuorateError as `issueLeasedSecret`. */
-export function leaseIssuer<T extends { readonly lease: Lease }>(
+export function createLeaseIssuer<T extends { readonly lease: Lease }>(
   engine: LeaseEngine<T>,
   context: ProviderContext,
-): (options: IssueOptions) => Promise<ActiveLease<T>> {
+): (options: CredentialIssueOptions) => Promise<ActiveLease<T>> {
   const { key, tokenRole } = engine;
   // A repeated job can only find a credential that has outlived the first one.
   const ttlMs = context.tokenTtlMs ?? (key === undefined ? DEFAULT_TOKEN_TTL_MS : MAX_TOKEN_TTL_MS);
   let lastLease: string | undefined;
-  let lastLogin: RenewedLogin | undefined;
+  let lastLogin: AutoRenewedToken | undefined;
 
   return async ({ previous, ...options }) => {
     const login =
@@ -53,7 +53,7 @@ export function leaseIssuer<T extends { readonly lease: Lease }>(
         token = await resumeToken(token, ttlMs, options);
         secret = { ...secret, lease: await resumeLease(token, secret.lease, options) };
       }
-      if (previous === undefined && context.tokenTtlMs !== undefined && token.ttlMs > ttlMs + ROUNDING_MS) {
+      if (previous === undefined && context.tokenTtlMs !== undefined && token.ttlMs > ttlMs + LEASE_TTL_ROUNDING_MS) {
         context.warn(
           `--token-ttl has no effect on ${engine.name}: it needs a non-root token that may create child tokens`,
         );
@@ -68,11 +68,12 @@ export function leaseIssuer<T extends { readonly lease: Lease }>(
 }
 
 /** Renews a stored child token, which applies this run's `--token-ttl` to it. */
-async function resumeToken(token: LeaseToken, ttlMs: number, options: CallOptions): Promise<LeaseToken> {
+async function resumeToken(token: LeaseToken, ttlMs: number, options: VaultRequestOptions): Promise<LeaseToken> {
   if (token.secret === undefined) return token;
   try {
-    if (isTokenSubstituted(await requestSelf(token.session, options))) throw tokenSubstituted('an idempotency key');
-    const renewal = await renewSelf(token.session, ttlMs, options);
+    if (isTokenSubstituted(await requestTokenLookupSelf(token.session, options)))
+      throw tokenSubstitutedError('an idempotency key');
+    const renewal = await renewOwnToken(token.session, ttlMs, options);
     return { ...token, ttlMs: renewal.ttlMs, renewable: !renewal.isFinal };
   } catch (error) {
     await token.close();
@@ -81,7 +82,7 @@ async function resumeToken(token: LeaseToken, ttlMs: number, options: CallOption
 }
 
 /** Renews a stored lease, whose remaining time may be far shorter than the role's TTL. */
-async function resumeLease({ session }: LeaseToken, lease: Lease, options: CallOptions): Promise<Lease> {
+async function resumeLease({ session }: LeaseToken, lease: Lease, options: VaultRequestOptions): Promise<Lease> {
   if (!lease.renewable) return lease;
   try {
     return (await renewLease(session, lease.id, 0, options)).lease;
@@ -97,11 +98,11 @@ async function resumeLease({ session }: LeaseToken, lease: Lease, options: CallO
  * @param last the login of the old lease.
  */
 async function logInForReplacement(
-  jobLogin: JobLogin,
-  last: RenewedLogin | undefined,
+  jobLogin: JobAuthenticator,
+  last: AutoRenewedToken | undefined,
   oldExpiry: number,
-  options: CallOptions,
-): Promise<RenewedLogin> {
+  options: VaultRequestOptions,
+): Promise<AutoRenewedToken> {
   let denial: QuorateError | undefined;
   const login = await jobLogin.logInAgain(options.signal).catch((error: unknown) => {
     // A secret ID or an ID token may be valid once, while its token can be renewed for much longer.
@@ -114,9 +115,9 @@ async function logInForReplacement(
     const { ttlMs, isFinal } = await login.renewToken(options);
     const expiresAt = Date.now() + ttlMs;
     // The token is the old lease's own if it ends at the same, final time.
-    if (!isFinal && Math.abs(expiresAt - (last?.expiresAt ?? Infinity)) > ROUNDING_MS) return login;
+    if (!isFinal && Math.abs(expiresAt - (last?.expiresAt ?? Infinity)) > LEASE_TTL_ROUNDING_MS) return login;
     login.renewer.stop(expiresAt);
-    if (ttlMs > 0 && (oldExpiry === Infinity || expiresAt > oldExpiry + ROUNDING_MS)) return login;
+    if (ttlMs > 0 && (oldExpiry === Infinity || expiresAt > oldExpiry + LEASE_TTL_ROUNDING_MS)) return login;
     throw (
       denial ??
       new QuorateError('denied', "quorate's token expires no later than the current credential", {

@@ -1,11 +1,11 @@
-import { isQuorateError, isUnanswered, QuorateError } from '../core/errors.ts';
+import { isQuorateError, isNoResponseError, QuorateError } from '../core/errors.ts';
 import { apiCall, endpointPath } from '../vault/api/commands.ts';
 import { isRecord } from '../vault/fields.ts';
-import type { CallOptions, Reply } from '../vault/peer.ts';
-import { refusal } from '../vault/refusal.ts';
-import { payloadOf } from '../vault/responses.ts';
+import type { VaultRequestOptions, VaultResponse } from '../vault/peer.ts';
+import { toResponseError } from '../vault/refusal.ts';
+import { getResponseData } from '../vault/responses.ts';
 import { isGatewayError } from '../vault/transient.ts';
-import type { Asker } from '../vault/versioned.ts';
+import type { VaultRequester } from '../vault/versioned.ts';
 
 export interface Lease {
   /** Empty if the reply had no lease. */
@@ -46,10 +46,10 @@ const LOST_HINT =
  *   cancellation; `cancelled` before that.
  */
 export async function requestLease(
-  session: Asker,
+  session: VaultRequester,
   { method, path, body, role, lostHint = '' }: LeaseRequest,
-  options: CallOptions,
-): Promise<{ readonly reply: Reply; readonly lease: Lease }> {
+  options: VaultRequestOptions,
+): Promise<{ readonly reply: VaultResponse; readonly lease: Lease }> {
   const lost = (cause: string): QuorateError =>
     new QuorateError('credential-reply-lost', `a credential for ${role} was requested, but ${cause}`, {
       hint: `${LOST_HINT} ${lostHint}`.trim(),
@@ -63,21 +63,21 @@ export async function requestLease(
     .request(method, path, body, { ...options, repeatable: false, onSent })
     .catch((error: unknown) => {
       const isCancelled = isQuorateError(error, 'cancelled');
-      if (!isSent || !(isCancelled || isUnanswered(error))) throw error;
+      if (!isSent || !(isCancelled || isNoResponseError(error))) throw error;
       throw lost(isCancelled ? 'quorate was interrupted before the response arrived' : 'no response arrived');
     });
   if (isGatewayError(reply)) throw lost(`a proxy responded with status ${reply.status}`);
   return { reply, lease: readLease(reply, sentAt) };
 }
 
-function readLease({ body }: Reply, sentAt: number): Lease {
+function readLease({ body }: VaultResponse, sentAt: number): Lease {
   const { lease_id: id, lease_duration: duration, renewable } = isRecord(body) ? body : {};
   const ttl = typeof duration === 'number' && duration > 0 ? duration : 0;
   return { id: typeof id === 'string' ? id : '', ttl, renewable: renewable === true, expires: sentAt + ttl * 1000 };
 }
 
 /** Translates a failed renewal into an engine's own error, if it has one. */
-export type ExplainRenewal = (reply: Reply, id: string) => QuorateError | undefined;
+export type RenewalErrorMapper = (reply: VaultResponse, id: string) => QuorateError | undefined;
 
 /**
  * Extends a lease to `increment` seconds from now, or to its maximum. 0 asks for the role's TTL.
@@ -85,31 +85,35 @@ export type ExplainRenewal = (reply: Reply, id: string) => QuorateError | undefi
  * @throws QuorateError `lease-unknown`, `lease-limit` (not renewable), `denied`, `server-error`; as `explain`.
  */
 export async function renewLease(
-  session: Asker,
+  session: VaultRequester,
   id: string,
   increment: number,
-  options: CallOptions,
-  explain?: ExplainRenewal,
+  options: VaultRequestOptions,
+  explain?: RenewalErrorMapper,
 ): Promise<{ readonly lease: Lease; readonly capped: boolean }> {
   const sentAt = Date.now();
   const body = { lease_id: id, increment };
   const reply = await session.request(...apiCall('renewLease'), body, { ...options, repeatable: true });
-  if (isUnknownLease(reply)) throw unknownLease(id);
+  if (isUnknownLease(reply)) throw unknownLeaseError(id);
   if (reply.status === 400 && reply.errors.some((line) => /not renewable/i.test(line))) {
     throw new QuorateError('lease-limit', `the lease ${id} cannot be renewed`, { hint: 'Request a new credential.' });
   }
-  if (reply.status !== 200) throw explain?.(reply, id) ?? leaseRefusal('renew', reply);
+  if (reply.status !== 200) throw explain?.(reply, id) ?? leaseRequestError('renew', reply);
   const lease = { ...readLease(reply, sentAt), id };
   // The server rounds to whole seconds.
   return { lease, capped: lease.ttl < increment - 1 };
 }
 
 /** Returns undefined if the server has no such lease. @throws QuorateError `denied`, `sealed`, `server-error`. */
-export async function lookUpLease(session: Asker, id: string, options?: CallOptions): Promise<LeaseState | undefined> {
+export async function lookUpLease(
+  session: VaultRequester,
+  id: string,
+  options?: VaultRequestOptions,
+): Promise<LeaseState | undefined> {
   const reply = await session.request(...apiCall('lookUpLease'), { lease_id: id }, { ...options, repeatable: true });
   if (isUnknownLease(reply)) return undefined;
-  if (reply.status !== 200) throw leaseRefusal('lookup', reply);
-  const data = payloadOf(reply);
+  if (reply.status !== 200) throw leaseRequestError('lookup', reply);
+  const data = getResponseData(reply);
   return {
     id,
     issued: typeof data['issue_time'] === 'string' ? data['issue_time'] : '',
@@ -119,19 +123,19 @@ export async function lookUpLease(session: Asker, id: string, options?: CallOpti
   };
 }
 
-export function leaseRefusal(operation: 'renew' | 'lookup' | 'revoke', reply: Reply): QuorateError {
+export function leaseRequestError(operation: 'renew' | 'lookup' | 'revoke', reply: VaultResponse): QuorateError {
   const names = { renew: 'renewLease', lookup: 'lookUpLease', revoke: 'revokeLease' } as const;
   const path = endpointPath(names[operation]);
   const hint = reply.status === 403 ? `The token needs: path "${path}" { capabilities = ["update"] }` : undefined;
-  return refusal('the server', `POST ${path}`, reply, hint);
+  return toResponseError('the server', `POST ${path}`, reply, hint);
 }
 
 /** A look-up says `invalid lease`, a renewal `lease not found` or `lease expired` (OpenBao 2.7.2, Vault 2.0.1). */
-function isUnknownLease({ status, errors }: Reply): boolean {
+function isUnknownLease({ status, errors }: VaultResponse): boolean {
   return status === 400 && errors.some((line) => /invalid lease|lease not found|lease expired/i.test(line));
 }
 
-export function unknownLease(id: string): QuorateError {
+export function unknownLeaseError(id: string): QuorateError {
   return new QuorateError('lease-unknown', `lease ${id} not found on the server`, {
     hint: 'Check the namespace. The lease may also have expired or been revoked.',
   });

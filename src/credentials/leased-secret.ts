@@ -1,20 +1,20 @@
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import type { CallOptions } from '../vault/peer.ts';
-import type { Members } from '../vault/responses.ts';
+import type { VaultRequestOptions } from '../vault/peer.ts';
+import type { ResponseFields } from '../vault/responses.ts';
 import type { TokenSession } from '../vault/tokens.ts';
 import { discardToken, type LeaseToken, openChildToken } from './child-token.ts';
-import { type IdempotencyKey, issueOnce } from './idempotency.ts';
+import { type IdempotencyKey, issueIdempotently } from './idempotency.ts';
 import { type Lease, lookUpLease } from './lease.ts';
 import { revokeLease } from './revoke.ts';
 
 /** The engine-specific part of a secret that has a lease. */
 export interface LeaseSource<T extends { readonly lease: Lease }> {
   /** Sends the request with `requestLease`. @throws QuorateError. */
-  request(session: TokenSession, options: CallOptions): Promise<T>;
+  request(session: TokenSession, options: VaultRequestOptions): Promise<T>;
   /** Returns the members that an idempotency key stores besides `token` and `lease`. */
   serialize(secret: T): object;
-  deserialize(content: Members, lease: Lease): T | undefined;
+  deserialize(content: ResponseFields, lease: Lease): T | undefined;
   /** False if the request may have effects that revoking its token does not undo. Default true. */
   readonly isRepeatable?: boolean;
 }
@@ -33,26 +33,26 @@ interface LeaseIssuance {
   readonly createToken: () => Promise<LeaseToken>;
   /** The ID of a stored lease that is being replaced, and so must not be restored. */
   readonly replacing?: string | undefined;
-  readonly options: CallOptions;
+  readonly options: VaultRequestOptions;
 }
 
 /** A job that holds a claim for longer counts as dead. */
-export const CLAIM_WAIT_MS = 20_000;
+export const IDEMPOTENCY_CLAIM_WAIT_MS = 20_000;
 const DISCARD_TIMEOUT_MS = 10_000;
 
 /**
  * Issues a secret on a new token. The token is stored as the claim before the secret is requested, so after a crash or a
  * lost reply, revoking the token also revokes a secret that was never received.
- * @throws QuorateError as `issueOnce` and `source.request`.
+ * @throws QuorateError as `issueIdempotently` and `source.request`.
  */
 export function issueLeasedSecret<T extends { readonly lease: Lease }>(
   source: LeaseSource<T>,
   { session, key, createToken, replacing, options }: LeaseIssuance,
 ): Promise<LeasedSecret<T>> {
   const serializeToken = (token: LeaseToken | undefined): object => ({ token: token?.secret?.exposeText() });
-  return issueOnce<LeasedSecret<T>>(key, {
+  return issueIdempotently<LeasedSecret<T>>(key, {
     signal: options.signal,
-    claimWaitMs: CLAIM_WAIT_MS,
+    claimWaitMs: IDEMPOTENCY_CLAIM_WAIT_MS,
     async restore(content) {
       const { lease: id } = content;
       if (typeof id !== 'string' || id === '' || id === replacing) return undefined;
@@ -68,7 +68,7 @@ export function issueLeasedSecret<T extends { readonly lease: Lease }>(
       return undefined;
     },
     async takeOver(content) {
-      await revokeClaim(session, content);
+      await revokeAbandonedClaimToken(session, content);
       return undefined;
     },
     async claim() {
@@ -93,7 +93,7 @@ export function issueLeasedSecret<T extends { readonly lease: Lease }>(
 }
 
 /** Opens the child token of a stored entry, if it has one. Its TTL is not known. */
-export function openStoredToken(session: TokenSession, { token }: Members): LeaseToken | undefined {
+export function openStoredToken(session: TokenSession, { token }: ResponseFields): LeaseToken | undefined {
   return typeof token === 'string' ? openChildToken(session, Secret.fromText(token), Infinity) : undefined;
 }
 
@@ -101,7 +101,7 @@ export function openStoredToken(session: TokenSession, { token }: Members): Leas
  * Revokes the token of a dead job's claim, and with it any secret that the job requested.
  * @throws QuorateError `idempotency-busy` if the token is not known to be revoked.
  */
-export async function revokeClaim(session: TokenSession, content: Members): Promise<void> {
+export async function revokeAbandonedClaimToken(session: TokenSession, content: ResponseFields): Promise<void> {
   const token = openStoredToken(session, content);
   if (token === undefined || (await discardToken(token))) return;
   throw new QuorateError(

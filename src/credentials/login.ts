@@ -1,32 +1,32 @@
 import { isQuorateError } from '../core/errors.ts';
-import type { ClusterLogin } from '../vault/login/outcome.ts';
+import type { ClusterLoginResult } from '../vault/login/outcome.ts';
 import { Reauthenticator } from '../vault/login/reauthenticating.ts';
-import type { CallOptions, ClusterSession } from '../vault/peer.ts';
-import { type Renewal, renewSelf, type TokenSession, tryRevokeSelf } from '../vault/tokens.ts';
-import { Renewer } from './renewer.ts';
+import type { VaultRequestOptions, ClusterSession } from '../vault/peer.ts';
+import { type RenewalResult, renewOwnToken, type TokenSession, tryRevokeOwnToken } from '../vault/tokens.ts';
+import { AutoRenewer } from './renewer.ts';
 
 /** Jobs that end sooner need no renewal. */
 const FIRST_RENEWAL_MS = 1_000;
 
 /** Logs in, or reads a supplied token again: an agent may have replaced it. */
-type LogIn = (signal?: AbortSignal) => Promise<ClusterLogin>;
+type LogIn = (signal?: AbortSignal) => Promise<ClusterLoginResult>;
 
 /** A token that is renewed until its last user releases it. It is then revoked, if quorate created it. */
-export class RenewedLogin {
+export class AutoRenewedToken {
   readonly session: ClusterSession;
   /** Whether quorate created the token. */
   readonly own: boolean;
   readonly accessor: string | undefined;
-  readonly renewer: Renewer;
+  readonly renewer: AutoRenewer;
   readonly #warn: (text: string) => void;
   #users = 1;
 
-  constructor({ session, own, accessor }: ClusterLogin, warn: (text: string) => void) {
+  constructor({ session, own, accessor }: ClusterLoginResult, warn: (text: string) => void) {
     this.session = session;
     this.own = own;
     this.accessor = accessor;
     this.#warn = warn;
-    this.renewer = new Renewer({
+    this.renewer = new AutoRenewer({
       subject: "quorate's token",
       expiresAt: Infinity,
       firstDelayMs: FIRST_RENEWAL_MS,
@@ -40,9 +40,9 @@ export class RenewedLogin {
     return this.renewer.isCapped ? this.renewer.expiresAt : Infinity;
   }
 
-  /** @throws QuorateError as `renewSelf`, except `denied`. */
-  renewToken(options: CallOptions): Promise<Renewal> {
-    return renewSelf(this.session, undefined, options).catch((error: unknown) => {
+  /** @throws QuorateError as `renewOwnToken`, except `denied`. */
+  renewToken(options: VaultRequestOptions): Promise<RenewalResult> {
+    return renewOwnToken(this.session, undefined, options).catch((error: unknown) => {
       // Without the default policy a token cannot learn its expiry. Its next use will show it.
       if (isQuorateError(error, 'denied')) return { ttlMs: Infinity, isFinal: true };
       throw error;
@@ -59,7 +59,7 @@ export class RenewedLogin {
     if (this.#users > 0) return;
     this.renewer.stop();
     // A batch token has no accessor, and cannot be revoked.
-    if (this.own && this.accessor !== undefined && !(await tryRevokeSelf(this.session, this.accessor))) {
+    if (this.own && this.accessor !== undefined && !(await tryRevokeOwnToken(this.session, this.accessor))) {
       this.#warn(
         `could not confirm that quorate's token is revoked; it may work until it expires. Accessor: ${this.accessor}`,
       );
@@ -69,18 +69,18 @@ export class RenewedLogin {
 }
 
 /** The authentication of one run, which lasts as long as the program. */
-export class JobLogin {
+export class JobAuthenticator {
   /** Logs in again when the server rejects the token. */
   readonly session: TokenSession;
-  readonly #logins: Reauthenticator<RenewedLogin>;
+  readonly #logins: Reauthenticator<AutoRenewedToken>;
   readonly #logIn: LogIn;
   readonly #warn: (text: string) => void;
-  #rejected: RenewedLogin | undefined;
+  #rejected: AutoRenewedToken | undefined;
 
-  constructor(first: ClusterLogin, logIn: LogIn, warn: (text: string) => void) {
+  constructor(first: ClusterLoginResult, logIn: LogIn, warn: (text: string) => void) {
     this.#logIn = logIn;
     this.#warn = warn;
-    const logins = new Reauthenticator(new RenewedLogin(first, warn), async (rejected) => {
+    const logins = new Reauthenticator(new AutoRenewedToken(first, warn), async (rejected) => {
       const next = await this.logInAgain();
       // Requests may pick the rejected login until this function returns, so it is released one replacement later.
       await this.#rejected?.release();
@@ -104,13 +104,13 @@ export class JobLogin {
     };
   }
 
-  get current(): RenewedLogin {
+  get current(): AutoRenewedToken {
     return this.#logins.current;
   }
 
   /** Returns a separate login, which the caller releases. @throws QuorateError as the auth method. */
-  async logInAgain(signal?: AbortSignal): Promise<RenewedLogin> {
-    return new RenewedLogin(await this.#logIn(signal), this.#warn);
+  async logInAgain(signal?: AbortSignal): Promise<AutoRenewedToken> {
+    return new AutoRenewedToken(await this.#logIn(signal), this.#warn);
   }
 
   async close(): Promise<void> {

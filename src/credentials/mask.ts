@@ -5,7 +5,7 @@ import { isOutputCaptured } from '../core/platform/descriptors.ts';
 const TRIVIAL = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;
 
 /** Returns the workflow commands that mask `secrets`. GitHub's runner masks line by line, so each line is named too. */
-export function renderMasks(secrets: readonly string[]): string {
+export function renderGithubMaskCommands(secrets: readonly string[]): string {
   const parts = new Set(secrets.flatMap((secret) => [secret, ...secret.split(/[\r\n]+/)]));
   const escape = (text: string): string => text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
   return [...parts]
@@ -32,7 +32,7 @@ function mayLeadToRunner(descriptor: number): boolean {
  * The runner reads both streams through pipes. Standard error comes first, because users redirect and capture standard output.
  * @returns the descriptor, or the reason why there is none.
  */
-export function chooseMaskOutput(
+export function chooseMaskDescriptor(
   env: Readonly<Record<string, string | undefined>>,
   isRunnerStream: (descriptor: number) => boolean = mayLeadToRunner,
 ): number | string {

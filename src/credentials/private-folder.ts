@@ -3,22 +3,22 @@ import { mkdtemp, readdir, rename, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isQuorateError } from '../core/errors.ts';
-import { fileError } from '../core/files/file-faults.ts';
+import { toFileError } from '../core/files/file-faults.ts';
 import { replaceFile } from '../core/files/files.ts';
-import { isTmpfs, SHARED_MEMORY } from '../core/platform/memory.ts';
+import { isTmpfs, SHARED_MEMORY_FOLDER } from '../core/platform/memory.ts';
 
 const PREFIX = 'quorate-exec-';
 /** A run that has just made its folder has not yet locked it. */
-const YOUNG = 60_000;
+const MIN_STALE_FOLDER_AGE_MS = 60_000;
 
 /**
  * Holds a lock on the folder as long as quorate lives, whose end closes its standard input, and then removes it: a process
  * that is killed removes nothing. It waits for the lock, as whoever
  * looks whether it is held has it for a moment. macOS has no flock: there, it writes its PID into the lock file.
  */
-const WARDEN = 'exec 9>"$0/lock" && { flock 9 || echo $$ >&9; }; cat >/dev/null; rm -rf -- "$0"';
+const LOCK_AND_CLEANUP_SCRIPT = 'exec 9>"$0/lock" && { flock 9 || echo $$ >&9; }; cat >/dev/null; rm -rf -- "$0"';
 /** Removes a folder that nobody holds any more: its warden was killed too. */
-const SWEEP =
+const REMOVE_STALE_FOLDER_SCRIPT =
   'exec 9>>"$0/lock" && if read -r pid <"$0/lock"; then ! kill -0 "$pid"; else flock -n 9; fi && rm -rf -- "$0"';
 
 /** A folder of mode 0700 for what only the program may read; in memory where the system has such a place. */
@@ -42,18 +42,18 @@ export class PrivateFolder {
     warn?: (message: string) => void,
   ): Promise<PrivateFolder> {
     const chosen = env['XDG_RUNTIME_DIR'] ?? '';
-    for (const base of [chosen, SHARED_MEMORY, tmpdir()]) {
+    for (const base of [chosen, SHARED_MEMORY_FOLDER, tmpdir()]) {
       if (base === '') continue;
       const path = await mkdtemp(join(base, PREFIX)).catch(() => undefined);
       if (path === undefined) continue;
-      const isUsersChoice = base === chosen && isTmpfs(SHARED_MEMORY) === true;
+      const isUsersChoice = base === chosen && isTmpfs(SHARED_MEMORY_FOLDER) === true;
       if (!isUsersChoice && isTmpfs(base) !== true)
         warn?.('no tmpfs available: secret files are stored on disk until the program exits');
-      const warden = run(WARDEN, path);
-      void sweep(base, path);
+      const warden = run(LOCK_AND_CLEANUP_SCRIPT, path);
+      void removeStaleFolders(base, path);
       return new PrivateFolder(path, () => warden.stdin?.end());
     }
-    throw fileError(tmpdir(), { code: 'EACCES' });
+    throw toFileError(tmpdir(), { code: 'EACCES' });
   }
 
   /** Returns a path for `write` that no other credential uses. */
@@ -77,7 +77,7 @@ export class PrivateFolder {
         if (path.startsWith(`${place}.`) && path !== next) await rm(path, { recursive: true, force: true });
       }
     } catch (error) {
-      throw isQuorateError(error) ? error : fileError(place, error);
+      throw isQuorateError(error) ? error : toFileError(place, error);
     }
   }
 
@@ -97,13 +97,14 @@ function run(script: string, folder: string): ReturnType<typeof spawn> {
   return child;
 }
 
-async function sweep(base: string, own: string): Promise<void> {
+async function removeStaleFolders(base: string, own: string): Promise<void> {
   // Not from userInfo(), which fails for a user without an entry in /etc/passwd, as containers have.
   const uid = process.getuid?.();
   for (const name of await readdir(base).catch(() => [])) {
     const path = join(base, name);
     if (!name.startsWith(PREFIX) || path === own) continue;
     const found = await stat(path).catch(() => undefined);
-    if (found !== undefined && found.uid === uid && Date.now() - found.mtimeMs > YOUNG) run(SWEEP, path).stdin?.end();
+    if (found !== undefined && found.uid === uid && Date.now() - found.mtimeMs > MIN_STALE_FOLDER_AGE_MS)
+      run(REMOVE_STALE_FOLDER_SCRIPT, path).stdin?.end();
   }
 }

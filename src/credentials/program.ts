@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { Job, JobEnd } from '../core/programs/job.ts';
+import type { ChildJob, ChildJobExit } from '../core/programs/job.ts';
 import type { OrphanGuard } from '../core/programs/orphan-guard.ts';
 import { isForeground } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
@@ -15,17 +15,17 @@ const TERMINAL_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGQUI
 export const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...TERMINAL_SIGNALS, 'SIGTERM']);
 
 /** One start of the user's program, with the processes that it creates. */
-export class Program {
-  readonly job: Job;
+export class SupervisedProgram {
+  readonly job: ChildJob;
   /** Resolves when the program has exited, and after a stop request or a fatal signal, when its other processes have too. */
-  readonly ended: Promise<JobEnd>;
+  readonly ended: Promise<ChildJobExit>;
   readonly #warn: (text: string) => void;
   readonly #gone = new AbortController();
   #isStopping = false;
   #isTerminated = false;
   #killedAt = Infinity;
 
-  constructor(job: Job, guard: OrphanGuard, warn: (text: string) => void) {
+  constructor(job: ChildJob, guard: OrphanGuard, warn: (text: string) => void) {
     this.job = job;
     this.#warn = warn;
     this.ended = job.ended.then(async (end) => {

@@ -1,9 +1,9 @@
-import type { JobLogin } from './login.ts';
+import type { JobAuthenticator } from './login.ts';
 import type { PrivateFolder } from './private-folder.ts';
 
 /** The services and settings that all providers of a run share. */
 export interface ProviderContext {
-  readonly login: JobLogin;
+  readonly login: JobAuthenticator;
   /** Creates the run's private folder at the first call. */
   readonly folder: () => Promise<PrivateFolder>;
   readonly idempotencyKey: string | undefined;

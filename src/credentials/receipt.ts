@@ -1,6 +1,6 @@
-import type { Revocation } from './credential.ts';
-import type { RunResult } from './runner.ts';
-import type { SlotReport } from './slot.ts';
+import type { RevocationResult } from './credential.ts';
+import type { CredentialRunResult } from './runner.ts';
+import type { CredentialSlotReport } from './slot.ts';
 
 /** The report of one `quorate exec` run. It contains no secrets. */
 export interface ExecReceipt {
@@ -14,7 +14,7 @@ export interface ExecReceipt {
   readonly proved: boolean;
 }
 
-export function buildReceipt({ program, ended, reports }: RunResult): ExecReceipt {
+export function buildExecReceipt({ program, ended, reports }: CredentialRunResult): ExecReceipt {
   const omitted = reports.reduce((sum, report) => sum + report.omitted, 0);
   return {
     program: { status: program.status, signal: program.signal },
@@ -25,10 +25,10 @@ export function buildReceipt({ program, ended, reports }: RunResult): ExecReceip
   };
 }
 
-const isProved = ({ state }: Revocation): boolean => state === 'proved';
+const isProved = ({ state }: RevocationResult): boolean => state === 'proved';
 
 /** Certificates that replace each other in the same files or agent share one entry. */
-function buildEntries({ kind, name, delivery, revocations }: SlotReport): ExecReceipt['credentials'] {
+function buildEntries({ kind, name, delivery, revocations }: CredentialSlotReport): ExecReceipt['credentials'] {
   const groups = delivery === 'refreshed' ? [revocations] : revocations.map((revocation) => [revocation]);
   return groups.map((group) => {
     const left = group.flatMap((revocation) => revocation.left);

@@ -1,7 +1,7 @@
 import { rethrowBug } from '../core/errors.ts';
-import { backoffDelay, type Clock, systemClock } from '../core/retry.ts';
-import type { CallOptions } from '../vault/peer.ts';
-import type { Renewal } from '../vault/tokens.ts';
+import { computeBackoffMs, type Clock, systemClock } from '../core/retry.ts';
+import type { VaultRequestOptions } from '../vault/peer.ts';
+import type { RenewalResult } from '../vault/tokens.ts';
 
 interface RenewerOptions {
   /** For messages, such as `the lease of database/app-read`. */
@@ -10,7 +10,7 @@ interface RenewerOptions {
   readonly expiresAt: number;
   /** Default: half of the remaining time. Infinity: never. */
   readonly firstDelayMs?: number;
-  readonly renew: (options: CallOptions) => Promise<Renewal>;
+  readonly renew: (options: VaultRequestOptions) => Promise<RenewalResult>;
   readonly warn: (text: string) => void;
   readonly clock?: Clock;
 }
@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const MIN_EXTENSION_MS = 1_500;
 
 /** Renews a token or a lease at half of its TTL. Failures are reported and retried until the server's answer is final. */
-export class Renewer {
+export class AutoRenewer {
   /** Milliseconds since 1970. */
   expiresAt: number;
   /** Whether the expiry has stopped moving. */
@@ -100,7 +100,7 @@ export class Renewer {
       const remainingMs = this.expiresAt - this.#clock.now();
       // Several attempts must fit into the remaining time.
       const limitMs = remainingMs > 0 ? Math.max(MIN_INTERVAL_MS, remainingMs / 8) : Infinity;
-      this.#dueAt = this.#clock.now() + Math.min(backoffDelay(BACKOFF, this.#failures), limitMs);
+      this.#dueAt = this.#clock.now() + Math.min(computeBackoffMs(BACKOFF, this.#failures), limitMs);
     }
   }
 }

@@ -1,12 +1,12 @@
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import { apiCall } from '../vault/api/commands.ts';
-import type { CallOptions } from '../vault/peer.ts';
-import type { Asker } from '../vault/versioned.ts';
-import type { Revocation } from './credential.ts';
-import { leaseRefusal, lookUpLease } from './lease.ts';
+import type { VaultRequestOptions } from '../vault/peer.ts';
+import type { VaultRequester } from '../vault/versioned.ts';
+import type { RevocationResult } from './credential.ts';
+import { leaseRequestError, lookUpLease } from './lease.ts';
 
-export interface RevokeLimits {
+export interface RevokeRetryOptions {
   /** The time for all attempts together. */
   readonly timeoutMs: number;
   readonly onError?: ((error: QuorateError) => void) | undefined;
@@ -21,8 +21,8 @@ const MIN_REQUEST_MS = 1_000;
  * @param attempt revokes and verifies; throws QuorateError if the credential is not known to be revoked.
  */
 export async function revokeAndVerify<T>(
-  attempt: (options: CallOptions) => Promise<T>,
-  { timeoutMs, onError }: RevokeLimits,
+  attempt: (options: VaultRequestOptions) => Promise<T>,
+  { timeoutMs, onError }: RevokeRetryOptions,
   isFinal: (error: QuorateError) => boolean = ({ code }) => code === 'denied',
 ): Promise<{ readonly result: T; readonly tries: number } | { readonly error: QuorateError }> {
   let tries = 0;
@@ -45,19 +45,19 @@ export async function revokeAndVerify<T>(
 interface Expiring {
   /** For messages, such as `the token for payments`. */
   readonly subject: string;
-  readonly facts?: Revocation['facts'];
+  readonly facts?: RevocationResult['facts'];
   /** Milliseconds since 1970. */
   readonly expiresAt: number;
 }
 
 /** The values of `revoked` in a receipt, except `unknown`. */
-export type RevokedFact = true | 'expired' | 'expires' | 'not-allowed';
+export type ReceiptRevocationStatus = true | 'expired' | 'expires' | 'not-allowed';
 
 /** Describes the outcome of `revokeAndVerify` for the receipt. */
 export function describeRevocation(
   credential: Expiring,
-  outcome: { readonly result: RevokedFact } | { readonly error: QuorateError },
-): Revocation {
+  outcome: { readonly result: ReceiptRevocationStatus } | { readonly error: QuorateError },
+): RevocationResult {
   const { subject, facts, expiresAt } = credential;
   const expires = new Date(expiresAt).toISOString();
   if ('error' in outcome) {
@@ -72,19 +72,19 @@ export function describeRevocation(
   return { state: 'expires', facts: described, left: [`${subject} cannot be revoked, and is valid until ${expires}`] };
 }
 
-export interface Revoked {
+export interface LeaseRevoked {
   /** RFC 3339, by the local clock. */
   readonly at: string;
   readonly tries: number;
 }
 
-export interface Unrevoked {
+export interface LeaseRevocationFailure {
   /** `refused`: the backend keeps refusing. `denied`: no token may revoke the lease. `late`: the time is over. */
   readonly why: 'refused' | 'denied' | 'late';
   readonly error: QuorateError;
 }
 
-export interface LeaseRevokeOptions extends RevokeLimits {
+export interface LeaseRevokeOptions extends RevokeRetryOptions {
   /** Recognises the error of a backend that will refuse again. */
   readonly isRefusal?: ((message: string) => boolean) | undefined;
 }
@@ -97,13 +97,13 @@ const QUEUE_TIMEOUT_MS = 2_000;
  * @param sessions are tried in turn: the lease's own token may have ended, and the lease with it.
  */
 export async function revokeLease(
-  sessions: readonly Asker[],
+  sessions: readonly VaultRequester[],
   id: string,
   { timeoutMs, onError, isRefusal = () => false }: LeaseRevokeOptions,
-): Promise<Revoked | Unrevoked> {
+): Promise<LeaseRevoked | LeaseRevocationFailure> {
   let refusals = 0;
-  let permitted: Asker | undefined;
-  const attempt = async (options: CallOptions): Promise<void> => {
+  let permitted: VaultRequester | undefined;
+  const attempt = async (options: VaultRequestOptions): Promise<void> => {
     for (const session of sessions) {
       permitted = session;
       try {
@@ -132,11 +132,11 @@ export async function revokeLease(
   return { why: error.code === 'denied' ? 'denied' : refusals > 0 ? 'refused' : 'late', error };
 }
 
-async function revokeLeaseOnce(session: Asker, id: string, options: CallOptions): Promise<void> {
+async function revokeLeaseOnce(session: VaultRequester, id: string, options: VaultRequestOptions): Promise<void> {
   const reply = await session.request(...apiCall('revokeLease'), { lease_id: id, sync: true }, options);
   // The look-up decides, whatever the reply was.
   if ((await lookUpLease(session, id, options)) === undefined) return;
-  if (reply.status >= 400) throw leaseRefusal('revoke', reply);
+  if (reply.status >= 400) throw leaseRequestError('revoke', reply);
   throw new QuorateError('server-error', 'the server accepted the revocation, but still has the lease');
 }
 
@@ -144,7 +144,11 @@ async function revokeLeaseOnce(session: Asker, id: string, options: CallOptions)
 const BACKGROUND_REVOCATION_MS = 10_000;
 
 /** Waits until the server has revoked the lease of a revoked token. Throws only bugs. */
-export async function awaitLeaseRevoked(session: Asker, id: string, timeoutMs: number): Promise<Revoked | Unrevoked> {
+export async function awaitLeaseRevoked(
+  session: VaultRequester,
+  id: string,
+  timeoutMs: number,
+): Promise<LeaseRevoked | LeaseRevocationFailure> {
   const outcome = await revokeAndVerify(
     async (options) => {
       if ((await lookUpLease(session, id, options)) === undefined) return;

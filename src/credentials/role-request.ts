@@ -1,15 +1,15 @@
 import { QuorateError } from '../core/errors.ts';
-import { VARIABLE } from './selector.ts';
+import { VARIABLE_NAME_PATTERN } from './selector.ts';
 
 /** A role of a secrets engine, and what is asked of it. */
-export interface RoleRequest {
+export interface EngineRoleRequest {
   readonly mount: string;
   readonly role: string;
   /** Each may be given several times. */
   readonly settings: ReadonlyMap<string, readonly string[]>;
 }
 
-interface Shape {
+interface RoleOptionSyntax {
   /** Such as `--cert`. */
   readonly option: string;
   /** Where the role has no mount in front of it. */
@@ -21,11 +21,11 @@ interface Shape {
 }
 
 /** `web,common-name=app.internal,ttl=1h`, or `team/pki/web,...`: as `--login` has it. @throws QuorateError `usage`. */
-export function parseRole(
+export function parseRoleOption(
   text: string,
-  { option, mount: usual, settings: known, lists = [], example }: Shape,
+  { option, mount: usual, settings: known, lists = [], example }: RoleOptionSyntax,
   warn?: (text: string) => void,
-): RoleRequest {
+): EngineRoleRequest {
   const [place = '', ...parts] = splitAtCommas(text);
   const [, mount = usual, role = ''] = /^(?:(.+)\/)?([A-Za-z0-9_][A-Za-z0-9_.-]*)$/.exec(place) ?? [];
   const hint = `For example ${option} ${example}${known.length === 0 ? '' : `. Settings: ${known.join(', ')}`}`;
@@ -54,12 +54,13 @@ function splitAtCommas(text: string): readonly string[] {
   return text.split(/,(?=[a-z-]+=)/).flatMap((part) => (part.startsWith('target=') ? [part] : part.split(',')));
 }
 
-export const readSetting = ({ settings }: RoleRequest, name: string): string | undefined => settings.get(name)?.at(-1);
+export const readRoleSetting = ({ settings }: EngineRoleRequest, name: string): string | undefined =>
+  settings.get(name)?.at(-1);
 
 /** Reads a setting that names a variable. @throws QuorateError `usage`. */
-export function readVariableSetting(spec: RoleRequest, name: string): string | undefined {
-  const value = readSetting(spec, name);
-  if (value === undefined || VARIABLE.test(value)) return value;
+export function readVariableNameSetting(spec: EngineRoleRequest, name: string): string | undefined {
+  const value = readRoleSetting(spec, name);
+  if (value === undefined || VARIABLE_NAME_PATTERN.test(value)) return value;
   throw new QuorateError('usage', `the setting ${name} of ${spec.role} is not a valid variable name`, {
     hint: 'Use only letters, digits and underscores.',
   });

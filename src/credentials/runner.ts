@@ -1,24 +1,29 @@
 import { setMaxListeners } from 'node:events';
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
-import type { Job, JobEnd } from '../core/programs/job.ts';
+import type { ChildJob, ChildJobExit } from '../core/programs/job.ts';
 import { type OrphanGuard, startOrphanGuard } from '../core/programs/orphan-guard.ts';
 import { systemClock } from '../core/retry.ts';
-import type { JobCredential, Provider } from './credential.ts';
-import { ExpiryGuard, MIN_STOP_MS } from './expiry-guard.ts';
-import { Program, STOP_GRACE_MS, STOP_SIGNALS } from './program.ts';
-import { failedRevocations, type ReplacementPolicy, Slot, type SlotReport } from './slot.ts';
+import type { JobCredential, CredentialProvider } from './credential.ts';
+import { ExpiryGuard, MIN_KILL_DELAY_MS } from './expiry-guard.ts';
+import { SupervisedProgram, STOP_GRACE_MS, STOP_SIGNALS } from './program.ts';
+import {
+  listFailedRevocations,
+  type CredentialReplacementPolicy,
+  CredentialSlot,
+  type CredentialSlotReport,
+} from './slot.ts';
 
-type StartJob = (guard: OrphanGuard) => Promise<Job>;
+type StartJob = (guard: OrphanGuard) => Promise<ChildJob>;
 
-export interface RunRequest {
-  readonly providers: readonly Provider[];
-  readonly policy: ReplacementPolicy;
+export interface CredentialRunRequest {
+  readonly providers: readonly CredentialProvider[];
+  readonly policy: CredentialReplacementPolicy;
   /** Checks that the program can be given these credentials. @returns a function that starts it. */
   readonly prepare: (credentials: readonly JobCredential[]) => Promise<StartJob>;
   /** Called before the program can see the values. */
   readonly mask: (secrets: readonly string[]) => Promise<void>;
   /** Runs after the program has exited, while signals are still passed on. */
-  readonly afterExit?: ((job: Job, end: JobEnd) => Promise<void>) | undefined;
+  readonly afterExit?: ((job: ChildJob, end: ChildJobExit) => Promise<void>) | undefined;
   readonly takeSignals: (handler: (signal: NodeJS.Signals) => void) => () => void;
   /** Aborted by a signal before the program starts, and when the run ends. */
   readonly cancelling: AbortController;
@@ -28,12 +33,12 @@ export interface RunRequest {
   readonly say: (text: string) => void;
 }
 
-export interface RunResult {
-  readonly program: JobEnd;
+export interface CredentialRunResult {
+  readonly program: ChildJobExit;
   /** RFC 3339. */
   readonly ended: string;
   /** In the order of the providers. */
-  readonly reports: readonly SlotReport[];
+  readonly reports: readonly CredentialSlotReport[];
 }
 
 /** Renewals move expiry times without notice, so the schedule is read again at this interval. */
@@ -44,40 +49,40 @@ const TICK_MS = 1_000;
  * @throws QuorateError as the providers and `prepare`; `cancelled`; `lease-unrevoked` if the run failed and a revocation
  *   was not confirmed either.
  */
-export function runWithCredentials(request: RunRequest): Promise<RunResult> {
+export function runWithCredentials(request: CredentialRunRequest): Promise<CredentialRunResult> {
   return new Runner(request).run();
 }
 
 interface Replacement {
-  readonly slot: Slot;
+  readonly slot: CredentialSlot;
   readonly next: JobCredential;
 }
 
 class Runner {
-  readonly #request: RunRequest;
-  readonly #slots: Slot[] = [];
+  readonly #request: CredentialRunRequest;
+  readonly #slots: CredentialSlot[] = [];
   /** Aborted when the program has exited for good, or is being terminated. */
   readonly #ending = new AbortController();
   readonly #earlySignals: NodeJS.Signals[] = [];
   #waking = new AbortController();
-  #program: Program | undefined;
+  #program: SupervisedProgram | undefined;
   #isRestarting = false;
   /** Whether the user has asked the program to stop, so that it must not be restarted. */
   #isStopRequested = false;
 
-  constructor(request: RunRequest) {
+  constructor(request: CredentialRunRequest) {
     this.#request = request;
     setMaxListeners(0, request.cancelling.signal, this.#ending.signal);
   }
 
-  async run(): Promise<RunResult> {
+  async run(): Promise<CredentialRunResult> {
     const { takeSignals, afterExit, cancelling, warn } = this.#request;
     const releaseSignals = takeSignals((signal) => {
       this.#onSignal(signal);
     });
     try {
-      let program: Program;
-      let end: JobEnd;
+      let program: SupervisedProgram;
+      let end: ChildJobExit;
       try {
         await this.#issueAll();
         program = await this.#supervise(await this.#start(await this.#prepare([]), this.#credentials([])));
@@ -135,7 +140,7 @@ class Runner {
     for (const [index, provider] of providers.entries()) {
       const credential = credentials[index];
       if (credential !== undefined)
-        this.#slots.push(new Slot(provider, credential, { policy, clock: systemClock, warn, wake }));
+        this.#slots.push(new CredentialSlot(provider, credential, { policy, clock: systemClock, warn, wake }));
     }
     if (errors.length > 0) throw errors[0];
   }
@@ -145,7 +150,7 @@ class Runner {
     this.#program?.stop(Date.now() + STOP_GRACE_MS, 'the program has not stopped: killing it');
     await this.#program?.ended;
     const reports = await Promise.all(this.#slots.map((slot) => slot.end(undefined)));
-    const failed = failedRevocations(reports);
+    const failed = listFailedRevocations(reports);
     if (failed.length === 0 || !isQuorateError(error)) return error;
     this.#request.warn(error.message);
     const left = failed.flatMap((revocation) => revocation.left).join('; ');
@@ -167,7 +172,7 @@ class Runner {
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
-  async #start(startJob: StartJob, fresh: readonly JobCredential[]): Promise<Program> {
+  async #start(startJob: StartJob, fresh: readonly JobCredential[]): Promise<SupervisedProgram> {
     const { cancelling, warn } = this.#request;
     await this.#install(fresh);
     if (cancelling.signal.aborted) throw new QuorateError('cancelled', 'interrupted before the program was started');
@@ -176,7 +181,7 @@ class Runner {
       guard.dismiss();
       throw error;
     });
-    const program = new Program(job, guard, warn);
+    const program = new SupervisedProgram(job, guard, warn);
     this.#program = program;
     this.#isRestarting = false;
     // These signals came too late to prevent the start.
@@ -189,7 +194,7 @@ class Runner {
   }
 
   /** @returns the program's last start, once it has exited. */
-  async #supervise(first: Program): Promise<Program> {
+  async #supervise(first: SupervisedProgram): Promise<SupervisedProgram> {
     let program = first;
     // A separate loop, because a replacement may wait for a server for longer than a credential lasts.
     const guarding = this.#guardExpiries();
@@ -211,7 +216,7 @@ class Runner {
     return program;
   }
 
-  async #issueNext(slots: readonly Slot[]): Promise<readonly Replacement[]> {
+  async #issueNext(slots: readonly CredentialSlot[]): Promise<readonly Replacement[]> {
     const issued = await Promise.all(
       slots.map(async (slot) => ({ slot, next: await slot.issueNext(this.#ending.signal) })),
     );
@@ -227,7 +232,7 @@ class Runner {
   }
 
   /** @returns the program's latest start. */
-  async #replace(program: Program, due: readonly Slot[]): Promise<Program> {
+  async #replace(program: SupervisedProgram, due: readonly CredentialSlot[]): Promise<SupervisedProgram> {
     const issued = await this.#issueNext(due);
     if (!issued.some((one) => this.#needsRestart(one))) {
       await this.#reload(program, issued);
@@ -254,12 +259,16 @@ class Runner {
     return undefined;
   }
 
-  async #restart(program: Program, replacements: readonly Replacement[], startJob: StartJob): Promise<Program> {
+  async #restart(
+    program: SupervisedProgram,
+    replacements: readonly Replacement[],
+    startJob: StartJob,
+  ): Promise<SupervisedProgram> {
     this.#isRestarting = true;
     const expiresAt = Math.min(...replacements.map(({ slot }) => slot.expiresAt));
     // A credential that has already ended is no reason to cut a graceful shutdown short.
-    const deadline = expiresAt > Date.now() ? expiresAt - MIN_STOP_MS : Infinity;
-    const killAt = Math.max(Math.min(deadline, Date.now() + STOP_GRACE_MS), Date.now() + MIN_STOP_MS);
+    const deadline = expiresAt > Date.now() ? expiresAt - MIN_KILL_DELAY_MS : Infinity;
+    const killAt = Math.max(Math.min(deadline, Date.now() + STOP_GRACE_MS), Date.now() + MIN_KILL_DELAY_MS);
     program.stop(killAt, 'the program has not stopped: killing it');
     await program.ended;
     for (const { slot, next } of replacements) slot.replace(next, false);
@@ -277,7 +286,7 @@ class Runner {
     return this.#ending.signal.aborted;
   }
 
-  async #reload(program: Program, issued: readonly Replacement[]): Promise<void> {
+  async #reload(program: SupervisedProgram, issued: readonly Replacement[]): Promise<void> {
     const { policy, warn, say } = this.#request;
     const replacements: Replacement[] = [];
     // One at a time: a failure must not revoke a credential whose files the program already has.

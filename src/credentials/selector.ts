@@ -1,8 +1,8 @@
 import { QuorateError } from '../core/errors.ts';
-import { serverCli } from '../vault/server-cli.ts';
+import { getVaultCliName } from '../vault/server-cli.ts';
 
 /** Names one field of a secret, or all of its fields, and says how the program gets them. */
-export interface Selector {
+export interface SecretSelector {
   readonly path: string;
   readonly field: string | undefined;
   /** The variable; by default it is derived from the field. */
@@ -19,20 +19,20 @@ export interface Selector {
 }
 
 /** A field within the value of a variable. */
-export type Reference = Selector & { readonly field: string };
+export type SecretReference = SecretSelector & { readonly field: string };
 
 /** The value of a variable, as text and references. */
-export type Template = readonly (string | Reference)[];
+export type VariableTemplate = readonly (string | SecretReference)[];
 
 const SCHEME = 'kv://';
-export const VARIABLE = /^[A-Za-z_][A-Za-z0-9_]*$/;
+export const VARIABLE_NAME_PATTERN = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
-type Settings = Omit<Selector, 'path' | 'field' | 'name'>;
+type Settings = Omit<SecretSelector, 'path' | 'field' | 'name'>;
 
 /** Each parser returns undefined for an invalid value. */
 const SETTINGS: Readonly<Record<string, (value: string) => Settings | undefined>> = {
   version: (value) => (/^[1-9]\d{0,8}$/.test(value) ? { version: Number(value) } : undefined),
-  prefix: (value) => (VARIABLE.test(value) ? { prefix: value } : undefined),
+  prefix: (value) => (VARIABLE_NAME_PATTERN.test(value) ? { prefix: value } : undefined),
   names: (value) => (value === 'keep' ? { keepsNames: true } : undefined),
   decode: (value) => (value === 'base64' ? { isBase64: true } : undefined),
   as: (value) => (value === 'file' ? { isFile: true } : undefined),
@@ -59,9 +59,9 @@ function splitSettings(text: string): readonly [rest: string, settings: Settings
  * `{{ kv://secret/app/password }}`.
  * @returns undefined if it has no reference. @throws QuorateError `document-invalid`.
  */
-export function parseTemplate(name: string, value: string): Template | undefined {
+export function parseVariableTemplate(name: string, value: string): VariableTemplate | undefined {
   if (value.startsWith(SCHEME)) return [parseReference(name, value)];
-  const parts: (string | Reference)[] = [];
+  const parts: (string | SecretReference)[] = [];
   let from = 0;
   for (const { index } of value.matchAll(/\{\{(?=\s*kv:\/\/)/g)) {
     if (index < from) continue;
@@ -73,7 +73,7 @@ export function parseTemplate(name: string, value: string): Template | undefined
   return parts.length === 0 ? undefined : [...parts, value.slice(from)];
 }
 
-function parseReference(name: string, address: string): Reference {
+function parseReference(name: string, address: string): SecretReference {
   const [rest, settings] = splitSettings(address.slice(SCHEME.length)) ?? [];
   if (rest === undefined || Object.keys(settings ?? {}).some((key) => key !== 'version' && key !== 'isBase64')) {
     throw invalidReference(name, 'The settings of a reference are version=N and decode=base64.');
@@ -88,14 +88,14 @@ const invalidReference = (name: string, hint: string): QuorateError =>
   new QuorateError('document-invalid', `${name} does not refer to a field of a KV secret`, { hint });
 
 /** Parses `PATH`, `PATH#FIELD` or `PATH#FIELD=NAME`, followed by settings. @throws QuorateError `usage`. */
-export function parseSelector(text: string, option = '--kv'): Selector {
+export function parseSecretSelector(text: string, option = '--kv'): SecretSelector {
   const [rest, settings] = splitSettings(text) ?? [];
   if (rest === undefined)
     throw new QuorateError('usage', `${option} has an invalid or repeated setting`, { hint: SETTINGS_HINT });
   const [, path = '', field, name] = /^([^#]+)(?:#(.+?)(?:=([^=]*))?)?$/.exec(rest) ?? [];
-  if (!isPath(withoutQuery(path)) || (name !== undefined && !VARIABLE.test(name))) {
+  if (!isPath(stripQueryString(path)) || (name !== undefined && !VARIABLE_NAME_PATTERN.test(name))) {
     throw new QuorateError('usage', `${option} takes PATH#FIELD=NAME, such as secret/app#password=DB_PASSWORD`, {
-      hint: `PATH begins with the mount, as with ${serverCli()} kv get. Without =NAME the variable has the name of the field. ${SETTINGS_HINT}`,
+      hint: `PATH begins with the mount, as with ${getVaultCliName()} kv get. Without =NAME the variable has the name of the field. ${SETTINGS_HINT}`,
     });
   }
   if (name !== undefined && (settings?.prefix !== undefined || settings?.keepsNames === true)) {
@@ -105,7 +105,7 @@ export function parseSelector(text: string, option = '--kv'): Selector {
 }
 
 /** Parameters may be confidential, so messages leave them out. */
-export const withoutQuery = (path: string): string => path.split('?', 1)[0] ?? '';
+export const stripQueryString = (path: string): string => path.split('?', 1)[0] ?? '';
 
 const isPath = (path: string): boolean =>
   path.split('/').length > 1 && path.split('/').every((part) => part !== '' && !/^\.\.?$|\p{C}/u.test(part));
@@ -114,7 +114,7 @@ const isPath = (path: string): boolean =>
  * Replaces `$NAME` and `${NAME}` in a path. An unset name stays as it is, because `$` is valid in a path.
  * @throws QuorateError `usage` if a value is empty, or would lead out of the path.
  */
-export function expandPath<S extends Selector>(
+export function expandPathVariables<S extends SecretSelector>(
   selector: S,
   env: ReadonlyMap<string, string>,
   onUnset: (name: string) => void,
@@ -126,7 +126,10 @@ export function expandPath<S extends Selector>(
       const value = env.get(name);
       if (value === undefined) onUnset(name);
       else if (/[?&#]/.test(value) || !isPath(`mount/${value}`)) {
-        throw new QuorateError('usage', `${name} is empty or is not valid in the path ${withoutQuery(selector.path)}`);
+        throw new QuorateError(
+          'usage',
+          `${name} is empty or is not valid in the path ${stripQueryString(selector.path)}`,
+        );
       }
       return value ?? text;
     },
@@ -141,7 +144,7 @@ const UNSAFE =
 const UNSAFE_LOWER_CASE = /^(?:npm_config_.*|(?:https?|all)_proxy)$/;
 
 /** Derives a variable's name from a field: `db-password` becomes DB_PASSWORD. @throws QuorateError `usage`. */
-export function deriveVariable({ path, field, prefix = '', keepsNames }: Omit<Reference, 'name'>): string {
+export function deriveVariableName({ path, field, prefix = '', keepsNames }: Omit<SecretReference, 'name'>): string {
   const name = prefix + (keepsNames === true ? field : field.toUpperCase().replaceAll(/[^A-Z0-9_]/g, '_'));
   if (!/^[A-Za-z_][\w.-]*$/.test(name) || !/[A-Za-z]/.test(name)) {
     throw new QuorateError(

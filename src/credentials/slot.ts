@@ -1,17 +1,17 @@
-import { showDuration } from '../core/duration.ts';
+import { formatDuration } from '../core/duration.ts';
 import { EXIT, rethrowBug } from '../core/errors.ts';
-import type { JobEnd } from '../core/programs/job.ts';
-import { backoffDelay, type Clock } from '../core/retry.ts';
+import type { ChildJobExit } from '../core/programs/job.ts';
+import { computeBackoffMs, type Clock } from '../core/retry.ts';
 import {
   type CredentialState,
   type JobCredential,
   OrphanedLeaseError,
-  type Provider,
-  type Revocation,
+  type CredentialProvider,
+  type RevocationResult,
 } from './credential.ts';
 
 /** The user's choices for credentials that change or expire. */
-export interface ReplacementPolicy {
+export interface CredentialReplacementPolicy {
   readonly onExpiry: 'term' | 'ignore' | 'restart' | 'replace';
   /** Sent to the program after a credential was replaced in place. */
   readonly reloadSignal?: NodeJS.Signals | undefined;
@@ -21,18 +21,18 @@ export interface ReplacementPolicy {
 }
 
 /** The revocations of one provider's credentials, oldest first. */
-export interface SlotReport extends Pick<JobCredential, 'kind' | 'name' | 'delivery'> {
-  readonly revocations: readonly Revocation[];
+export interface CredentialSlotReport extends Pick<JobCredential, 'kind' | 'name' | 'delivery'> {
+  readonly revocations: readonly RevocationResult[];
   readonly replaced: number;
   /** The number of old revocations that were dropped to keep memory constant. */
   readonly omitted: number;
 }
 
-export const failedRevocations = (reports: readonly SlotReport[]): readonly Revocation[] =>
+export const listFailedRevocations = (reports: readonly CredentialSlotReport[]): readonly RevocationResult[] =>
   reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
 
 interface SlotOptions {
-  readonly policy: ReplacementPolicy;
+  readonly policy: CredentialReplacementPolicy;
   readonly clock: Clock;
   readonly warn: (text: string) => void;
   /** Called when the credential needs attention ahead of its schedule. */
@@ -51,15 +51,15 @@ const SLOW_ATTEMPT_MS = 5_000;
 const EXPIRY_MARGIN_MS = 1_000;
 
 /** One provider's current credential, its schedule for replacement, and its predecessors. */
-export class Slot {
+export class CredentialSlot {
   credential: JobCredential;
   state: CredentialState = 'current';
 
-  readonly #provider: Provider;
+  readonly #provider: CredentialProvider;
   readonly #options: SlotOptions;
   readonly #ending = new AbortController();
   readonly #retiring = new Set<Promise<void>>();
-  readonly #revocations: Revocation[] = [];
+  readonly #revocations: RevocationResult[] = [];
   #checking = new AbortController();
   /** Consecutive attempts that did not produce a replacement. */
   #failures = 0;
@@ -69,7 +69,7 @@ export class Slot {
   #replaced = 0;
   #omitted = 0;
 
-  constructor(provider: Provider, credential: JobCredential, options: SlotOptions) {
+  constructor(provider: CredentialProvider, credential: JobCredential, options: SlotOptions) {
     this.#provider = provider;
     this.credential = credential;
     this.#options = options;
@@ -131,7 +131,7 @@ export class Slot {
     if (this.state === 'changed') return `${name} has changed`;
     if (this.state === 'revoked') return `the credential for ${name} is no longer valid`;
     const remainingMs = this.expiresAt - this.#options.clock.now();
-    return `the credential for ${name} ${remainingMs > 0 ? `expires in ${showDuration(remainingMs / 1000)}` : 'has expired or was revoked'}`;
+    return `the credential for ${name} ${remainingMs > 0 ? `expires in ${formatDuration(remainingMs / 1000)}` : 'has expired or was revoked'}`;
   }
 
   /** Issues the replacement. @returns undefined if none is needed or available. Throws only bugs. */
@@ -188,7 +188,7 @@ export class Slot {
     this.#failures += 1;
     const remainingMs = this.expiresAt - clock.now();
     const limitMs = remainingMs > 0 ? Math.max(MIN_REPLACEMENT_INTERVAL_MS / 2, remainingMs / 4) : Infinity;
-    const delayMs = backoffDelay(remainingMs > 0 ? BACKOFF : EXPIRED_BACKOFF, this.#failures);
+    const delayMs = computeBackoffMs(remainingMs > 0 ? BACKOFF : EXPIRED_BACKOFF, this.#failures);
     this.#notBefore = clock.now() + Math.min(limitMs, delayMs);
   }
 
@@ -217,7 +217,7 @@ export class Slot {
     const isOver = (): boolean => signal.aborted;
     for (let reported = '', overdue = 0; ;) {
       const untilChange = changesAt - clock.now();
-      const delayMs = untilChange > 0 ? untilChange : backoffDelay(BACKOFF, (overdue += 1));
+      const delayMs = untilChange > 0 ? untilChange : computeBackoffMs(BACKOFF, (overdue += 1));
       await clock.sleep(Math.min(policy.checkIntervalMs, delayMs), signal);
       if (isOver()) return;
       try {
@@ -249,17 +249,17 @@ export class Slot {
     this.#retiring.add(retiring);
   }
 
-  #record(revocation: Revocation): void {
+  #record(revocation: RevocationResult): void {
     if (this.#revocations.push(revocation) <= MAX_REPORTED_REVOCATIONS) return;
     // Failures are kept. Of credentials that only expire, at least the latest are, so the receipt stays unproved.
-    const oldest = (wanted: Revocation['state']): number =>
+    const oldest = (wanted: RevocationResult['state']): number =>
       this.#revocations.findIndex(({ state }) => state === wanted);
     const index = oldest('proved') >= 0 ? oldest('proved') : oldest('expires');
     if (index >= 0) this.#omitted += this.#revocations.splice(index, 1).length;
   }
 
   /** Revokes the current credential and all earlier ones. Throws only bugs. */
-  async end(program: JobEnd | undefined): Promise<SlotReport> {
+  async end(program: ChildJobExit | undefined): Promise<CredentialSlotReport> {
     this.#checking.abort();
     this.#ending.abort();
     const { kind, name, delivery } = this.credential;

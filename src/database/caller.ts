@@ -1,13 +1,13 @@
 import type { QuorateError } from '../core/errors.ts';
-import { refusal as serverRefusal } from '../vault/refusal.ts';
-import type { Reply } from '../vault/peer.ts';
+import { toResponseError as serverRefusal } from '../vault/refusal.ts';
+import type { VaultResponse } from '../vault/peer.ts';
 import type { TokenSession } from '../vault/tokens.ts';
 
 /** A login on a cluster, as far as databases need one. */
-export type Caller = TokenSession;
+export type VaultSession = TokenSession;
 
 const NO_POLICY = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
 
 /** What a refusal means, for requests whose statuses mean nothing more: see `refusal` of vault. */
-export const refusal = (asked: string, reply: Reply, hint?: string): QuorateError =>
+export const databaseEngineError = (asked: string, reply: VaultResponse, hint?: string): QuorateError =>
   serverRefusal('the server', asked, reply, hint ?? (reply.status === 403 ? NO_POLICY : undefined));

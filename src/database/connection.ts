@@ -1,20 +1,20 @@
 import type { DatabaseTarget } from './drivers/database.ts';
 import { QuorateError } from '../core/errors.ts';
-import type { CallOptions } from '../vault/peer.ts';
-import { isAccountRefused } from './refused.ts';
-import { type Caller, refusal } from './caller.ts';
-import { keysIn, type Members, payloadOf } from '../vault/responses.ts';
-import { serverCli } from '../vault/server-cli.ts';
-import { isNoEngine, noEngine } from './missing.ts';
-import { findAuthority, type FoundTarget, parseConnection } from './target.ts';
+import type { VaultRequestOptions } from '../vault/peer.ts';
+import { isDatabaseAuthFailure } from './refused.ts';
+import { type VaultSession, databaseEngineError } from './caller.ts';
+import { getListKeys, type ResponseFields, getResponseData } from '../vault/responses.ts';
+import { getVaultCliName } from '../vault/server-cli.ts';
+import { isEngineNotMounted, engineNotMountedError } from './missing.ts';
+import { readConnectionCa, type DiscoveredDatabaseTarget, parseConnectionSettings } from './target.ts';
 
 /** A connection of the database engine, `MOUNT/config/NAME`, as far as the server tells. */
-export interface Connection {
+export interface DatabaseConnectionConfig {
   readonly mount: string;
   readonly name: string;
   /** The account that the server logs in with. */
   readonly username: string;
-  /** Where the server reaches the database; undefined where `parseConnection` refuses it. */
+  /** Where the server reaches the database; undefined where `parseConnectionSettings` refuses it. */
   readonly target: DatabaseTarget | undefined;
   /** In PEM: by whom the server verifies the database, where it tells. */
   readonly authority: string | undefined;
@@ -26,23 +26,23 @@ export interface Connection {
 }
 
 /** @throws QuorateError `denied`, `server-error` (no such connection), `server-response`, and as a request does. */
-export async function readConnection(
-  caller: Caller,
+export async function readDatabaseConnection(
+  caller: VaultSession,
   mount: string,
   name: string,
-  options: CallOptions = {},
-): Promise<Connection> {
+  options: VaultRequestOptions = {},
+): Promise<DatabaseConnectionConfig> {
   const path = `${mount}/config/${name}`;
   const reply = await caller.request('GET', path, undefined, options);
-  if (isNoEngine(reply)) throw noEngine(mount);
+  if (isEngineNotMounted(reply)) throw engineNotMountedError(mount);
   if (reply.status === 404) {
     throw new QuorateError('server-error', `the server has no connection ${name} at ${mount}`, {
-      hint: `List the connections with ${serverCli()} list ${mount}/config, or select another mount with --mount.`,
+      hint: `List the connections with ${getVaultCliName()} list ${mount}/config, or select another mount with --mount.`,
     });
   }
-  if (reply.status !== 200) throw refusal(`GET ${path}`, reply);
-  const settings = payloadOf(reply);
-  const details = (settings['connection_details'] ?? {}) as Members;
+  if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);
+  const settings = getResponseData(reply);
+  const details = (settings['connection_details'] ?? {}) as ResponseFields;
   const { username, username_template: template } = details;
   if (typeof username !== 'string' || username === '') {
     const { plugin_name: given } = settings;
@@ -56,16 +56,18 @@ export async function readConnection(
     mount,
     name,
     username,
-    ...placeOf(settings),
+    ...parseTargetOrUndefined(settings),
     allowedRoles: Array.isArray(roles) ? roles.map(String) : [],
     usernameTemplate: typeof template === 'string' && template !== '' ? template : undefined,
     settings,
   };
 }
 
-function placeOf(settings: Members): FoundTarget | { readonly target: undefined; readonly authority: undefined } {
+function parseTargetOrUndefined(
+  settings: ResponseFields,
+): DiscoveredDatabaseTarget | { readonly target: undefined; readonly authority: undefined } {
   try {
-    return { target: parseConnection(settings), authority: findAuthority(settings) };
+    return { target: parseConnectionSettings(settings), authority: readConnectionCa(settings) };
   } catch {
     return { target: undefined, authority: undefined };
   }
@@ -76,32 +78,33 @@ function placeOf(settings: Members): FoundTarget | { readonly target: undefined;
  * says otherwise (`log_statement`; observed with OpenBao 2.7.2). Undefined where there is nothing to do: other databases
  * leave them out by themselves.
  */
-export function hidePasswords({ mount, name, target, settings }: Connection): string | undefined {
-  const { password_authentication: how } = (settings['connection_details'] ?? {}) as Members;
+export function getEnableScramCommand({ mount, name, target, settings }: DatabaseConnectionConfig): string | undefined {
+  const { password_authentication: how } = (settings['connection_details'] ?? {}) as ResponseFields;
   if (target?.engine !== 'postgresql' || how === 'scram-sha-256') return undefined;
-  return `${serverCli()} write ${mount}/config/${name} password_authentication=scram-sha-256`;
+  return `${getVaultCliName()} write ${mount}/config/${name} password_authentication=scram-sha-256`;
 }
 
 /** A role of the connection: the first that it names, else one that the server lists. Undefined where there is none to see. */
-export async function findRole(
-  caller: Caller,
-  { mount, name, allowedRoles }: Connection,
+export async function findConnectionRole(
+  caller: VaultSession,
+  { mount, name, allowedRoles }: DatabaseConnectionConfig,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const named = allowedRoles.find((one) => !one.includes('*'));
   if (named !== undefined) return named;
-  for (const role of keysIn(await caller.request('LIST', `${mount}/roles`, undefined, { signal }))) {
+  for (const role of getListKeys(await caller.request('LIST', `${mount}/roles`, undefined, { signal }))) {
     const reply = await caller.request('GET', `${mount}/roles/${role}`, undefined, { signal });
-    if (payloadOf(reply)['db_name'] === name) return role;
+    if (getResponseData(reply)['db_name'] === name) return role;
   }
   return undefined;
 }
 
 /** `ok`: it has logged in afresh. `refused`: the database does not take its password (any more). */
-export type ServerLogin = 'ok' | 'refused';
+export type ConnectionResetResult = 'ok' | 'refused';
 
 /** What is written there has the peer that takes it log in to the database afresh. */
-export const resetPath = ({ mount, name }: Pick<Connection, 'mount' | 'name'>): string => `${mount}/reset/${name}`;
+export const connectionResetPath = ({ mount, name }: Pick<DatabaseConnectionConfig, 'mount' | 'name'>): string =>
+  `${mount}/reset/${name}`;
 
 /**
  * Has the server drop the connections that it has open, and log in afresh with the password that it holds (OpenBao
@@ -109,16 +112,16 @@ export const resetPath = ({ mount, name }: Pick<Connection, 'mount' | 'name'>): 
  * @throws QuorateError `database-unreachable`: the server cannot reach the database, or it is not up; `denied`, `sealed`,
  *   and as a request does.
  */
-export async function logInAfresh(
-  caller: Caller,
-  { mount, name }: Pick<Connection, 'mount' | 'name'>,
-  options: CallOptions = {},
-): Promise<ServerLogin> {
-  const path = resetPath({ mount, name });
+export async function resetDatabaseConnection(
+  caller: VaultSession,
+  { mount, name }: Pick<DatabaseConnectionConfig, 'mount' | 'name'>,
+  options: VaultRequestOptions = {},
+): Promise<ConnectionResetResult> {
+  const path = connectionResetPath({ mount, name });
   const reply = await caller.request('POST', path, {}, { ...options, repeatable: true });
   if (reply.status < 300) return 'ok';
-  if (isAccountRefused(reply)) return 'refused';
-  if (reply.status === 403 || reply.status === 503) throw refusal(`POST ${path}`, reply);
+  if (isDatabaseAuthFailure(reply)) return 'refused';
+  if (reply.status === 403 || reply.status === 503) throw databaseEngineError(`POST ${path}`, reply);
   throw new QuorateError(
     'database-unreachable',
     `the server cannot reach the database of connection ${name}: ${reply.errors.join('; ')}`,

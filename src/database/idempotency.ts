@@ -2,18 +2,18 @@ import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { createChildToken, discardToken, MAX_TOKEN_TTL_MS } from '../credentials/child-token.ts';
 import { IdempotencyKey } from '../credentials/idempotency.ts';
-import { unknownLease } from '../credentials/lease.ts';
+import { unknownLeaseError } from '../credentials/lease.ts';
 import {
-  CLAIM_WAIT_MS,
+  IDEMPOTENCY_CLAIM_WAIT_MS,
   issueLeasedSecret,
   type LeaseSource,
   openStoredToken,
-  revokeClaim,
+  revokeAbandonedClaimToken,
 } from '../credentials/leased-secret.ts';
-import type { Revoked, RevokeLimits } from '../credentials/revoke.ts';
-import type { Caller } from './caller.ts';
-import { type Credential, issue, revoke } from './lease.ts';
-import { tokenRoleFor } from './token-role.ts';
+import type { LeaseRevoked, RevokeRetryOptions } from '../credentials/revoke.ts';
+import type { VaultSession } from './caller.ts';
+import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from './lease.ts';
+import { databaseTokenRoleName } from './token-role.ts';
 
 interface KeyedRole {
   readonly mount: string;
@@ -22,11 +22,11 @@ interface KeyedRole {
 }
 
 /** `db creds`, `db revoke` and `exec --db` share this entry. */
-export const databaseKey = (caller: Caller, { mount, role, key }: KeyedRole): IdempotencyKey =>
+export const databaseIdempotencyKey = (caller: VaultSession, { mount, role, key }: KeyedRole): IdempotencyKey =>
   IdempotencyKey.at(caller, [mount, role, key]);
 
-export const databaseSource = (mount: string, role: string): LeaseSource<Credential> => ({
-  request: (session, options) => issue(session, mount, role, options),
+export const createDatabaseLeaseSource = (mount: string, role: string): LeaseSource<DatabaseCredential> => ({
+  request: (session, options) => issueDatabaseCredential(session, mount, role, options),
   serialize: ({ username, password }) => ({ username, password: password.exposeText() }),
   deserialize: ({ username, password }, lease) =>
     typeof username === 'string' && typeof password === 'string'
@@ -35,16 +35,17 @@ export const databaseSource = (mount: string, role: string): LeaseSource<Credent
 });
 
 /** Returns the key's credential while it is valid, or else a new one. @throws QuorateError as `issueLeasedSecret`. */
-export async function issueForKey(
-  caller: Caller,
+export async function issueForIdempotencyKey(
+  caller: VaultSession,
   request: KeyedRole & { readonly signal: AbortSignal; readonly say: (text: string) => void },
-): Promise<Credential> {
+): Promise<DatabaseCredential> {
   const { mount, role, signal, say } = request;
-  const { secret, token, isRestored } = await issueLeasedSecret(databaseSource(mount, role), {
+  const { secret, token, isRestored } = await issueLeasedSecret(createDatabaseLeaseSource(mount, role), {
     session: caller,
-    key: databaseKey(caller, request),
+    key: databaseIdempotencyKey(caller, request),
     // No process stays to renew the token.
-    createToken: () => createChildToken(caller, { tokenRole: tokenRoleFor(role), ttlMs: MAX_TOKEN_TTL_MS }, { signal }),
+    createToken: () =>
+      createChildToken(caller, { tokenRole: databaseTokenRoleName(role), ttlMs: MAX_TOKEN_TTL_MS }, { signal }),
     options: { signal },
   });
   await token?.close();
@@ -52,13 +53,13 @@ export async function issueForKey(
   return secret;
 }
 
-interface EndRequest extends KeyedRole, RevokeLimits {
+interface EndRequest extends KeyedRole, RevokeRetryOptions {
   readonly signal: AbortSignal;
   readonly claimWaitMs?: number;
 }
 
 /** The lease is null if a job died before storing it. Its token is revoked then, and the server revokes the lease. */
-export interface EndedKey extends Revoked {
+export interface IdempotencyKeyRevocation extends LeaseRevoked {
   readonly lease: string | null;
 }
 
@@ -66,20 +67,23 @@ export interface EndedKey extends Revoked {
  * Revokes a key's credential and token, and destroys the stored copy. Waits for a job that is requesting the credential.
  * @throws QuorateError `lease-unknown` if the key has none, `lease-unrevoked`, `idempotency-busy`, `usage`, `cancelled`.
  */
-export async function endKey(caller: Caller, request: EndRequest): Promise<EndedKey> {
-  const key = databaseKey(caller, request);
-  const stored = await key.read(request.claimWaitMs ?? CLAIM_WAIT_MS, request.signal);
+export async function revokeByIdempotencyKey(
+  caller: VaultSession,
+  request: EndRequest,
+): Promise<IdempotencyKeyRevocation> {
+  const key = databaseIdempotencyKey(caller, request);
+  const stored = await key.read(request.claimWaitMs ?? IDEMPOTENCY_CLAIM_WAIT_MS, request.signal);
   const lease = stored?.content['lease'];
-  let ended: EndedKey;
+  let ended: IdempotencyKeyRevocation;
   if (stored?.state === 'claimed') {
-    await revokeClaim(caller, stored.content);
+    await revokeAbandonedClaimToken(caller, stored.content);
     ended = { lease: null, at: new Date().toISOString(), tries: 1 };
   } else if (stored !== undefined && typeof lease === 'string') {
-    ended = { lease, ...(await revoke(caller, lease, request)) };
+    ended = { lease, ...(await revokeDatabaseLease(caller, lease, request)) };
     const token = openStoredToken(caller, stored.content);
     if (token !== undefined) await discardToken(token);
   } else {
-    throw unknownLease('for this idempotency key');
+    throw unknownLeaseError('for this idempotency key');
   }
   if ((await key.write('ended')) !== undefined) return ended;
   throw new QuorateError(

@@ -1,10 +1,10 @@
 import { isQuorateError } from '../core/errors.ts';
 import { createChildToken, MAX_TOKEN_TTL_MS } from '../credentials/child-token.ts';
-import type { CallOptions } from '../vault/peer.ts';
-import { lookUpSelf } from '../vault/tokens.ts';
-import type { Caller } from './caller.ts';
-import { type Credential, issue } from './lease.ts';
-import { tokenRoleFor } from './token-role.ts';
+import type { VaultRequestOptions } from '../vault/peer.ts';
+import { lookUpOwnToken } from '../vault/tokens.ts';
+import type { VaultSession } from './caller.ts';
+import { type DatabaseCredential, issueDatabaseCredential } from './lease.ts';
+import { databaseTokenRoleName } from './token-role.ts';
 
 /** The characters that every database accepts in a user name, whatever quotes the role's statements use. */
 const PLAIN_NAME = /^[A-Za-z0-9_.@-]*$/;
@@ -14,20 +14,20 @@ const PLAIN_NAME = /^[A-Za-z0-9_.@-]*$/;
  * identity provider's login may contain spaces or quotes, which the database refuses.
  * @throws `error` if that is not its cause; as `issue`.
  */
-export async function issueRenamed(
-  caller: Caller,
+export async function retryIssueWithChildToken(
+  caller: VaultSession,
   mount: string,
   role: string,
-  options: CallOptions,
+  options: VaultRequestOptions,
   error: unknown,
-): Promise<Credential> {
+): Promise<DatabaseCredential> {
   if (!isQuorateError(error, 'server-error') || (await hasPlainName(caller, options))) throw error;
-  const request = { tokenRole: tokenRoleFor(role), ttlMs: MAX_TOKEN_TTL_MS };
+  const request = { tokenRole: databaseTokenRoleName(role), ttlMs: MAX_TOKEN_TTL_MS };
   const child = await createChildToken(caller, request, options).catch(() => {
     throw error;
   });
   try {
-    return await issue(child.session, mount, role, options);
+    return await issueDatabaseCredential(child.session, mount, role, options);
   } catch (again) {
     await child.revoke?.();
     throw again;
@@ -36,9 +36,9 @@ export async function issueRenamed(
   }
 }
 
-async function hasPlainName(caller: Caller, options: CallOptions): Promise<boolean> {
+async function hasPlainName(caller: VaultSession, options: VaultRequestOptions): Promise<boolean> {
   try {
-    return PLAIN_NAME.test(String((await lookUpSelf(caller, options))['display_name']));
+    return PLAIN_NAME.test(String((await lookUpOwnToken(caller, options))['display_name']));
   } catch {
     return true;
   }

@@ -1,17 +1,28 @@
-import { atOnce } from '../core/at-once.ts';
+import { mapConcurrent } from '../core/at-once.ts';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import { type ExplainRenewal, type Lease, type LeaseState, lookUpLease, requestLease } from '../credentials/lease.ts';
-import { type Revoked, revokeLease, type RevokeLimits, type Unrevoked } from '../credentials/revoke.ts';
+import {
+  type RenewalErrorMapper,
+  type Lease,
+  type LeaseState,
+  lookUpLease,
+  requestLease,
+} from '../credentials/lease.ts';
+import {
+  type LeaseRevoked,
+  revokeLease,
+  type RevokeRetryOptions,
+  type LeaseRevocationFailure,
+} from '../credentials/revoke.ts';
 import { apiCall } from '../vault/api/commands.ts';
-import type { CallOptions, Reply } from '../vault/peer.ts';
-import { keysIn, payloadOf } from '../vault/responses.ts';
+import type { VaultRequestOptions, VaultResponse } from '../vault/peer.ts';
+import { getListKeys, getResponseData } from '../vault/responses.ts';
 import { isGatewayError } from '../vault/transient.ts';
-import { type Caller, refusal } from './caller.ts';
-import { isAccountRefused, isRefusedByDatabase } from './refused.ts';
+import { type VaultSession, databaseEngineError } from './caller.ts';
+import { isDatabaseAuthFailure, isPermanentDatabaseError } from './refused.ts';
 
 /** A database user that the server created, and will drop. */
-export interface Credential {
+export interface DatabaseCredential {
   readonly username: string;
   readonly password: Secret;
   readonly lease: Lease;
@@ -25,19 +36,19 @@ const LOST_HINT =
  * @throws QuorateError as `requestLease`; `denied`, `sealed`, `server-error` (no such role, or the role's SQL failed),
  *   `database-unreachable`.
  */
-export async function issue(
-  caller: Caller,
+export async function issueDatabaseCredential(
+  caller: VaultSession,
   mount: string,
   role: string,
-  options: CallOptions = {},
-): Promise<Credential> {
+  options: VaultRequestOptions = {},
+): Promise<DatabaseCredential> {
   const path = `${mount}/creds/${role}`;
   const { reply, lease } = await requestLease(caller, { method: 'GET', path, role, lostHint: LOST_HINT }, options);
   if (reply.status !== 200) {
-    const { whyUnissued } = await import('./missing.ts');
-    throw (await whyUnissued(caller, { mount, role }, reply, options)) ?? issueError(role, path, reply);
+    const { diagnoseIssueFailure } = await import('./missing.ts');
+    throw (await diagnoseIssueFailure(caller, { mount, role }, reply, options)) ?? issueError(role, path, reply);
   }
-  const { username, password } = payloadOf(reply);
+  const { username, password } = getResponseData(reply);
   if (typeof username !== 'string' || typeof password !== 'string' || lease.id === '') {
     throw new QuorateError('server-response', `the response from ${path} lacks a lease, username or password`, {
       hint: 'Use a dynamic role of the database secrets engine that issues passwords.',
@@ -46,30 +57,35 @@ export async function issue(
   return { username, password: Secret.fromText(password), lease };
 }
 
-function issueError(role: string, path: string, reply: Reply): QuorateError {
+function issueError(role: string, path: string, reply: VaultResponse): QuorateError {
   const text = reply.errors.join('; ');
   if (reply.status >= 500 && reply.status !== 503) {
     if (READ_ONLY.test(text)) {
-      return refusal(
+      return databaseEngineError(
         `GET ${path}`,
         reply,
         "The database is read-only or a replica: point the server's connection at the primary.",
       );
     }
-    if (isDatabaseAway(reply)) {
+    if (isDatabaseUnreachable(reply)) {
       return new QuorateError('database-unreachable', `the server cannot reach the database of ${role}: ${text}`, {
-        hint: isAccountRefused(reply)
+        hint: isDatabaseAuthFailure(reply)
           ? ACCOUNT_REFUSED
           : 'Nothing was issued. Make the database reachable, then try again.',
       });
     }
-    return refusal(`GET ${path}`, reply, REDIS_NAME.test(text) ? BLANK : NO_GROUP.test(text) ? GROUP : STATEMENTS);
+    return databaseEngineError(
+      `GET ${path}`,
+      reply,
+      REDIS_NAME.test(text) ? SPACE_IN_NAME_HINT : NO_GROUP.test(text) ? GROUP : STATEMENTS,
+    );
   }
-  return refusal(`GET ${path}`, reply);
+  return databaseEngineError(`GET ${path}`, reply);
 }
 
-export const explainRenewal: ExplainRenewal = (reply, id) => {
-  if (reply.status === 403 || reply.status === 503 || isGatewayError(reply) || !isDatabaseAway(reply)) return undefined;
+export const explainDatabaseRenewalError: RenewalErrorMapper = (reply, id) => {
+  if (reply.status === 403 || reply.status === 503 || isGatewayError(reply) || !isDatabaseUnreachable(reply))
+    return undefined;
   return new QuorateError('database-unreachable', `the server cannot reach the database of ${id}`, {
     hint: 'The credential stays valid until it expires. Make the database reachable before then, and renew again.',
   });
@@ -84,64 +100,74 @@ const ACCOUNT_REFUSED =
 
 /** Redis has users' names without blanks, and its plugin makes them from the name of the login (OpenBao 2.7.2). */
 const REDIS_NAME = /Usernames can't contain spaces/;
-const BLANK =
+const SPACE_IN_NAME_HINT =
   "The token's display name contains a space, which Redis does not allow in user names: use quorate db exec, or another user-claim for the auth role.";
 
 /** PostgreSQL's SQLSTATE; MySQL's and MariaDB's options, transactions, and replicas; MongoDB's secondaries. */
 const READ_ONLY = /SQLSTATE 25006|Error (?:1290|1792|1836)\b|\bnot primary\b/;
 
 /** The drivers' words for a database that does not answer. */
-function isDatabaseAway({ errors }: Reply): boolean {
+function isDatabaseUnreachable({ errors }: VaultResponse): boolean {
   return errors.some((line) => /connect|connection|EOF|timeout|refused/i.test(line));
 }
 
 /** A lease of the database engine as `quorate db leases` shows it. */
-export interface ListedLease extends LeaseState {
+export interface DatabaseLeaseSummary extends LeaseState {
   readonly role: string;
   /** Its time is over, and the server has not managed to revoke it: the database may be down, or refuse. */
   readonly stuck: boolean;
 }
 
 /** Requests that are under way at once. */
-const WIDTH = 8;
+const MAX_CONCURRENT_LOOKUPS = 8;
 
 /**
  * Every living lease of a mount, or of some of its roles, stuck ones first, then by their end.
  * @throws QuorateError `denied` (listing takes a policy with sudo: the operator's of `quorate db setup`), `server-error`.
  */
-export async function listLeases(
-  caller: Caller,
+export async function listDatabaseLeases(
+  caller: VaultSession,
   mount: string,
   roles: readonly string[],
-  options: CallOptions,
-): Promise<readonly ListedLease[]> {
+  options: VaultRequestOptions,
+): Promise<readonly DatabaseLeaseSummary[]> {
   const base = `${mount}/creds`;
   const wanted = roles.length > 0 ? roles : (await keysOf(caller, base, options)).map((key) => key.replace(/\/$/, ''));
-  const found: ListedLease[] = [];
+  const found: DatabaseLeaseSummary[] = [];
   for (const role of wanted) {
     const keys = await keysOf(caller, `${base}/${role}`, options);
-    const states = await atOnce(keys, WIDTH, (key) => lookUpLease(caller, `${mount}/creds/${role}/${key}`, options));
+    const states = await mapConcurrent(keys, MAX_CONCURRENT_LOOKUPS, (key) =>
+      lookUpLease(caller, `${mount}/creds/${role}/${key}`, options),
+    );
     for (const state of states) if (state !== undefined) found.push({ ...state, role, stuck: state.ttl <= 0 });
   }
   return found.sort((a, b) => Number(b.stuck) - Number(a.stuck) || a.ttl - b.ttl);
 }
 
-async function keysOf(caller: Caller, prefix: string, options: CallOptions): Promise<readonly string[]> {
+async function keysOf(caller: VaultSession, prefix: string, options: VaultRequestOptions): Promise<readonly string[]> {
   const [method, path] = apiCall('listLeases', { prefix });
   const reply = await caller.request(method, path, undefined, options);
   if (reply.status === 404) return [];
   if (reply.status !== 200) {
-    throw refusal(`LIST ${path}`, reply, 'Listing leases needs the operator policy that quorate db setup creates.');
+    throw databaseEngineError(
+      `LIST ${path}`,
+      reply,
+      'Listing leases needs the operator policy that quorate db setup creates.',
+    );
   }
-  return keysIn(reply);
+  return getListKeys(reply);
 }
 
 /**
  * Revokes a database user, and verifies that the server no longer has its lease.
  * @throws QuorateError `lease-unrevoked` if that is not confirmed in time, or cannot succeed.
  */
-export async function revoke(caller: Caller, id: string, limits: RevokeLimits): Promise<Revoked> {
-  const outcome = await revokeLease([caller], id, { ...limits, isRefusal: isRefusedByDatabase });
+export async function revokeDatabaseLease(
+  caller: VaultSession,
+  id: string,
+  limits: RevokeRetryOptions,
+): Promise<LeaseRevoked> {
+  const outcome = await revokeLease([caller], id, { ...limits, isRefusal: isPermanentDatabaseError });
   if ('at' in outcome) return outcome;
   throw new QuorateError(
     'lease-unrevoked',
@@ -152,7 +178,7 @@ export async function revoke(caller: Caller, id: string, limits: RevokeLimits): 
   );
 }
 
-const HINTS: Readonly<Record<Unrevoked['why'], string>> = {
+const HINTS: Readonly<Record<LeaseRevocationFailure['why'], string>> = {
   refused: 'Have a database administrator remove the objects that block the revocation, then run quorate db revoke.',
   denied: 'Use a token that may update sys/leases/revoke, such as one from an auth role that quorate db setup created.',
   late: 'The server keeps retrying for some minutes. Check the lease with quorate db leases, and revoke it with quorate db revoke.',

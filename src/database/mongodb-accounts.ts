@@ -21,7 +21,7 @@ interface MongodbPrivileges {
 }
 
 /** Of the session's own login, which everybody may ask for. @throws as a query. */
-export async function readPrivileges(session: DatabaseSession): Promise<MongodbPrivileges> {
+export async function readMongodbPrivileges(session: DatabaseSession): Promise<MongodbPrivileges> {
   const [row] = await session.query(JSON.stringify({ connectionStatus: 1, showPrivileges: true }));
   const { authenticatedUserPrivileges: held = [] } = (row?.['authInfo'] ?? {}) as {
     readonly authenticatedUserPrivileges?: readonly Privilege[];
@@ -57,7 +57,7 @@ const OPERATIONS = JSON.stringify({
 });
 
 /** Who is logged in, and from where, as users of `admin`. @throws as a query. */
-export async function listSessions(
+export async function listMongodbSessions(
   session: DatabaseSession,
 ): Promise<readonly { readonly id: string; readonly user: string; readonly from: string }[]> {
   const [row = {}] = await session.query(OPERATIONS);
@@ -71,7 +71,7 @@ export async function listSessions(
 }
 
 /** Users who can give anybody, and so themselves, any rights. @throws as a query. */
-export async function superusers(session: DatabaseSession): Promise<readonly string[]> {
+export async function listMongodbSuperusers(session: DatabaseSession): Promise<readonly string[]> {
   const [row] = await session.query(JSON.stringify({ usersInfo: 1 }));
   const users = (row?.['users'] ?? []) as readonly {
     readonly user: string;

@@ -4,7 +4,7 @@ import type { DatabaseSession } from './drivers/database.ts';
  * In SQL, the session's own account as `grantee` in information_schema has it: whoever may read everything sees the
  * rights of all there.
  */
-export const OWN_GRANTEE = `concat('''', left(current_user(), char_length(current_user())
+export const CURRENT_GRANTEE_SQL = `concat('''', left(current_user(), char_length(current_user())
   - char_length(substring_index(current_user(), '@', -1)) - 1), '''@''', substring_index(current_user(), '@', -1), '''')`;
 
 /** What accounts of MySQL and MariaDB may do everywhere, as far as the session may see it. */
@@ -17,7 +17,7 @@ interface Grants {
 }
 
 /** A name may have any character in it, @ and quotes too, a host has neither: the last @ parts them. @throws as a query. */
-export async function readGrants(session: DatabaseSession): Promise<Grants> {
+export async function readMysqlGrants(session: DatabaseSession): Promise<Grants> {
   const rows = await session.query(
     'SELECT grantee AS who, privilege_type AS held, CURRENT_USER() AS me FROM information_schema.user_privileges',
   );
@@ -37,7 +37,7 @@ export async function readGrants(session: DatabaseSession): Promise<Grants> {
  * What runs with the rights of its definer in MySQL and MariaDB, and fails once that user is gone: the table of
  * information_schema that lists it, and the column that says in which database it is.
  */
-export const DEFINED = {
+export const DEFINER_SCHEMA_COLUMNS = {
   views: 'table_schema',
   triggers: 'trigger_schema',
   routines: 'routine_schema',
@@ -45,12 +45,14 @@ export const DEFINED = {
 } as const;
 
 /** Whether revocation statements look for that before they drop a user, as those of `db setup` do. */
-export const keepsDefiners = (revocation: readonly string[]): boolean =>
+export const revocationKeepsDefiners = (revocation: readonly string[]): boolean =>
   revocation.some((one) => /\bdefiner\b/i.test(one));
 
 /** Accounts that something names as definer, as `user@host`. @throws as a query does. */
-export async function findDefiners(session: DatabaseSession): Promise<ReadonlySet<string>> {
-  const each = Object.keys(DEFINED).map((table) => `SELECT definer AS who FROM information_schema.${table}`);
+export async function listMysqlDefiners(session: DatabaseSession): Promise<ReadonlySet<string>> {
+  const each = Object.keys(DEFINER_SCHEMA_COLUMNS).map(
+    (table) => `SELECT definer AS who FROM information_schema.${table}`,
+  );
   const rows = await session.query(each.join(' UNION '));
   return new Set(rows.map((row) => String(row['who'])));
 }

@@ -1,54 +1,65 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
-import type { JobCredential, Provider, Revocation, RevokeOptions } from '../credentials/credential.ts';
-import { leaseIssuer } from '../credentials/lease-issuer.ts';
+import type {
+  JobCredential,
+  CredentialProvider,
+  RevocationResult,
+  CredentialRevokeOptions,
+} from '../credentials/credential.ts';
+import { createLeaseIssuer } from '../credentials/lease-issuer.ts';
 import type { ProviderContext } from '../credentials/provider-context.ts';
 import type { DatabaseTarget } from './drivers/database.ts';
-import { databaseKey, databaseSource } from './idempotency.ts';
-import { type Credential, explainRenewal, issue } from './lease.ts';
-import { overridingVariables } from './output/environment.ts';
-import { type Fields, fieldsOf, type Mapping, secretsOf, variablesOf } from './output/fields.ts';
-import type { FileKind, JobFolder } from './output/job-files.ts';
-import { buildDatabaseReceipt, describeLateRevocation, type Receipt, toRevocation } from './receipt.ts';
-import { isRefusedByDatabase } from './refused.ts';
-import { type Place, revokeDatabaseUser } from './revoke.ts';
-import { tokenRoleFor } from './token-role.ts';
+import { databaseIdempotencyKey, createDatabaseLeaseSource } from './idempotency.ts';
+import { type DatabaseCredential, explainDatabaseRenewalError, issueDatabaseCredential } from './lease.ts';
+import { listOverridingVariables } from './output/environment.ts';
+import {
+  type CredentialFields,
+  toCredentialFields,
+  type VariableMapping,
+  listValuesToMask,
+  buildCredentialVariables,
+} from './output/fields.ts';
+import type { CredentialFileKind, CredentialFolder } from './output/job-files.ts';
+import { buildDatabaseReceipt, describeLateRevocation, type DatabaseReceipt, receiptToRevocation } from './receipt.ts';
+import { isPermanentDatabaseError } from './refused.ts';
+import { type ReachableDatabase, revokeDatabaseUser } from './revoke.ts';
+import { databaseTokenRoleName } from './token-role.ts';
 
 /** A role of the database engine, and the form in which the program gets its credentials. */
-export interface DatabaseSpec {
+export interface DatabaseProviderSpec {
   readonly mount: string;
   readonly role: string;
   /** Undefined if nothing needs the database's address. No credential is requested before it settles. */
   readonly target: Promise<DatabaseTarget | undefined>;
-  readonly mapping: (target: DatabaseTarget | undefined) => Promise<Mapping>;
+  readonly mapping: (target: DatabaseTarget | undefined) => Promise<VariableMapping>;
   /** Put in front of every variable's name. */
   readonly prefix: string;
-  readonly file: { readonly kind: FileKind; readonly folder: () => Promise<JobFolder> } | undefined;
+  readonly file: { readonly kind: CredentialFileKind; readonly folder: () => Promise<CredentialFolder> } | undefined;
   /** A descriptor on which the program reads the credential as JSON. */
   readonly descriptor: number | undefined;
   /** Whether the database itself has to confirm the revocation. */
   readonly prove: boolean;
   /** The address at which quorate logs in itself, if it is known. */
-  readonly place: () => Promise<Place | undefined>;
+  readonly place: () => Promise<ReachableDatabase | undefined>;
   /** Receives the full report of the program's last credential. */
-  readonly onReceipt?: ((receipt: Receipt) => void) | undefined;
+  readonly onReceipt?: ((receipt: DatabaseReceipt) => void) | undefined;
 }
 
 /** Provides a dynamic database user. */
-export function databaseProvider(spec: DatabaseSpec, context: ProviderContext): Provider {
+export function createDatabaseProvider(spec: DatabaseProviderSpec, context: ProviderContext): CredentialProvider {
   const { mount, role, prove, place } = spec;
   const { login, idempotencyKey: key, revokeTimeoutMs, warn } = context;
   const name = `${mount}/${role}`;
-  const source = databaseSource(mount, role);
-  const issueLease = leaseIssuer<Credential>(
+  const source = createDatabaseLeaseSource(mount, role);
+  const issueLease = createLeaseIssuer<DatabaseCredential>(
     {
       ...source,
       name,
-      key: key === undefined ? undefined : databaseKey(login.session, { mount, role, key }),
-      tokenRole: tokenRoleFor(role),
-      explainRenewal,
-      isRefusal: isRefusedByDatabase,
+      key: key === undefined ? undefined : databaseIdempotencyKey(login.session, { mount, role, key }),
+      tokenRole: databaseTokenRoleName(role),
+      explainRenewal: explainDatabaseRenewalError,
+      isRefusal: isPermanentDatabaseError,
       async request(session, options) {
         // The token is created while the address is looked up.
         await spec.target;
@@ -59,23 +70,23 @@ export function databaseProvider(spec: DatabaseSpec, context: ProviderContext): 
   );
 
   const revoke = async (
-    active: ActiveLease<Credential>,
-    { isLast, program }: RevokeOptions,
+    active: ActiveLease<DatabaseCredential>,
+    { isLast, program }: CredentialRevokeOptions,
     isProved: boolean,
-  ): Promise<Revocation> => {
+  ): Promise<RevocationResult> => {
     const ended = new Date().toISOString();
     const outcome = await revokeDatabaseUser(active, {
       isLast,
       prove: isProved,
       timeoutMs: revokeTimeoutMs,
       place: () => place().catch(() => undefined),
-      issueAnother: () => issue(active.token.session, mount, role),
+      issueAnother: () => issueDatabaseCredential(active.token.session, mount, role),
       warn,
     });
     active.secret.password.wipe();
     const receipt = buildDatabaseReceipt({ role, active, program, ended, outcome });
     if (isLast) spec.onReceipt?.(receipt);
-    const revocation = toRevocation(receipt);
+    const revocation = receiptToRevocation(receipt);
     if (receipt.revoked !== null) return revocation;
     return active.withRecheck(revocation, (later) => describeLateRevocation(receipt, later));
   };
@@ -87,20 +98,20 @@ export function databaseProvider(spec: DatabaseSpec, context: ProviderContext): 
     return active.provide(
       async () => {
         if (options.previous === undefined) active.warnOfExpiry();
-        const fields = fieldsOf(active.secret, await spec.target);
+        const fields = toCredentialFields(active.secret, await spec.target);
         const { variables, write } = await prepareDelivery(spec, fields);
         if (spec.descriptor !== undefined) {
-          const { jsonOf } = await import('./output/job-files.ts');
-          input = { descriptor: spec.descriptor, text: Secret.fromText(jsonOf(fields)) };
+          const { renderCredentialJson } = await import('./output/job-files.ts');
+          input = { descriptor: spec.descriptor, text: Secret.fromText(renderCredentialJson(fields)) };
         }
         return {
           kind: 'database',
           name,
           delivery: spec.file === undefined ? 'variables' : 'files',
           variables: new Map([...variables].map(([variable, value]) => [spec.prefix + variable, value])),
-          overriddenBy: spec.prefix === '' ? overridingVariables(variables) : [],
+          overriddenBy: spec.prefix === '' ? listOverridingVariables(variables) : [],
           ...(input === undefined ? {} : { input }),
-          secrets: secretsOf(fields),
+          secrets: listValuesToMask(fields),
           async install() {
             if (prove && options.previous === undefined) await assertProvable(await place(), active.secret);
             await write?.();
@@ -119,20 +130,20 @@ export function databaseProvider(spec: DatabaseSpec, context: ProviderContext): 
 }
 
 async function prepareDelivery(
-  { file, mapping }: DatabaseSpec,
-  fields: Fields,
+  { file, mapping }: DatabaseProviderSpec,
+  fields: CredentialFields,
 ): Promise<{ readonly variables: ReadonlyMap<string, string>; readonly write?: () => Promise<unknown> }> {
-  if (file === undefined) return { variables: variablesOf(fields, await mapping(fields.target)) };
+  if (file === undefined) return { variables: buildCredentialVariables(fields, await mapping(fields.target)) };
   const folder = await file.folder();
   return { variables: folder.variables(file.kind, fields), write: () => folder.write(file.kind, fields) };
 }
 
 /** An address that refuses a valid credential proves nothing by refusing a revoked one. */
-async function assertProvable(place: Place | undefined, credential: Credential): Promise<void> {
+async function assertProvable(place: ReachableDatabase | undefined, credential: DatabaseCredential): Promise<void> {
   if (place === undefined) throw new QuorateError('bug', "--prove needs the database's address");
-  const { enter } = await import('./verify-revoked.ts');
+  const { openVerifiedSession } = await import('./verify-revoked.ts');
   try {
-    await (await enter(await place.databases(), place.target, credential)).close();
+    await (await openVerifiedSession(await place.databases(), place.target, credential)).close();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     throw new QuorateError(

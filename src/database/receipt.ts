@@ -1,16 +1,16 @@
-import { defined } from '../core/defined.ts';
-import type { JobEnd } from '../core/programs/job.ts';
+import { omitUndefined } from '../core/defined.ts';
+import type { ChildJobExit } from '../core/programs/job.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
-import type { Revocation } from '../credentials/credential.ts';
-import type { Revoked } from '../credentials/revoke.ts';
-import type { SlotReport } from '../credentials/slot.ts';
-import { quoting } from './drivers/database.ts';
-import type { Credential } from './lease.ts';
-import type { Left, UserRevocation } from './revoke.ts';
-import type { DatabaseProof } from './verify-revoked.ts';
+import type { RevocationResult } from '../credentials/credential.ts';
+import type { LeaseRevoked } from '../credentials/revoke.ts';
+import type { CredentialSlotReport } from '../credentials/slot.ts';
+import { createIdentifierQuoter } from './drivers/database.ts';
+import type { DatabaseCredential } from './lease.ts';
+import type { UnrevokedUser, DatabaseUserRevocation } from './revoke.ts';
+import type { DatabaseRevocationCheck } from './verify-revoked.ts';
 
 /** What happened to one job's credential. Nothing in it is secret. */
-export interface Receipt {
+export interface DatabaseReceipt {
   readonly role: string;
   readonly lease: string;
   readonly username: string;
@@ -30,10 +30,10 @@ export interface Receipt {
     /** `kept`: the lease hung on the login itself, which is not ended with it. */
     readonly token: 'gone' | 'kept' | 'unknown';
     /** With `--prove`. */
-    readonly database?: DatabaseProof;
+    readonly database?: DatabaseRevocationCheck;
   };
   /** Where the login is not known to be removed from the database: why, what it owns there, and whether it is closed. */
-  readonly left?: Left;
+  readonly left?: UnrevokedUser;
   /** Where the program had others before: how many, and the leases of those that are not known to be revoked. */
   readonly earlier?: { readonly replaced: number; readonly unproved: readonly string[] };
   /** Whether everything that was to be proved is. */
@@ -41,19 +41,19 @@ export interface Receipt {
 }
 
 /** Whether the database's answers are those after a revocation. */
-function isProof({ login, session }: DatabaseProof): boolean {
+function isProof({ login, session }: DatabaseRevocationCheck): boolean {
   return login === 'refused' && (session === 'ended' || session === 'none');
 }
 
 interface ReceiptParts {
   readonly role: string;
-  readonly active: ActiveLease<Credential>;
-  readonly program: JobEnd | undefined;
+  readonly active: ActiveLease<DatabaseCredential>;
+  readonly program: ChildJobExit | undefined;
   readonly ended: string;
-  readonly outcome: UserRevocation;
+  readonly outcome: DatabaseUserRevocation;
 }
 
-export function buildDatabaseReceipt({ role, active, program, ended, outcome }: ReceiptParts): Receipt {
+export function buildDatabaseReceipt({ role, active, program, ended, outcome }: ReceiptParts): DatabaseReceipt {
   const { secret, issued, renewals, expiresAt } = active;
   const { revoked, token, database, left } = outcome;
   return {
@@ -66,27 +66,27 @@ export function buildDatabaseReceipt({ role, active, program, ended, outcome }: 
     renewals,
     revoked: revoked ?? null,
     expires: new Date(expiresAt).toISOString(),
-    proof: { lease: revoked === undefined ? 'unknown' : 'gone', token, ...defined({ database }) },
-    ...defined({ left }),
+    proof: { lease: revoked === undefined ? 'unknown' : 'gone', token, ...omitUndefined({ database }) },
+    ...omitUndefined({ left }),
     proved: revoked !== undefined && (database === undefined || isProof(database)),
   };
 }
 
 /** Converts a receipt to the outcome that the runner reports for every provider. */
-export function toRevocation(receipt: Receipt): Revocation {
+export function receiptToRevocation(receipt: DatabaseReceipt): RevocationResult {
   const { lease, username, issued, renewals, revoked, expires, proof } = receipt;
   const facts = { lease, username, issued, renewals, revoked, expires, proof };
   return receipt.proved
     ? { state: 'proved', facts, left: [] }
-    : { state: 'failed', facts, left: describeLeft(receipt) };
+    : { state: 'failed', facts, left: describeUnrevokedUser(receipt) };
 }
 
 /**
  * Describes an earlier credential whose lease was revoked only at the end of the run. Its password is wiped by then,
  * so the database's answer after the first attempt decides.
  */
-export function describeLateRevocation(receipt: Receipt, revoked: Revoked): Revocation {
-  const { facts } = toRevocation({ ...receipt, revoked, proof: { ...receipt.proof, lease: 'gone' } });
+export function describeLateRevocation(receipt: DatabaseReceipt, revoked: LeaseRevoked): RevocationResult {
+  const { facts } = receiptToRevocation({ ...receipt, revoked, proof: { ...receipt.proof, lease: 'gone' } });
   const { database } = receipt.proof;
   if (database === undefined || isProof(database)) return { state: 'proved', facts, left: [] };
   const left = [
@@ -97,16 +97,19 @@ export function describeLateRevocation(receipt: Receipt, revoked: Revoked): Revo
 }
 
 /** Completes the receipt of a program's last credential with the outcome of the earlier ones. */
-export function addEarlierLeases({ proved, ...receipt }: Receipt, { revocations, replaced }: SlotReport): Receipt {
+export function addEarlierLeases(
+  { proved, ...receipt }: DatabaseReceipt,
+  { revocations, replaced }: CredentialSlotReport,
+): DatabaseReceipt {
   const unproved = revocations
     .slice(0, -1)
     .flatMap(({ state, facts }) => (state === 'proved' ? [] : [String(facts['lease'])]));
   const earlier = replaced === 0 && unproved.length === 0 ? undefined : { replaced, unproved };
-  return { ...receipt, ...defined({ earlier }), proved: proved && unproved.length === 0 };
+  return { ...receipt, ...omitUndefined({ earlier }), proved: proved && unproved.length === 0 };
 }
 
 /** Describes a credential that is not proved to be gone: the cause, its expiry and the fix, a line each. */
-function describeLeft(receipt: Receipt): readonly string[] {
+function describeUnrevokedUser(receipt: DatabaseReceipt): readonly string[] {
   const { username, lease, program, proof, left } = receipt;
   const ended = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
   const lines = [
@@ -117,7 +120,10 @@ function describeLeft(receipt: Receipt): readonly string[] {
   return lines;
 }
 
-function whyLeft({ username, expires }: Receipt, { why, said, closed, owns }: NonNullable<Receipt['left']>): string[] {
+function whyLeft(
+  { username, expires }: DatabaseReceipt,
+  { why, said, closed, owns }: NonNullable<DatabaseReceipt['left']>,
+): string[] {
   const [, words = said] = /\bERROR: (.*)$/.exec(said) ?? [];
   const lines = [why === 'refused' ? `the database refused to remove the user: ${words}` : said];
   if (owns.length > 0) {
@@ -149,7 +155,7 @@ function whyLeft({ username, expires }: Receipt, { why, said, closed, owns }: No
   return lines;
 }
 
-function unproved({ login, session, cause }: NonNullable<Receipt['proof']['database']>): string {
+function unproved({ login, session, cause }: NonNullable<DatabaseReceipt['proof']['database']>): string {
   if (login === 'accepted') return 'the server revoked the lease, but the user can still log in to the database';
   if (session === 'open') return 'the server revoked the lease, but the user still has open database sessions';
   return `the server revoked the lease, but the database did not confirm it: ${cause ?? 'no response'}. Use --prove-at to check at another address`;
@@ -157,6 +163,6 @@ function unproved({ login, session, cause }: NonNullable<Receipt['proof']['datab
 
 /** What an administrator runs, as a superuser, in each of the databases. */
 function handOver(username: string): string {
-  const user = quoting('postgresql')(username);
+  const user = createIdentifierQuoter('postgresql')(username);
   return `REASSIGN OWNED BY ${user} TO CURRENT_USER; DROP OWNED BY ${user};`;
 }

@@ -1,15 +1,15 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { rethrowBug } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
-import { type Revoked, revokeLease, type Unrevoked } from '../credentials/revoke.ts';
-import type { Databases, DatabaseTarget } from './drivers/database.ts';
-import type { Credential } from './lease.ts';
-import type { DatabaseProof, Owned, OwnSession } from './verify-revoked.ts';
+import { type LeaseRevoked, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
+import type { DatabaseConnector, DatabaseTarget } from './drivers/database.ts';
+import type { DatabaseCredential } from './lease.ts';
+import type { DatabaseRevocationCheck, OwnedDatabaseObjects, SelfDisablingSession } from './verify-revoked.ts';
 
 /** A database that quorate can log in to. */
-export interface Place {
-  readonly databases: () => Promise<Databases>;
+export interface ReachableDatabase {
+  readonly databases: () => Promise<DatabaseConnector>;
   readonly target: DatabaseTarget;
 }
 
@@ -17,26 +17,26 @@ interface RevokeRequest {
   readonly isLast: boolean;
   readonly prove: boolean;
   readonly timeoutMs: number;
-  readonly place: () => Promise<Place | undefined>;
+  readonly place: () => Promise<ReachableDatabase | undefined>;
   /** Issues another user of the role, which can see the objects of a disabled one. */
-  readonly issueAnother: () => Promise<Credential>;
+  readonly issueAnother: () => Promise<DatabaseCredential>;
   readonly warn: (text: string) => void;
 }
 
-export interface UserRevocation {
-  readonly revoked: Revoked | undefined;
+export interface DatabaseUserRevocation {
+  readonly revoked: LeaseRevoked | undefined;
   readonly token: 'gone' | 'kept' | 'unknown';
-  readonly database: DatabaseProof | undefined;
+  readonly database: DatabaseRevocationCheck | undefined;
   /** Present if the user is not known to be revoked. */
-  readonly left: Left | undefined;
+  readonly left: UnrevokedUser | undefined;
 }
 
-export interface Left {
-  readonly why: Unrevoked['why'];
+export interface UnrevokedUser {
+  readonly why: LeaseRevocationFailure['why'];
   readonly said: string;
   /** Whether the database refuses the user anyway, because it disabled itself. */
   readonly closed: boolean;
-  readonly owns: readonly Owned[];
+  readonly owns: readonly OwnedDatabaseObjects[];
 }
 
 const DATABASE_WAIT_MS = 10_000;
@@ -46,14 +46,14 @@ const DATABASE_WAIT_MS = 10_000;
  * Throws only bugs.
  */
 export async function revokeDatabaseUser(
-  active: ActiveLease<Credential>,
+  active: ActiveLease<DatabaseCredential>,
   request: RevokeRequest,
-): Promise<UserRevocation> {
+): Promise<DatabaseUserRevocation> {
   const { prove, isLast } = request;
   active.stopRenewing();
   let disabled = prove ? await disableUser(active.secret, request) : undefined;
   const outcome = await active.revokeLease();
-  let left: Left | undefined;
+  let left: UnrevokedUser | undefined;
   if ('why' in outcome) {
     disabled ??= await disableUser(active.secret, request);
     const { closed, owns } = disabled;
@@ -72,23 +72,23 @@ export async function revokeDatabaseUser(
 }
 
 interface DisabledUser {
-  readonly session?: OwnSession;
+  readonly session?: SelfDisablingSession;
   readonly closed: boolean;
-  readonly owns: readonly Owned[];
+  readonly owns: readonly OwnedDatabaseObjects[];
   /** The reason why there is no session. */
   readonly cause?: string;
 }
 
 /** Logs in as the user, removes its password and ends its other sessions. */
 async function disableUser(
-  credential: Credential,
+  credential: DatabaseCredential,
   { place, prove, timeoutMs, warn }: RevokeRequest,
 ): Promise<DisabledUser> {
   const at = await place();
   if (at === undefined) return { closed: false, owns: [] };
-  const [{ openOwnSession }, databases] = await Promise.all([import('./verify-revoked.ts'), at.databases()]);
+  const [{ openSelfDisablingSession }, databases] = await Promise.all([import('./verify-revoked.ts'), at.databases()]);
   try {
-    const session = await retry(() => openOwnSession(databases, at.target, credential), {
+    const session = await retry(() => openSelfDisablingSession(databases, at.target, credential), {
       // While the database restarts, the server cannot revoke anything there either.
       timeoutMs: prove ? Math.min(timeoutMs, DATABASE_WAIT_MS) : 0,
       firstDelayMs: 200,
@@ -105,29 +105,29 @@ async function disableUser(
   }
 }
 
-async function askDatabase({ session, closed, cause }: DisabledUser): Promise<DatabaseProof> {
+async function askDatabase({ session, closed, cause }: DisabledUser): Promise<DatabaseRevocationCheck> {
   if (session !== undefined) return session.ask();
   // The program may have disabled the user itself.
   return closed
     ? { login: 'refused', session: 'none' }
-    : { login: 'unknown', session: 'unknown', ...defined({ cause }) };
+    : { login: 'unknown', session: 'unknown', ...omitUndefined({ cause }) };
 }
 
 /** Finds the objects that block the removal of a user that can no longer log in. Empty if that fails. */
 async function findObjects(
-  active: ActiveLease<Credential>,
+  active: ActiveLease<DatabaseCredential>,
   { place, issueAnother }: RevokeRequest,
-): Promise<readonly Owned[]> {
+): Promise<readonly OwnedDatabaseObjects[]> {
   const at = await place();
   if (at?.target.engine !== 'postgresql') return [];
   try {
     const as = await issueAnother();
     try {
-      const { enter, findOwned } = await import('./verify-revoked.ts');
+      const { openVerifiedSession, findOwnedObjects } = await import('./verify-revoked.ts');
       const databases = await at.databases();
-      const session = await enter(databases, at.target, as);
+      const session = await openVerifiedSession(databases, at.target, as);
       try {
-        return await findOwned({ databases, target: at.target, session, as }, active.secret.username);
+        return await findOwnedObjects({ databases, target: at.target, session, as }, active.secret.username);
       } finally {
         await session.close();
       }

@@ -1,11 +1,16 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { QuorateError } from '../core/errors.ts';
-import { type DatabaseTarget, type Engine, PORTS, type TlsMode } from './drivers/database.ts';
-import { type Caller, refusal } from './caller.ts';
-import { type Members, payloadOf } from '../vault/responses.ts';
-import { loginForOthers, missingRole } from './missing.ts';
+import {
+  type DatabaseTarget,
+  type DatabaseEngine,
+  DEFAULT_DATABASE_PORTS,
+  type DatabaseTlsMode,
+} from './drivers/database.ts';
+import { type VaultSession, databaseEngineError } from './caller.ts';
+import { type ResponseFields, getResponseData } from '../vault/responses.ts';
+import { detectTokenForOtherRoles, diagnoseMissingRole } from './missing.ts';
 
-const SCHEMES: Readonly<Record<string, Engine>> = {
+const SCHEMES: Readonly<Record<string, DatabaseEngine>> = {
   'postgresql:': 'postgresql',
   'postgres:': 'postgresql',
   'mysql:': 'mysql',
@@ -17,9 +22,9 @@ const SCHEMES: Readonly<Record<string, Engine>> = {
   'mongodb:': 'mongodb',
   'mongodb+srv:': 'mongodb',
 };
-const MODES: readonly TlsMode[] = ['disable', 'prefer', 'require', 'verify-ca', 'verify-full'];
+const MODES: readonly DatabaseTlsMode[] = ['disable', 'prefer', 'require', 'verify-ca', 'verify-full'];
 /** MySQL's words for them. */
-const MYSQL_MODES: Readonly<Record<string, TlsMode>> = {
+const MYSQL_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
   'disabled': 'disable',
   'preferred': 'prefer',
   'required': 'require',
@@ -33,7 +38,7 @@ const PROTECTIONS = [
 ];
 const NOT_ASKED = ['', 'disable', 'prefer', 'postgres'];
 /** The words of Go's MySQL driver, which are in the server's connection. */
-const GO_MODES: Readonly<Record<string, TlsMode>> = {
+const GO_MODES: Readonly<Record<string, DatabaseTlsMode>> = {
   'true': 'verify-full',
   'false': 'disable',
   'skip-verify': 'require',
@@ -47,10 +52,10 @@ const CHOOSING = [
 ];
 const NOT_CHOOSING = ['', 'any', 'disable', 'false'];
 
-const NAME_IT =
+const TARGET_HINT =
   "Pass the database's address without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://..., rediss://...)";
 
-function unknown(message: string, hint = NAME_IT): QuorateError {
+function unknown(message: string, hint = TARGET_HINT): QuorateError {
   return new QuorateError('database-target-unknown', message, { hint });
 }
 
@@ -59,7 +64,7 @@ function unknown(message: string, hint = NAME_IT): QuorateError {
  * them. The first alone would be the wrong one after a failover, and only programs of libpq take all.
  * @throws QuorateError `database-target-unknown`.
  */
-function refuseSeveral(text: string, whose: string): void {
+function assertSingleHostUrl(text: string, whose: string): void {
   const [, jdbc, scheme = '', failover, hosts = ''] =
     /^(jdbc:)?(\w+:)(?:(\w[\w-]*):)?\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(text) ?? [];
   if (!Object.hasOwn(SCHEMES, scheme)) return;
@@ -72,7 +77,7 @@ function refuseSeveral(text: string, whose: string): void {
   );
 }
 
-function anotherKind(): QuorateError {
+function unsupportedDatabaseError(): QuorateError {
   return new QuorateError(
     'database-target-unknown',
     "the server's connection uses a database type that quorate does not support",
@@ -86,8 +91,8 @@ function anotherKind(): QuorateError {
  * Where the database is, from an address without a login, as people give it.
  * @throws QuorateError `database-target-unknown`. The text is not quoted: somebody may put a password in it.
  */
-export function parseTarget(text: string): DatabaseTarget {
-  refuseSeveral(text, '--target');
+export function parseDatabaseTarget(text: string): DatabaseTarget {
+  assertSingleHostUrl(text, '--target');
   const url = toUrl(text);
   const engine = url === null ? undefined : SCHEMES[url.protocol];
   if (url === null || engine === undefined) throw unknown('--target is not a database URL');
@@ -108,10 +113,10 @@ export function parseConnectionUrl(text: string): DatabaseTarget {
   const mysql = /@(?:tcp|unix)\((?<at>[^)]*)\)\/(?<database>[^?]*)(?:\?(?<query>.*))?$/.exec(text)?.groups;
   if (mysql !== undefined) return fromGo(mysql['at'] ?? '', mysql['database'] ?? '', mysql['query'] ?? '');
   const plain = text.replaceAll(/\{\{[^}]*\}\}/g, 'x');
-  refuseSeveral(plain, "the server's connection");
+  assertSingleHostUrl(plain, "the server's connection");
   const url = toUrl(plain);
   const engine = url === null ? undefined : SCHEMES[url.protocol];
-  if (url === null || engine === undefined) throw anotherKind();
+  if (url === null || engine === undefined) throw unsupportedDatabaseError();
   return fromUrl(url, engine);
 }
 
@@ -130,7 +135,7 @@ function toUrl(text: string): URL | null {
   return url;
 }
 
-function fromUrl(url: URL, engine: Engine): DatabaseTarget {
+function fromUrl(url: URL, engine: DatabaseEngine): DatabaseTarget {
   if (engine === 'mongodb') return parseMongodb(url);
   // A socket's folder is an encoded host, or stands in the query as libpq has it.
   const host = url.searchParams.get('host') ?? decoded(url.hostname.replace(/^\[(.*)\]$/, '$1'));
@@ -154,22 +159,22 @@ function fromUrl(url: URL, engine: Engine): DatabaseTarget {
     ...portsOf(url, engine),
     database,
     tls,
-    ...defined({ caFile }),
+    ...omitUndefined({ caFile }),
     ...(sessions === '' ? {} : { sessions }),
   };
 }
 
 /** Libpq's one port is for all hosts; one that is left out is the usual one. */
-function portsOf(url: URL, engine: Engine): Pick<DatabaseTarget, 'port' | 'ports'> {
+function portsOf(url: URL, engine: DatabaseEngine): Pick<DatabaseTarget, 'port' | 'ports'> {
   const text = (engine === 'postgresql' ? url.searchParams.get('port') : null) ?? url.port;
-  const ports = text.split(',').map((one) => (one === '' ? PORTS[engine] : Number(one)));
-  const [port = PORTS[engine]] = ports;
+  const ports = text.split(',').map((one) => (one === '' ? DEFAULT_DATABASE_PORTS[engine] : Number(one)));
+  const [port = DEFAULT_DATABASE_PORTS[engine]] = ports;
   if (ports.some((one) => !Number.isInteger(one))) throw unknown("the database's address has an invalid port");
   return ports.every((one) => one === port) ? { port } : { port, ports };
 }
 
 /** As https is to http. */
-const redisMode = ({ protocol }: URL): TlsMode =>
+const redisMode = ({ protocol }: URL): DatabaseTlsMode =>
   protocol === 'rediss:' || protocol === 'valkeys:' ? 'verify-full' : 'disable';
 
 function checkRedis(url: URL, { host, tls, database }: Pick<DatabaseTarget, 'host' | 'tls' | 'database'>): void {
@@ -192,11 +197,11 @@ function fromGo(at: string, path: string, query: string): DatabaseTarget {
   const database = /%(?![0-9A-Fa-f]{2})/.test(path) ? path : decoded(path);
   const mode = new URLSearchParams(query).get('tls') ?? 'verify-full';
   const common = { engine: 'mysql', database, tls: GO_MODES[mode] ?? 'verify-full' } as const;
-  if (at.startsWith('/')) return { ...common, host: at, port: PORTS.mysql };
+  if (at.startsWith('/')) return { ...common, host: at, port: DEFAULT_DATABASE_PORTS.mysql };
   const url = URL.parse(`mysql://${at}`);
-  if (url === null || url.hostname === '') throw anotherKind();
+  if (url === null || url.hostname === '') throw unsupportedDatabaseError();
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
-  return { ...common, host, port: url.port === '' ? PORTS.mysql : Number(url.port) };
+  return { ...common, host, port: url.port === '' ? DEFAULT_DATABASE_PORTS.mysql : Number(url.port) };
 }
 
 /** As the plugins read what somebody wrote. */
@@ -207,15 +212,15 @@ const isTrue = (value: unknown): boolean => /^(?:true|t|1)$/i.test(String(value)
  * nothing on this one, and is left out.
  * @throws QuorateError `database-target-unknown`.
  */
-export function parseConnection(settings: Members): DatabaseTarget {
-  const details = (settings['connection_details'] ?? {}) as Members;
+export function parseConnectionSettings(settings: ResponseFields): DatabaseTarget {
+  const details = (settings['connection_details'] ?? {}) as ResponseFields;
   const { connection_url: url, host, port } = details;
   // These plugins take the parts of an address, and so do others, of databases that quorate cannot log in to.
   if (typeof host === 'string' && /redis|valkey/.test(String(settings['plugin_name']))) {
     const tls = !isTrue(details['tls']) ? 'disable' : isTrue(details['insecure_tls']) ? 'require' : 'verify-full';
-    return { engine: 'redis', host, port: Number(port ?? PORTS.redis), database: '', tls };
+    return { engine: 'redis', host, port: Number(port ?? DEFAULT_DATABASE_PORTS.redis), database: '', tls };
   }
-  if (typeof url !== 'string') throw anotherKind();
+  if (typeof url !== 'string') throw unsupportedDatabaseError();
   const { caFile: _theirs, ...target } = parseConnectionUrl(url);
   const isMongodb = target.engine === 'mongodb';
   if (isMongodb ? target.tls !== 'disable' : url.includes('://') || /[?&]tls=/.test(url)) return target;
@@ -230,13 +235,13 @@ export function parseConnection(settings: Members): DatabaseTarget {
 }
 
 /** By whom the server verifies the database, in PEM, where it tells. */
-export function findAuthority(settings: Members): string | undefined {
-  const { tls_ca: sql, ca_cert: redis } = (settings['connection_details'] ?? {}) as Members;
+export function readConnectionCa(settings: ResponseFields): string | undefined {
+  const { tls_ca: sql, ca_cert: redis } = (settings['connection_details'] ?? {}) as ResponseFields;
   return [sql, redis].find((one): one is string => typeof one === 'string' && one !== '');
 }
 
 /** Where a database is, and by whom the server verifies it, in PEM, where it tells: a file of its own machine is none. */
-export interface FoundTarget {
+export interface DiscoveredDatabaseTarget {
   readonly target: DatabaseTarget;
   readonly authority: string | undefined;
   /** Whether the role's users have to show a client certificate that quorate has none of. */
@@ -248,38 +253,38 @@ export interface FoundTarget {
  * @throws QuorateError `database-target-unknown` when it does not say, or may not; `denied` when the login is for other
  *   roles; `server-error` when there is no such role; `server-unreachable` and the like.
  */
-export async function findTarget(
-  caller: Caller,
+export async function discoverDatabaseTarget(
+  caller: VaultSession,
   mount: string,
   role: string,
   signal: AbortSignal,
-): Promise<FoundTarget> {
-  const read = async (path: string): Promise<Members> => {
+): Promise<DiscoveredDatabaseTarget> {
+  const read = async (path: string): Promise<ResponseFields> => {
     const reply = await caller.request('GET', path, undefined, { signal });
     if (reply.status === 404 && path.startsWith(`${mount}/roles/`))
-      throw await missingRole(caller, { mount, role }, reply, signal);
+      throw await diagnoseMissingRole(caller, { mount, role }, reply, signal);
     if (reply.status === 403 || reply.status === 404) {
-      const other = reply.status === 403 ? await loginForOthers(caller, role, { signal }) : undefined;
+      const other = reply.status === 403 ? await detectTokenForOtherRoles(caller, role, { signal }) : undefined;
       throw (
         other ??
         unknown(`cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`)
       );
     }
-    if (reply.status !== 200) throw refusal(`GET ${path}`, reply);
-    return payloadOf(reply);
+    if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);
+    return getResponseData(reply);
   };
   const { db_name: name, creation_statements: creation } = await read(`${mount}/roles/${role}`);
   const settings = await read(`${mount}/config/${String(name)}`);
   const statements = Array.isArray(creation) ? creation.map(String) : [];
   return {
-    target: placeOfUsers(parseConnection(settings), statements),
-    authority: findAuthority(settings),
-    demandsCertificate: demandsCertificate(statements),
+    target: withMongodbUserDatabase(parseConnectionSettings(settings), statements),
+    authority: readConnectionCa(settings),
+    demandsCertificate: requiresClientCertificate(statements),
   };
 }
 
 /** The hosts of a target, each with its port. Only those of PostgreSQL can be several. */
-export function placesOf({
+export function listTargetHosts({
   engine,
   host,
   port,
@@ -290,11 +295,11 @@ export function placesOf({
 }
 
 /** As libpq takes it, beside `host`. */
-export const portText = ({ port, ports = [port] }: DatabaseTarget): string => ports.join(',');
+export const formatPortList = ({ port, ports = [port] }: DatabaseTarget): string => ports.join(',');
 
 /** Where quorate itself logs in. @throws QuorateError `database-target-unknown` for several hosts. */
-export function oneHost(target: DatabaseTarget): DatabaseTarget {
-  if (placesOf(target).length === 1) return target;
+export function requireSingleHost(target: DatabaseTarget): DatabaseTarget {
+  if (listTargetHosts(target).length === 1) return target;
   throw new QuorateError(
     'database-target-unknown',
     "the database's address has several hosts, but quorate itself can log in to only one",
@@ -330,7 +335,7 @@ function parseMongodb(url: URL): DatabaseTarget {
       },
     );
   }
-  const tls: TlsMode = !isTrue('tls', 'ssl')
+  const tls: DatabaseTlsMode = !isTrue('tls', 'ssl')
     ? 'disable'
     : isTrue('tlsInsecure', 'tlsAllowInvalidCertificates')
       ? 'require'
@@ -363,7 +368,7 @@ interface Creation {
  * database they are made, is in the statement that makes them.
  * @param creation the role's statements.
  */
-export function placeOfUsers(target: DatabaseTarget, creation: readonly string[]): DatabaseTarget {
+export function withMongodbUserDatabase(target: DatabaseTarget, creation: readonly string[]): DatabaseTarget {
   if (target.engine !== 'mongodb') return target;
   const { db, roles } = parseCreation(creation[0]);
   const users = typeof db === 'string' && db !== '' ? db : 'admin';
@@ -385,5 +390,5 @@ function parseCreation(text = ''): Creation {
  * Whether users that these statements make have to show a client certificate, in MariaDB and MySQL: they refuse a login
  * without one as if its password were wrong.
  */
-export const demandsCertificate = (creation: readonly string[]): boolean =>
+export const requiresClientCertificate = (creation: readonly string[]): boolean =>
   creation.some((one) => /\bREQUIRE\s+(?:X509|SUBJECT|ISSUER)\b/i.test(one));

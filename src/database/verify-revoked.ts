@@ -1,12 +1,12 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { setTimeout as pause } from 'node:timers/promises';
 import { randomBytes } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { Databases, DatabaseSession, DatabaseTarget, Engine } from './drivers/database.ts';
-import type { Credential } from './lease.ts';
+import type { DatabaseConnector, DatabaseSession, DatabaseTarget, DatabaseEngine } from './drivers/database.ts';
+import type { DatabaseCredential } from './lease.ts';
 
 /** What the database itself says after the revocation. */
-export interface DatabaseProof {
+export interface DatabaseRevocationCheck {
   /** `refused`: the credential opens nothing. `accepted`: it still does. `unknown`: the database did not say. */
   readonly login: 'refused' | 'accepted' | 'unknown';
   /**
@@ -19,24 +19,24 @@ export interface DatabaseProof {
 }
 
 /** A session of the credential's own, opened before it is revoked, to see whether the revocation ends it. */
-interface Witness {
-  ask(): Promise<DatabaseProof>;
+interface SessionMonitor {
+  ask(): Promise<DatabaseRevocationCheck>;
 }
 
-const TIMEOUT = 5_000;
-const TRIES = 10;
-const BETWEEN = 200;
+const LOGIN_TIMEOUT_MS = 5_000;
+const MAX_SESSION_CHECKS = 10;
+const POLL_INTERVAL_MS = 200;
 
 /** Never throws: where the login fails already, that is for `ask` to tell. */
-export async function openWitness(
-  databases: Databases,
+export async function openSessionMonitor(
+  databases: DatabaseConnector,
   target: DatabaseTarget,
-  credential: Credential,
-): Promise<Witness> {
+  credential: DatabaseCredential,
+): Promise<SessionMonitor> {
   const { username } = credential;
   const password = credential.password.clone();
   const logIn = (): Promise<DatabaseSession> =>
-    databases.open(target, username, password, { timeout: TIMEOUT, statementTimeout: TIMEOUT });
+    databases.open(target, username, password, { timeout: LOGIN_TIMEOUT_MS, statementTimeout: LOGIN_TIMEOUT_MS });
   let without: 'none' | 'unknown' = 'unknown';
   const session = await logIn().catch((error: unknown) => {
     if (isQuorateError(error, 'database-denied')) without = 'none';
@@ -46,7 +46,7 @@ export async function openWitness(
     async ask() {
       try {
         const open = session === undefined ? without : await stateOf(session, ALIVE[target.engine]);
-        return { session: open, login: (await tryLogin(logIn)).login };
+        return { session: open, login: (await testDatabaseLogin(logIn)).login };
       } finally {
         password.wipe();
         await session?.close();
@@ -56,7 +56,7 @@ export async function openWitness(
 }
 
 /** What shows whether a session is still open. MongoDB keeps the connection and takes its login away, which this one needs. */
-const ALIVE: Readonly<Record<Engine, string>> = {
+const ALIVE: Readonly<Record<DatabaseEngine, string>> = {
   postgresql: 'SELECT 1',
   mysql: 'SELECT 1',
   redis: 'PING',
@@ -64,20 +64,22 @@ const ALIVE: Readonly<Record<Engine, string>> = {
 };
 
 /** Asked a few times: the server ends a session a moment after it was told to. */
-async function stateOf(session: DatabaseSession, question: string): Promise<DatabaseProof['session']> {
-  for (let tries = 1; tries <= TRIES; tries += 1) {
+async function stateOf(session: DatabaseSession, question: string): Promise<DatabaseRevocationCheck['session']> {
+  for (let tries = 1; tries <= MAX_SESSION_CHECKS; tries += 1) {
     try {
       await session.query(question);
     } catch (error) {
       return isQuorateError(error, 'database-timeout') ? 'unknown' : 'ended';
     }
-    await pause(BETWEEN);
+    await pause(POLL_INTERVAL_MS);
   }
   return 'open';
 }
 
 /** Whether the database accepts a login. Throws only bugs. */
-export async function tryLogin(logIn: () => Promise<DatabaseSession>): Promise<Pick<DatabaseProof, 'login' | 'cause'>> {
+export async function testDatabaseLogin(
+  logIn: () => Promise<DatabaseSession>,
+): Promise<Pick<DatabaseRevocationCheck, 'login' | 'cause'>> {
   try {
     await (await logIn()).close();
     return { login: 'accepted' };
@@ -90,33 +92,33 @@ export async function tryLogin(logIn: () => Promise<DatabaseSession>): Promise<P
 }
 
 /** A pooler without a connection has a statement wait. */
-const STATEMENT_TIMEOUT = 2_000;
+const STATEMENT_TIMEOUT_MS = 2_000;
 const SESSION_TRIES = 10;
-const SESSION_PAUSE = 100;
+const SESSION_POLL_INTERVAL_MS = 100;
 
 /** A session of the credential's own, by which it is closed from inside, and which sees what is left of it. */
-export interface OwnSession {
+export interface SelfDisablingSession {
   /**
    * Has the database refuse the login, and ends its other sessions; then a program that logs in again and again gets no
    * further session while the server revokes the credential. @returns whether both are so; never throws.
    */
   closeLogin(): Promise<boolean>;
-  /** See `findOwned`; before `shut`. Empty where the database does not say. */
-  owned(): Promise<readonly Owned[]>;
+  /** See `findOwnedObjects`; before `shut`. Empty where the database does not say. */
+  owned(): Promise<readonly OwnedDatabaseObjects[]>;
   /** What is left after the revocation. Closes the session. Never throws. */
-  ask(): Promise<DatabaseProof>;
+  ask(): Promise<DatabaseRevocationCheck>;
   close(): Promise<void>;
 }
 
 /** A login that is used at once: poolers accept one before they have asked the database. @throws as `Databases.open`. */
-export async function enter(
-  databases: Databases,
+export async function openVerifiedSession(
+  databases: DatabaseConnector,
   target: DatabaseTarget,
-  { username, password }: Credential,
+  { username, password }: DatabaseCredential,
 ): Promise<DatabaseSession> {
   const session = await databases.open(target, username, password, {
-    timeout: TIMEOUT,
-    statementTimeout: STATEMENT_TIMEOUT,
+    timeout: LOGIN_TIMEOUT_MS,
+    statementTimeout: STATEMENT_TIMEOUT_MS,
   });
   try {
     await session.query(ALIVE[target.engine]);
@@ -128,13 +130,13 @@ export async function enter(
 }
 
 /** @throws QuorateError as `Databases.open`. */
-export async function openOwnSession(
-  databases: Databases,
+export async function openSelfDisablingSession(
+  databases: DatabaseConnector,
   target: DatabaseTarget,
-  credential: Credential,
-): Promise<OwnSession> {
+  credential: DatabaseCredential,
+): Promise<SelfDisablingSession> {
   const { engine } = target;
-  const session = await enter(databases, target, credential);
+  const session = await openVerifiedSession(databases, target, credential);
   const password = credential.password.clone();
   const close = async (): Promise<void> => {
     password.wipe();
@@ -143,11 +145,11 @@ export async function openOwnSession(
   /** Undefined where the session itself has ended. */
   const others = async (): Promise<number | undefined> => {
     for (let tries = 1; ; tries += 1) {
-      const count = await countOthers(session, engine);
+      const count = await countOtherSessions(session, engine);
       if (count === 0 || tries === SESSION_TRIES) return count;
       // One that was told to end takes a moment; one that had just logged in is there only now.
       await endOthers(session, engine);
-      await pause(SESSION_PAUSE);
+      await pause(SESSION_POLL_INTERVAL_MS);
     }
   };
   let isLoginClosed = false;
@@ -163,17 +165,19 @@ export async function openOwnSession(
       }
       return isLoginClosed;
     },
-    owned: () => findOwned({ databases, target, session, as: credential }, credential.username).catch(() => []),
+    owned: () => findOwnedObjects({ databases, target, session, as: credential }, credential.username).catch(() => []),
     async ask() {
       try {
         const { session: left, cause } = await sessionsLeft(others);
         await endSelf(session, engine).catch(() => undefined);
-        const login = await tryLogin(() => enter(databases, target, { ...credential, password }));
+        const login = await testDatabaseLogin(() =>
+          openVerifiedSession(databases, target, { ...credential, password }),
+        );
         // A pooler that has lost its connection keeps us waiting for another one, and there was none beside it.
         if (left === 'unknown' && isLoginClosed && login.login === 'refused')
           return { session: 'none', login: 'refused' };
         const why = cause ?? login.cause;
-        return { session: left, login: login.login, ...defined({ cause: why }) };
+        return { session: left, login: login.login, ...omitUndefined({ cause: why }) };
       } finally {
         await close();
       }
@@ -181,7 +185,7 @@ export async function openOwnSession(
   };
 }
 
-type State = Pick<DatabaseProof, 'session' | 'cause'>;
+type State = Pick<DatabaseRevocationCheck, 'session' | 'cause'>;
 
 /** The server's revocation may have ended this session too, or have left it for us to end. */
 async function sessionsLeft(others: () => Promise<number | undefined>): Promise<State> {
@@ -211,19 +215,19 @@ const pgAsItself = (what: string): string => `DO $$ BEGIN SET LOCAL ROLE NONE; $
 const MYSQL_OTHERS =
   "user = LEFT(USER(), CHAR_LENGTH(USER()) - CHAR_LENGTH(SUBSTRING_INDEX(USER(), '@', -1)) - 1) AND id <> CONNECTION_ID()";
 
-const COUNTS: Readonly<Partial<Record<Engine, string>>> = {
+const COUNTS: Readonly<Partial<Record<DatabaseEngine, string>>> = {
   postgresql: `SELECT count(*) AS others FROM pg_stat_activity WHERE ${PG_OTHERS}`,
   mysql: `SELECT count(*) AS others FROM information_schema.processlist WHERE ${MYSQL_OTHERS}`,
 };
 
 /** How many other sessions the login has, as far as it may see them. @throws as a query, where this one has ended. */
-export async function countOthers(session: DatabaseSession, engine: Engine): Promise<number> {
+export async function countOtherSessions(session: DatabaseSession, engine: DatabaseEngine): Promise<number> {
   const [row] = await session.query(COUNTS[engine] ?? ALIVE[engine]);
   return Number(row?.['others'] ?? 0);
 }
 
 /** Ends the login's other sessions. @throws as a query. */
-async function endOthers(session: DatabaseSession, engine: Engine): Promise<void> {
+async function endOthers(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
   if (engine === 'postgresql') {
     await session.query(pgAsItself(`PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${PG_OTHERS};`));
   } else if (engine === 'mysql') {
@@ -237,12 +241,12 @@ async function endOthers(session: DatabaseSession, engine: Engine): Promise<void
  * Ends this session at the database, and not only at a pooler, which would give it to the next login. @throws as a query
  * whose connection breaks.
  */
-async function endSelf(session: DatabaseSession, engine: Engine): Promise<void> {
+async function endSelf(session: DatabaseSession, engine: DatabaseEngine): Promise<void> {
   if (engine === 'postgresql') await session.query(pgAsItself('PERFORM pg_terminate_backend(pg_backend_pid());'));
 }
 
 /** Has the database refuse the login from now on. @returns whether it can. @throws as a query. */
-async function dropPassword(session: DatabaseSession, engine: Engine, random: string): Promise<boolean> {
+async function dropPassword(session: DatabaseSession, engine: DatabaseEngine, random: string): Promise<boolean> {
   if (engine === 'postgresql') {
     await session.query(pgAsItself("EXECUTE format('ALTER ROLE %I PASSWORD NULL', session_user);"));
   } else if (engine === 'mysql') {
@@ -255,31 +259,31 @@ async function dropPassword(session: DatabaseSession, engine: Engine, random: st
 }
 
 /** What a login of PostgreSQL has in one database. */
-export interface Owned {
+export interface OwnedDatabaseObjects {
   readonly database: string;
   /** As PostgreSQL describes them, such as `table export`; the first few. Empty where that could not be seen. */
   readonly objects: readonly string[];
 }
 
-const MOST = 5;
+const MAX_LISTED_OBJECTS = 5;
 const ITS = "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = $1)";
 
 /** Somebody who is logged in to a database. */
 interface Asking {
-  readonly databases: Databases;
+  readonly databases: DatabaseConnector;
   readonly target: DatabaseTarget;
   readonly session: DatabaseSession;
-  readonly as: Pick<Credential, 'username' | 'password'>;
+  readonly as: Pick<DatabaseCredential, 'username' | 'password'>;
 }
 
 /**
  * What keeps PostgreSQL from dropping `username`: what it owns, and rights that it was given, in whatever database, which
  * everybody may see. Empty for other databases, which drop a user all the same. @throws as a query.
  */
-export async function findOwned(
+export async function findOwnedObjects(
   { databases, target, session, as }: Asking,
   username: string,
-): Promise<readonly Owned[]> {
+): Promise<readonly OwnedDatabaseObjects[]> {
   if (target.engine !== 'postgresql') return [];
   const rows = await session.query(
     `SELECT DISTINCT datname AS name, datname = current_database() AS here FROM pg_shdepend JOIN pg_database d ON d.oid = dbid WHERE ${ITS} ORDER BY 1`,
@@ -305,7 +309,7 @@ export async function findOwned(
 
 async function describe(session: DatabaseSession, username: string): Promise<readonly string[]> {
   const rows = await session.query(
-    `SELECT pg_describe_object(classid, objid, objsubid) AS what FROM pg_shdepend WHERE ${ITS} AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY deptype DESC, 1 LIMIT ${MOST}`,
+    `SELECT pg_describe_object(classid, objid, objsubid) AS what FROM pg_shdepend WHERE ${ITS} AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY deptype DESC, 1 LIMIT ${MAX_LISTED_OBJECTS}`,
     [username],
   );
   return rows.map(({ what }) => String(what));

@@ -1,7 +1,7 @@
-import type { Edge } from './edge.ts';
+import type { EdgeTopology } from './edge.ts';
 
 /** The API paths that the `clients` frontend forwards. A star at the end of a path matches anything. */
-export interface Allowlist {
+export interface EdgePathAllowlist {
   readonly anyMethod: readonly string[];
   /** Configuration and metadata that quorate reads beside a secret. The frontend refuses writes to them. */
   readonly getOnly: readonly string[];
@@ -20,23 +20,23 @@ const COMMON_PATHS: readonly string[] = [
   ...['quorate-db/data/*', 'quorate-transit/encrypt/*', 'quorate-transit/decrypt/*'],
 ];
 
-export function buildAllowlist(edge: Edge): Allowlist {
+export function buildAllowlist(edge: EdgeTopology): EdgePathAllowlist {
   const pathsOfClass = (name: string): readonly string[] => edge.classes.find((one) => one.name === name)?.paths ?? [];
-  const logins = pathsOfClass('logins').map((path) => `${trimStar(path)}/login*`);
+  const logins = pathsOfClass('logins').map((path) => `${trimTrailingWildcard(path)}/login*`);
   const configured = [...pathsOfClass('credentials'), ...(edge.clients?.paths ?? [])];
-  const related = addRelativePaths(edge, configured).map(findRelatedPaths);
+  const related = addNamespaceRelativePaths(edge, configured).map(findRelatedPaths);
   const anyMethod = dropCovered([
     ...COMMON_PATHS,
-    ...addRelativePaths(edge, [...logins, ...configured]),
+    ...addNamespaceRelativePaths(edge, [...logins, ...configured]),
     ...edge.walletPaths,
     ...related.flatMap((one) => one.anyMethod),
   ]);
   const getOnly = dropCovered(related.flatMap((one) => one.getOnly));
-  return { anyMethod, getOnly: getOnly.filter((path) => !isListed(anyMethod, path)) };
+  return { anyMethod, getOnly: getOnly.filter((path) => !matchesPathPatterns(anyMethod, path)) };
 }
 
 /** Adds each path without its namespace: quorate and the servers' own clients send that in `X-Vault-Namespace`. */
-export function addRelativePaths({ namespaces }: Edge, paths: readonly string[]): readonly string[] {
+export function addNamespaceRelativePaths({ namespaces }: EdgeTopology, paths: readonly string[]): readonly string[] {
   const relative = paths.flatMap((path) =>
     namespaces.flatMap((namespace) => (path.startsWith(`${namespace}/`) ? [path.slice(namespace.length + 1)] : [])),
   );
@@ -45,7 +45,7 @@ export function addRelativePaths({ namespaces }: Edge, paths: readonly string[])
 }
 
 /** Returns the other paths of a secrets engine that quorate needs to use this one. */
-function findRelatedPaths(path: string): Allowlist {
+function findRelatedPaths(path: string): EdgePathAllowlist {
   const [, mount, operation, name = ''] = /^(.+?)\/(creds|issue|data)\/(.+)$/.exec(path) ?? [];
   if (mount === undefined) return { anyMethod: [], getOnly: [] };
   if (operation === 'creds') {
@@ -55,15 +55,15 @@ function findRelatedPaths(path: string): Allowlist {
   if (operation === 'issue') return { anyMethod: [`${mount}/revoke-with-key`], getOnly: [`${mount}/cert/*`] };
   const metadata = `${mount}/metadata/${name}`;
   // `secrets due` first asks whether a folder's name is a secret.
-  return { anyMethod: [], getOnly: name.endsWith('/*') ? [trimStar(metadata), metadata] : [metadata] };
+  return { anyMethod: [], getOnly: name.endsWith('/*') ? [trimTrailingWildcard(metadata), metadata] : [metadata] };
 }
 
-export const trimStar = (path: string): string => path.replace(/\/?\*$/, '');
+export const trimTrailingWildcard = (path: string): string => path.replace(/\/?\*$/, '');
 
-export const isListed = (patterns: readonly string[], path: string): boolean =>
+export const matchesPathPatterns = (patterns: readonly string[], path: string): boolean =>
   patterns.some((pattern) => (pattern.endsWith('*') ? path.startsWith(pattern.slice(0, -1)) : path === pattern));
 
 function dropCovered(paths: readonly string[]): readonly string[] {
   const unique = [...new Set(paths)];
-  return unique.filter((path) => !isListed(unique.toSpliced(unique.indexOf(path), 1), path));
+  return unique.filter((path) => !matchesPathPatterns(unique.toSpliced(unique.indexOf(path), 1), path));
 }

@@ -1,7 +1,7 @@
-import { EDGE_ERRORS } from '../vault/edge-refusal.ts';
-import { addRelativePaths, buildAllowlist, trimStar } from './allowlist.ts';
-import { type Edge, endpoint, UNCHECKED } from './edge.ts';
-import { EXEMPT_PATHS, REQUESTS_PER_NODE_MINUTE } from './quotas.ts';
+import { EDGE_ERROR_TEXTS } from '../vault/edge-refusal.ts';
+import { addNamespaceRelativePaths, buildAllowlist, trimTrailingWildcard } from './allowlist.ts';
+import { type EdgeTopology, formatHostPort, INIT_STATE_DOWN_LINES } from './edge.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, REQUESTS_PER_NODE_MINUTE } from './quotas.ts';
 
 /*
  * The layer-7 frontend for programs: HAProxy terminates TLS, requires a client certificate, and opens a new TLS
@@ -9,13 +9,17 @@ import { EXEMPT_PATHS, REQUESTS_PER_NODE_MINUTE } from './quotas.ts';
  */
 
 /** A path that a server could resolve differently from the rules here: `//`, `..`, and their encoded forms. */
-const AMBIGUOUS = String.raw`(//|/\.\.?(/|$)|%2[ef]|%5c|\\)`;
+const AMBIGUOUS_PATH_PATTERN = String.raw`(//|/\.\.?(/|$)|%2[ef]|%5c|\\)`;
 
 /** The key of a client address in stick tables. An IPv6 client usually has a whole /64. */
-export const CLIENT_ADDRESS = 'src,ipmask(32,64)';
+export const STICK_TABLE_CLIENT_KEY = 'src,ipmask(32,64)';
 
 /** Returns the lines of `haproxy.cfg` for the frontend. `guards` are its connection rules. */
-export function renderClientsFrontend(edge: Edge, guards: readonly string[], source: string): readonly string[] {
+export function renderClientsFrontend(
+  edge: EdgeTopology,
+  guards: readonly string[],
+  source: string,
+): readonly string[] {
   const { listen, clients, frontends } = edge;
   if (clients === undefined) return [];
   const { anyMethod, getOnly } = buildAllowlist(edge);
@@ -28,14 +32,14 @@ export function renderClientsFrontend(edge: Edge, guards: readonly string[], sou
     '  mode http',
     '  option httplog',
     '  timeout http-request 10s',
-    `  bind ${endpoint(listen, clients.port)} ssl crt ${clients.certificate} ca-file ${clients.authority} verify required ssl-min-ver TLSv1.2 alpn http/1.1`,
+    `  bind ${formatHostPort(listen, clients.port)} ssl crt ${clients.certificate} ca-file ${clients.authority} verify required ssl-min-ver TLSv1.2 alpn http/1.1`,
     ...guards,
-    `  ${refuse(400, EDGE_ERRORS.ambiguousPath)} if { path -m reg -i '${AMBIGUOUS}' }`,
+    `  ${refuse(400, EDGE_ERROR_TEXTS.ambiguousPath)} if { path -m reg -i '${AMBIGUOUS_PATH_PATTERN}' }`,
     ...anyMethod.map((path) => `  acl allowed ${matchPath(path)}`),
     ...getOnly.map((path) => `  acl readable ${matchPath(path)}`),
-    `  ${refuse(403, EDGE_ERRORS.unlistedPath)} if ${unlisted}`,
+    `  ${refuse(403, EDGE_ERROR_TEXTS.unlistedPath)} if ${unlisted}`,
     // HAProxy's own 503 is a web page, which a booting node would take for a permanent error.
-    `  ${refuse(503, EDGE_ERRORS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
+    `  ${refuse(503, EDGE_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
     ...rules,
     "  # These replace a client's own headers. Client-Cert is defined in RFC 9440.",
     '  http-request set-header X-Forwarded-For %[src]',
@@ -49,7 +53,7 @@ export function renderClientsFrontend(edge: Edge, guards: readonly string[], sou
     '  http-check expect status 200',
     '  option redispatch',
     `  default-server check inter 1s fastinter 200ms fall 2 rise 1 ssl verify required ca-file ${clients['servers-authority']} crt ${clients['proxy-certificate']}`,
-    ...UNCHECKED,
+    ...INIT_STATE_DOWN_LINES,
     // Else HAProxy would check the servers' certificates against the name by which a client calls the edge.
     '  .if version_atleast(3.3)',
     '  default-server no-sni-auto no-check-sni-auto',
@@ -57,7 +61,7 @@ export function renderClientsFrontend(edge: Edge, guards: readonly string[], sou
     ...frontends.map(({ peer, host, clientsPort, serverName }) => {
       const name =
         serverName === undefined ? '' : ` verifyhost ${serverName} sni str(${serverName}) check-sni ${serverName}`;
-      return `  server ${peer} ${endpoint(host, clientsPort)}${name}${source}`;
+      return `  server ${peer} ${formatHostPort(host, clientsPort)}${name}${source}`;
     }),
     '',
   ];
@@ -67,7 +71,10 @@ export function renderClientsFrontend(edge: Edge, guards: readonly string[], sou
  * Limits each certificate, and each address by the nodes behind it. The servers cannot do the latter: a quota has one
  * rate for all addresses. As on the servers, a request counts towards one limit of its address.
  */
-function renderRequestLimits(edge: Edge): { readonly tables: readonly string[]; readonly rules: readonly string[] } {
+function renderRequestLimits(edge: EdgeTopology): {
+  readonly tables: readonly string[];
+  readonly rules: readonly string[];
+} {
   const classes = edge.classes.filter(({ paths }) => paths.length > 0);
   const others = [...classes.map(({ name }) => `!${name}`), '!exempt'].join(' ');
   const byAddress = [
@@ -88,27 +95,27 @@ function renderRequestLimits(edge: Edge): { readonly tables: readonly string[]; 
     ],
     rules: [
       ...classes.flatMap(({ name, perNode, paths }) => [
-        ...addRelativePaths(edge, paths).flatMap((path) =>
+        ...addNamespaceRelativePaths(edge, paths).flatMap((path) =>
           // An auth method's other paths, such as those of access key, are not logins.
           name === 'logins'
-            ? [`  acl ${name} path_beg /v1/${trimStar(path)}/login`]
+            ? [`  acl ${name} path_beg /v1/${trimTrailingWildcard(path)}/login`]
             : [
-                `  acl ${name} path_beg /v1/${trimStar(path)}/`,
+                `  acl ${name} path_beg /v1/${trimTrailingWildcard(path)}/`,
                 ...(path.endsWith('*') ? [] : [`  acl ${name} path /v1/${path}`]),
               ],
         ),
         `  http-request track-sc1 ssl_c_sha1 table ${name} if ${name}`,
-        `  ${tooMany(EDGE_ERRORS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
+        `  ${tooMany(EDGE_ERROR_TEXTS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
       ]),
-      `  acl exempt path ${EXEMPT_PATHS.map((path) => `/v1/${path}`).join(' ')}`,
+      `  acl exempt path ${RATE_LIMIT_EXEMPT_PATHS.map((path) => `/v1/${path}`).join(' ')}`,
       `  http-request set-var(txn.nodes) int(${edge.otherNodes})`,
       ...edge.networks.map(
         ({ network, nodes }) => `  http-request set-var(txn.nodes) int(${nodes}) if { src ${network} }`,
       ),
       // Only admitted requests are tracked, so that one node's retries do not lock out the others at its address.
       ...byAddress.flatMap(({ table: name, perNode, condition }) => [
-        `  ${tooMany(EDGE_ERRORS.addressLimit)} if ${condition} { ${CLIENT_ADDRESS},table_http_req_rate(${name}),div(txn.nodes) ge ${perNode} }`,
-        `  http-request track-sc2 ${CLIENT_ADDRESS} table ${name} if ${condition}`,
+        `  ${tooMany(EDGE_ERROR_TEXTS.addressLimit)} if ${condition} { ${STICK_TABLE_CLIENT_KEY},table_http_req_rate(${name}),div(txn.nodes) ge ${perNode} }`,
+        `  http-request track-sc2 ${STICK_TABLE_CLIENT_KEY} table ${name} if ${condition}`,
       ]),
     ],
   };

@@ -1,9 +1,9 @@
 import { isIP } from 'node:net';
 import type { ClusterConfig, Config } from '../config/config.ts';
 import type { EdgeConfig } from '../config/edge.ts';
-import { nodeLogin } from '../config/wallets.ts';
+import { resolveNodeAuth } from '../config/wallets.ts';
 import { QuorateError } from '../core/errors.ts';
-import { parseAddress } from '../vault/address.ts';
+import { parseServerAddress } from '../vault/address.ts';
 
 /** A peer behind the proxies, and the frontend that leads to it alone. */
 export interface PeerFrontend {
@@ -34,7 +34,7 @@ interface PathClass {
 }
 
 /** The proxies in front of one cluster, as `quorate.yaml` describes them, with everything that it leaves open. */
-export interface Edge {
+export interface EdgeTopology {
   readonly cluster: string;
   readonly proxies: readonly string[];
   /** On which address they listen; empty for all. */
@@ -69,11 +69,11 @@ const FIRST_PORT = 8200;
 const SERVER_PORT = 8210;
 const CLIENTS_PORT = 8220;
 /** Where nothing is known of the networks, one address may be that of a whole data centre. */
-const UNKNOWN_NODES = 100;
+const DEFAULT_NODES_PER_ADDRESS = 100;
 /** Where OpenBao's own packages put them. */
-const TLS = '/opt/openbao/tls/tls';
+const DEFAULT_TLS_PATH_PREFIX = '/opt/openbao/tls/tls';
 
-const NOTHING: EdgeConfig = {
+const DEFAULT_EDGE_CONFIG: EdgeConfig = {
   proxies: [],
   limits: { connections: 10, logins: { 'per-node': 20 }, credentials: { 'per-node': 20 } },
 };
@@ -82,8 +82,8 @@ const NOTHING: EdgeConfig = {
  * @throws QuorateError `usage` where a peer has no address that TLS can go through to, or `servers` does not name all
  *   peers and no other.
  */
-export function describeEdge(config: Config, cluster: string, described: ClusterConfig): Edge {
-  const given = config.edge[cluster] ?? NOTHING;
+export function resolveEdgeTopology(config: Config, cluster: string, described: ClusterConfig): EdgeTopology {
+  const given = config.edge[cluster] ?? DEFAULT_EDGE_CONFIG;
   const { limits, networks, listen = '' } = given;
   const frontends = describeFrontends(described, given);
   const leaderPort = given['leader-port'] ?? FIRST_PORT;
@@ -102,8 +102,8 @@ export function describeEdge(config: Config, cluster: string, described: Cluster
     leaderPort: isFree ? leaderPort : undefined,
     isAddressed: given.servers !== undefined,
     frontends,
-    networks: (networks ?? []).toSorted((a, b) => prefixOf(a.network) - prefixOf(b.network)),
-    otherNodes: networks === undefined ? UNKNOWN_NODES : 1,
+    networks: (networks ?? []).toSorted((a, b) => parsePrefixLength(a.network) - parsePrefixLength(b.network)),
+    otherNodes: networks === undefined ? DEFAULT_NODES_PER_ADDRESS : 1,
     refuses: given.refuse !== undefined,
     connections: limits.connections,
     classes: [
@@ -115,33 +115,34 @@ export function describeEdge(config: Config, cluster: string, described: Cluster
       `${mount}/data/${wallet}/*`,
       `${mount}/metadata/${wallet}/parts/*`,
     ]),
-    certificate: given['tls-certificate'] ?? `${TLS}.crt`,
-    key: given['tls-key'] ?? `${TLS}.key`,
+    certificate: given['tls-certificate'] ?? `${DEFAULT_TLS_PATH_PREFIX}.crt`,
+    key: given['tls-key'] ?? `${DEFAULT_TLS_PATH_PREFIX}.key`,
     clients: given.clients,
     pods: given.pods,
   };
 }
 
 /** The most nodes that stand behind one address. */
-export const mostNodes = ({ networks, otherNodes }: Edge): number =>
+export const getMaxNodesPerAddress = ({ networks, otherNodes }: EdgeTopology): number =>
   Math.max(otherNodes, ...networks.map(({ nodes }) => nodes));
 
 /** As HAProxy and servers write an address with a port. */
-export const endpoint = (host: string, port: number): string => `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
+export const formatHostPort = (host: string, port: number): string =>
+  `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
 
 function describeFrontends(
   { peers }: ClusterConfig,
   { servers, listen = '', clients }: EdgeConfig,
 ): readonly PeerFrontend[] {
   const addresses = peers.map(({ name, address, 'server-name': given }) => {
-    const { kind, host, port } = parseAddress(address);
+    const { kind, host, port } = parseServerAddress(address);
     const serverName = given ?? (servers === undefined && isIP(host) === 0 ? host : undefined);
     if (kind === 'https') return { peer: name, host, port, serverName };
     throw new QuorateError('usage', `the address of ${name} is not https: its requests would travel in plaintext`);
   });
   if (servers === undefined) {
     return addresses.map(({ peer, host, port, serverName }, index) => {
-      const bind = endpoint(listen, FIRST_PORT + 1 + index);
+      const bind = formatHostPort(listen, FIRST_PORT + 1 + index);
       return { peer, bind, host, port: SERVER_PORT, ownPort: port, clientsPort: CLIENTS_PORT, serverName };
     });
   }
@@ -155,7 +156,7 @@ function describeFrontends(
     if (server === undefined) {
       throw new QuorateError('usage', `edge: servers has no backend address for peer ${peer}`);
     }
-    const bind = endpoint(isByPort ? listen : host, port);
+    const bind = formatHostPort(isByPort ? listen : host, port);
     const { address, 'port': listener, 'own-port': ownPort, 'clients-port': clientsPort } = server;
     return { peer, bind, host: address, port: listener, ownPort, clientsPort, serverName };
   });
@@ -164,7 +165,7 @@ function describeFrontends(
 }
 
 /**
- * A listener for the proxies takes the next port too (`listenerStanza`). A server whose port is taken by another one's
+ * A listener for the proxies takes the next port too (`renderListenerStanza`). A server whose port is taken by another one's
  * next port starts, is unsealed, and never reaches the other peers.
  */
 function checkPorts(frontends: readonly PeerFrontend[], hasClients: boolean): void {
@@ -184,7 +185,7 @@ function checkPorts(frontends: readonly PeerFrontend[], hasClients: boolean): vo
 }
 
 /** What keeps HAProxy from taking every server for the leader until its first check, up to a second after each reload. */
-export const UNCHECKED: readonly string[] = [
+export const INIT_STATE_DOWN_LINES: readonly string[] = [
   '  .if version_atleast(3.1)',
   '  default-server init-state down',
   '  .endif',
@@ -192,7 +193,7 @@ export const UNCHECKED: readonly string[] = [
 
 const trimSlashes = (path: string): string => path.replace(/^\/+|\/+$/g, '');
 
-const prefixOf = (network: string): number => Number(network.split('/')[1]);
+const parsePrefixLength = (network: string): number => Number(network.split('/')[1]);
 
 /** Where people and the nodes of wallets log in on this cluster, as far as `quorate.yaml` says. */
 function loginPaths({ wallets }: Config, cluster: string, { auth, namespace }: ClusterConfig): readonly string[] {
@@ -203,7 +204,7 @@ function loginPaths({ wallets }: Config, cluster: string, { auth, namespace }: C
   if ('mount' in auth) add(auth.mount, namespace);
   for (const [wallet, { nodes }] of Object.entries(wallets)) {
     for (const [name, node] of Object.entries(nodes)) {
-      const login = node.cluster === cluster ? nodeLogin(wallet, name, node) : undefined;
+      const login = node.cluster === cluster ? resolveNodeAuth(wallet, name, node) : undefined;
       if (login !== undefined) add(login.mount, node.namespace ?? namespace);
     }
   }

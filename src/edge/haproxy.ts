@@ -1,25 +1,25 @@
 import { isIP } from 'node:net';
-import { CLIENT_ADDRESS, renderClientsFrontend } from './clients-frontend.ts';
-import { type Edge, endpoint, type PeerFrontend, UNCHECKED } from './edge.ts';
-import { REFUSED_FILE } from './refused.ts';
+import { STICK_TABLE_CLIENT_KEY, renderClientsFrontend } from './clients-frontend.ts';
+import { type EdgeTopology, formatHostPort, type PeerFrontend, INIT_STATE_DOWN_LINES } from './edge.ts';
+import { BLOCKLIST_MAP_FILE } from './refused.ts';
 
 /** Connections that an address has beside those of its nodes: people, and tools that look after them. */
-const SPARE = 20;
+const SPARE_CONNECTIONS = 20;
 /** Where `quorate.yaml` names no networks: many lists have these, as nobody comes from there on the Internet. */
-const PRIVATE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'];
+const PRIVATE_NETWORKS = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'];
 
 /**
  * `haproxy.cfg` for HAProxy from 2.6 on: TLS goes through untouched, and the PROXY protocol tells the servers who comes.
  */
-export function haproxyConfig(edge: Edge): string {
+export function renderHaproxyConfig(edge: EdgeTopology): string {
   const { frontends, listen, leaderPort, proxies } = edge;
-  const leader = leaderPort === undefined ? undefined : endpoint(listen, leaderPort);
+  const leader = leaderPort === undefined ? undefined : formatHostPort(listen, leaderPort);
   const [source] = proxies.length === 1 ? proxies : [];
   // An address that changes is looked up again; HAProxy starts also while a name is not known.
   const isNamed = frontends.some(({ host }) => isIP(host) === 0);
   const server = ({ peer, host, port }: PeerFrontend): string =>
     [
-      `  server ${peer} ${endpoint(host, port)}`,
+      `  server ${peer} ${formatHostPort(host, port)}`,
       ...(isIP(host) === 0 ? ['resolvers system init-addr last,libc,none'] : []),
       ...(source === undefined ? [] : [`source ${source}`]),
       'send-proxy-v2',
@@ -55,7 +55,7 @@ export function haproxyConfig(edge: Edge): string {
     '',
     'frontend doors',
     ...binds,
-    ...guards(edge),
+    ...renderConnectionRules(edge),
     '  use_backend %[so_name]',
     '',
     ...(leader === undefined ? [] : leaderLines(frontends.map(server))),
@@ -63,19 +63,19 @@ export function haproxyConfig(edge: Edge): string {
     ...frontends.flatMap((frontend) => [`backend peer-${frontend.peer}`, server(frontend), '']),
   ];
   const from = source === undefined ? '' : ` source ${source}`;
-  return [...lines, ...renderClientsFrontend(edge, guards(edge), from)].join('\n');
+  return [...lines, ...renderClientsFrontend(edge, renderConnectionRules(edge), from)].join('\n');
 }
 
-function guards({ networks, otherNodes, connections, refuses }: Edge): string[] {
-  const most = (nodes: number): string => (connections * nodes + SPARE).toString();
+function renderConnectionRules({ networks, otherNodes, connections, refuses }: EdgeTopology): string[] {
+  const most = (nodes: number): string => (connections * nodes + SPARE_CONNECTIONS).toString();
   // A list that has everybody's address, or 10.0.0.0/8, must not shut out the cluster's own nodes.
   const known = networks.flatMap(({ network }) => (network.endsWith('/0') ? [] : [network]));
-  const own = known.length > 0 ? known : PRIVATE;
+  const own = known.length > 0 ? known : PRIVATE_NETWORKS;
   return [
     ...(refuses
       ? [
           `  acl own src ${own.join(' ')}`,
-          `  tcp-request connection reject if !own { src,map_ip(${REFUSED_FILE}) -m found }`,
+          `  tcp-request connection reject if !own { src,map_ip(${BLOCKLIST_MAP_FILE}) -m found }`,
         ]
       : []),
     '  # The most connections of one address, new in ten seconds and open: by the nodes that stand behind it.',
@@ -84,12 +84,13 @@ function guards({ networks, otherNodes, connections, refuses }: Edge): string[] 
       ({ network, nodes }) => `  tcp-request connection set-var(sess.most) int(${most(nodes)}) if { src ${network} }`,
     ),
     // Counted are those that are let in: nodes that try again and again are not shut out for it.
-    `  tcp-request connection reject if ${atMost('conn_rate')} || ${atMost('conn_cur')}`,
-    `  tcp-request connection track-sc0 ${CLIENT_ADDRESS} table addresses`,
+    `  tcp-request connection reject if ${renderLimitReached('conn_rate')} || ${renderLimitReached('conn_cur')}`,
+    `  tcp-request connection track-sc0 ${STICK_TABLE_CLIENT_KEY} table addresses`,
   ];
 }
 
-const atMost = (counter: string): string => `{ ${CLIENT_ADDRESS},table_${counter}(addresses),sub(sess.most) ge 0 }`;
+const renderLimitReached = (counter: string): string =>
+  `{ ${STICK_TABLE_CLIENT_KEY},table_${counter}(addresses),sub(sess.most) ge 0 }`;
 
 function leaderLines(servers: readonly string[]): string[] {
   return [
@@ -100,7 +101,7 @@ function leaderLines(servers: readonly string[]): string[] {
     '  http-check expect status 200',
     '  option redispatch',
     '  default-server check check-ssl verify none check-send-proxy inter 1s fastinter 200ms fall 2 rise 1',
-    ...UNCHECKED,
+    ...INIT_STATE_DOWN_LINES,
     ...servers,
     '',
   ];

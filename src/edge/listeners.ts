@@ -1,29 +1,29 @@
 import { isIP } from 'node:net';
-import { type Edge, endpoint, type PeerFrontend } from './edge.ts';
+import { type EdgeTopology, formatHostPort, type PeerFrontend } from './edge.ts';
 
 /** Nobody's address (RFC 5737): what is not known yet lets nobody in. */
-const NOBODY = '192.0.2.1';
+const PLACEHOLDER_PROXY_ADDRESS = '192.0.2.1';
 
 /** The response header in which a listener names its peer. No endpoint of the API identifies a standby. */
-export const PEER_HEADER = 'X-Quorate-Peer';
+export const PEER_NAME_HEADER = 'X-Quorate-Peer';
 
 /** The `listener` stanza of each peer for the proxies, to stand beside its own; for OpenBao and HashiCorp Vault. */
-export function listenerStanza({ peer, host, port, clientsPort }: PeerFrontend, edge: Edge): string {
+export function renderListenerStanza({ peer, host, port, clientsPort }: PeerFrontend, edge: EdgeTopology): string {
   const { proxies, certificate, key, clients } = edge;
   const on = isIP(host) === 0 ? '0.0.0.0' : host;
-  const known = (proxies.length === 0 ? [NOBODY] : proxies).join(',');
+  const known = (proxies.length === 0 ? [PLACEHOLDER_PROXY_ADDRESS] : proxies).join(',');
   return [
     'listener "tcp" {',
-    `  address         = "${endpoint(on, port)}"`,
+    `  address         = "${formatHostPort(on, port)}"`,
     '  # A second listener needs one of its own.',
-    `  cluster_address = "${endpoint(on, port + 1)}"`,
+    `  cluster_address = "${formatHostPort(on, port + 1)}"`,
     `  tls_cert_file   = "${certificate}"`,
     `  tls_key_file    = "${key}"`,
     '  # Never deny_unauthorized: in OpenBao one connection of a stranger then ends the listener until a restart.',
     '  proxy_protocol_behavior         = "allow_authorized"',
     `  proxy_protocol_authorized_addrs = "${known}"`,
     '  # quorate edge check reads this header to learn which peer answered.',
-    `  custom_response_headers { "default" = { "${PEER_HEADER}" = ["${peer}"] } }`,
+    `  custom_response_headers { "default" = { "${PEER_NAME_HEADER}" = ["${peer}"] } }`,
     '}',
     '',
     ...(clients === undefined
@@ -31,8 +31,8 @@ export function listenerStanza({ peer, host, port, clientsPort }: PeerFrontend, 
       : [
           '# For the clients frontend, which terminates TLS.',
           'listener "tcp" {',
-          `  address         = "${endpoint(on, clientsPort)}"`,
-          `  cluster_address = "${endpoint(on, clientsPort + 1)}"`,
+          `  address         = "${formatHostPort(on, clientsPort)}"`,
+          `  cluster_address = "${formatHostPort(on, clientsPort + 1)}"`,
           `  tls_cert_file   = "${certificate}"`,
           `  tls_key_file    = "${key}"`,
           `  tls_client_ca_file                    = "${clients['proxies-authority']}"`,

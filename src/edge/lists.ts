@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { isRecord } from '../vault/fields.ts';
 
 /** What a list of addresses holds. */
-export interface ListedNetworks {
+export interface ParsedBlocklist {
   /** Addresses and networks, as HAProxy reads them. */
   readonly networks: readonly string[];
   /** Those so wide that they would shut out a continent. */
@@ -16,13 +16,13 @@ export interface ListedNetworks {
 }
 
 /** The shortest prefix of a network that a list may refuse: an eighth of what a regional registry gives out at once. */
-const WIDEST = { 4: 8, 6: 19 } as const;
+const MIN_PREFIX_BITS = { 4: 8, 6: 19 } as const;
 
 /**
  * Reads a list of addresses and networks, one a line (what follows a blank, `#` or `;` is a comment), or the decisions of
  * CrowdSec in JSON, as `cscli decisions list -o json` and its local API write them; of those only bans count.
  */
-export function readList(text: string): ListedNetworks {
+export function parseBlocklist(text: string): ParsedBlocklist {
   const isJson = /^\s*(?:[[{]|null\s*$)/.test(text);
   const words = isJson ? decisions(text) : lines(text);
   const networks = new Set<string>();
@@ -34,7 +34,7 @@ export function readList(text: string): ListedNetworks {
     const bits = family === 6 ? 128 : 32;
     const prefix = length === undefined ? bits : /^\d{1,3}$/.test(length) ? Number(length) : -1;
     if ((family !== 4 && family !== 6) || more.length > 0 || prefix < 0 || prefix > bits) strange += 1;
-    else if (prefix < WIDEST[family]) tooWide.push(word);
+    else if (prefix < MIN_PREFIX_BITS[family]) tooWide.push(word);
     else {
       networks.add(prefix === bits ? address : word);
       if (family === 4) addresses += 2 ** (32 - prefix);

@@ -1,4 +1,4 @@
-import { type Edge, mostNodes } from './edge.ts';
+import { type EdgeTopology, getMaxNodesPerAddress } from './edge.ts';
 
 interface Write {
   readonly path: string;
@@ -13,7 +13,7 @@ const INTERVAL = '60s';
  * Not counted, so that load balancers and ceremonies get their answers. Whoever writes any field of `sys/quotas/config`
  * empties this list where it is left out (OpenBao 2.7.2), and it is the whole list that servers begin with.
  */
-export const EXEMPT_PATHS: readonly string[] = [
+export const RATE_LIMIT_EXEMPT_PATHS: readonly string[] = [
   'sys/generate-recovery-token/attempt',
   'sys/generate-recovery-token/update',
   'sys/generate-root/attempt',
@@ -27,14 +27,14 @@ export const EXEMPT_PATHS: readonly string[] = [
  * The servers count each client address separately, but a quota has one rate for all addresses. That rate has to admit
  * the address with the most nodes, so every other address gets it too.
  */
-export function quotaWrites(edge: Edge): readonly Write[] {
-  const nodes = mostNodes(edge);
+export function buildQuotaWrites(edge: EdgeTopology): readonly Write[] {
+  const nodes = getMaxNodesPerAddress(edge);
   const quota = (name: string, path: string, perNode: number): Write => ({
     path: `sys/quotas/rate-limit/${name}`,
     data: { path, rate: perNode * nodes, interval: INTERVAL },
   });
   return [
-    { path: 'sys/quotas/config', data: { rate_limit_exempt_paths: EXEMPT_PATHS } },
+    { path: 'sys/quotas/config', data: { rate_limit_exempt_paths: RATE_LIMIT_EXEMPT_PATHS } },
     quota('quorate-all', '', REQUESTS_PER_NODE_MINUTE),
     ...edge.classes.flatMap(({ name, perNode, paths }) =>
       paths.map((path) =>

@@ -1,25 +1,25 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { QuorateError } from '../core/errors.ts';
 
 /** How long a firewall that says nothing is waited for, in milliseconds. */
-const PATIENCE = 3000;
+const PROBE_TIMEOUT_MS = 3000;
 
 /** What came of a connection: it was taken (and from which address of this machine), refused, or nobody answered. */
-type Reached =
+type TcpProbeResult =
   | { readonly taken: true; readonly from: string }
   | { readonly taken: false; readonly how: 'refused' | 'silent' };
 
 /** Makes a TCP connection, sends nothing, and ends it. @throws QuorateError `server-unreachable` where the name is not known. */
-export function reach(host: string, port: number): Promise<Reached> {
+export function probeTcpPort(host: string, port: number): Promise<TcpProbeResult> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
-    const end = (reached: Reached): void => {
+    const end = (reached: TcpProbeResult): void => {
       socket.destroy();
       resolve(reached);
     };
-    socket.setTimeout(PATIENCE, () => {
+    socket.setTimeout(PROBE_TIMEOUT_MS, () => {
       end({ taken: false, how: 'silent' });
     });
     socket.once('connect', () => {
@@ -36,12 +36,12 @@ export function reach(host: string, port: number): Promise<Reached> {
 }
 
 /** A client certificate and its key, in PEM. */
-export interface TlsIdentity {
+export interface PemKeyPair {
   readonly cert: string;
   readonly key: string;
 }
 
-type Greeting = 'greets' | 'closes' | 'silent';
+type TlsProbeResult = 'greets' | 'closes' | 'silent';
 
 /** Asks for nothing that is not public, so it need not be known who answers. */
 const REQUEST = 'GET /v1/sys/seal-status HTTP/1.1\r\nHost: quorate-edge\r\nConnection: close\r\n\r\n';
@@ -51,19 +51,19 @@ const REQUEST = 'GET /v1/sys/seal-status HTTP/1.1\r\nHost: quorate-edge\r\nConne
  * @param options.from which address of this machine the client comes from.
  * @param options.asks whether it has to answer a request, too: a missing certificate is refused only then (TLS 1.3).
  */
-export function greets(
+export function probeTlsHandshake(
   host: string,
   port: number,
   {
     from,
     asks = false,
     identity,
-  }: { readonly from?: string; readonly asks?: boolean; readonly identity?: TlsIdentity } = {},
-): Promise<Greeting> {
+  }: { readonly from?: string; readonly asks?: boolean; readonly identity?: PemKeyPair } = {},
+): Promise<TlsProbeResult> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, ...defined({ localAddress: from }) });
+    const socket = connect({ host, port, ...omitUndefined({ localAddress: from }) });
     let isConnected = false;
-    const end = (outcome: Greeting): void => {
+    const end = (outcome: TlsProbeResult): void => {
       socket.destroy();
       resolve(outcome);
     };
@@ -78,7 +78,7 @@ export function greets(
       });
     };
     watch(socket);
-    socket.setTimeout(PATIENCE, () => {
+    socket.setTimeout(PROBE_TIMEOUT_MS, () => {
       end('silent');
     });
     socket.once('connect', () => {

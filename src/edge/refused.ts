@@ -1,36 +1,36 @@
-import { fault, type Finding, ok, warning, namedCheck } from '../core/finding.ts';
-import { showDuration } from '../core/duration.ts';
-import { counted } from '../core/layout.ts';
-import type { ListedNetworks } from './lists.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../core/finding.ts';
+import { formatDuration } from '../core/duration.ts';
+import { formatCount } from '../core/layout.ts';
+import type { ParsedBlocklist } from './lists.ts';
 
 /** An address of the proxy itself that is always refused, so that it can be tried whether any is. */
-export const TRIAL_ADDRESS = '127.0.0.254';
-export const TRIAL = 'trial';
+export const BLOCKLIST_TEST_ADDRESS = '127.0.0.254';
+export const BLOCKLIST_TEST_NAME = 'trial';
 
 /** Where the proxies have the refused networks, each with the name of the list that it comes from. */
-export const REFUSED_FILE = '/etc/haproxy/quorate/refused.map';
+export const BLOCKLIST_MAP_FILE = '/etc/haproxy/quorate/refused.map';
 
 /** Something that says whom to refuse. */
-export interface Source {
+export interface BlocklistSource {
   readonly name: string;
   /** Seconds after which it is stale. */
   readonly oldest: number;
   /** What it says now, and how old that is in seconds. @throws QuorateError where it cannot be read. */
-  readonly read: () => Promise<ListedNetworks & { readonly age: number }>;
+  readonly read: () => Promise<ParsedBlocklist & { readonly age: number }>;
 }
 
 /** The networks of each source, by its name. */
-type Refused = ReadonlyMap<string, readonly string[]>;
+type BlockedNetworks = ReadonlyMap<string, readonly string[]>;
 
 /**
  * What the sources say now. Where one is broken, what it said last stays as it was: neither is everybody let in, nor anybody
  * shut out by half a list.
  */
-export async function refresh(
-  sources: readonly Source[],
-  before: Refused,
-): Promise<{ readonly refused: Refused; readonly findings: readonly Finding[] }> {
-  const refused = new Map<string, readonly string[]>([[TRIAL, [TRIAL_ADDRESS]]]);
+export async function refreshBlocklists(
+  sources: readonly BlocklistSource[],
+  before: BlockedNetworks,
+): Promise<{ readonly refused: BlockedNetworks; readonly findings: readonly Finding[] }> {
+  const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
   const findings: Finding[] = [];
   for (const { name, oldest, read } of sources) {
     const about = namedCheck('list', name);
@@ -38,7 +38,7 @@ export async function refresh(
     const keep = (why: string): void => {
       refused.set(name, last);
       const kept = last.length === 0 ? 'this list blocks no addresses' : `keeping its ${last.length} previous entries`;
-      findings.push(fault(about, `${why}: ${kept}`, 'Check the job that downloads this list.'));
+      findings.push(errorFinding(about, `${why}: ${kept}`, 'Check the job that downloads this list.'));
     };
     try {
       const { networks, tooWide, strange, isSweeping, isBare, age } = await read();
@@ -55,16 +55,19 @@ export async function refresh(
         continue;
       }
       refused.set(name, networks);
-      const size = counted(networks.length, 'network', 'networks');
+      const size = formatCount(networks.length, 'network', 'networks');
       if (age > oldest) {
-        findings.push(fault(about, `is ${showDuration(age)} old: ${size}`, 'Check the job that downloads this list.'));
+        findings.push(
+          errorFinding(about, `is ${formatDuration(age)} old: ${size}`, 'Check the job that downloads this list.'),
+        );
       } else {
-        findings.push(ok(about, size));
+        findings.push(okFinding(about, size));
       }
-      if (strange > 0) findings.push(warning(about, `skipped ${counted(strange, 'invalid entry', 'invalid entries')}`));
+      if (strange > 0)
+        findings.push(warningFinding(about, `skipped ${formatCount(strange, 'invalid entry', 'invalid entries')}`));
       if (tooWide.length > 0) {
         findings.push(
-          warning(about, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`),
+          warningFinding(about, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`),
         );
       }
     } catch (error) {
@@ -75,7 +78,7 @@ export async function refresh(
 }
 
 /** The text of a map of HAProxy. A network that several lists have is that of the first. */
-export function refusedText(refused: Refused): string {
+export function renderBlocklistMap(refused: BlockedNetworks): string {
   const seen = new Set<string>();
   const lines: string[] = [];
   for (const [name, networks] of refused) {
@@ -88,7 +91,7 @@ export function refusedText(refused: Refused): string {
   return lines.join('');
 }
 
-export function readRefused(text: string): Refused {
+export function parseBlocklistMap(text: string): BlockedNetworks {
   const refused = new Map<string, string[]>();
   for (const line of text.split('\n')) {
     const [network = '', name] = line.split(' ');

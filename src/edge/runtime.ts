@@ -2,16 +2,16 @@ import { connect } from 'node:net';
 import { QuorateError } from '../core/errors.ts';
 
 /** HAProxy reads a command into one buffer (`tune.bufsize`, 16 KiB): so many characters of a map go at once. */
-const PIECE = 12_000;
-const PATIENCE = 30_000;
+const MAX_MAP_CHUNK_CHARACTERS = 12_000;
+const RUNTIME_API_TIMEOUT_MS = 30_000;
 
 /**
  * Puts `text` in the place of all that HAProxy has in the map `file`, in one step, without a reload (HAProxy 2.4 and later).
  * @param socket of its runtime API.
  * @throws QuorateError `server-unreachable` where nobody answers there, `server-error` for what it refuses.
  */
-export async function replaceMap(socket: string, file: string, text: string): Promise<void> {
-  const said = await ask(socket, `prepare map ${file}\n`);
+export async function replaceHaproxyMap(socket: string, file: string, text: string): Promise<void> {
+  const said = await sendRuntimeCommand(socket, `prepare map ${file}\n`);
   const version = /New version created: (\d+)/.exec(said)?.[1];
   if (version === undefined) {
     throw new QuorateError('server-error', `HAProxy has not loaded the map ${file}`, {
@@ -19,19 +19,22 @@ export async function replaceMap(socket: string, file: string, text: string): Pr
     });
   }
   for (let at = 0; at < text.length;) {
-    const end = text.length - at <= PIECE ? text.length : text.lastIndexOf('\n', at + PIECE) + 1;
-    await must(socket, `add map @${version} ${file} <<\n${text.slice(at, end)}\n`);
+    const end =
+      text.length - at <= MAX_MAP_CHUNK_CHARACTERS
+        ? text.length
+        : text.lastIndexOf('\n', at + MAX_MAP_CHUNK_CHARACTERS) + 1;
+    await runCommandOrThrow(socket, `add map @${version} ${file} <<\n${text.slice(at, end)}\n`);
     at = end;
   }
-  await must(socket, `commit map @${version} ${file}\n`);
+  await runCommandOrThrow(socket, `commit map @${version} ${file}\n`);
 }
 
-async function must(socket: string, command: string): Promise<void> {
-  const said = (await ask(socket, command)).trim();
+async function runCommandOrThrow(socket: string, command: string): Promise<void> {
+  const said = (await sendRuntimeCommand(socket, command)).trim();
   if (said !== '') throw new QuorateError('server-error', `HAProxy rejected the blocklist: ${said.slice(0, 200)}`);
 }
 
-function ask(path: string, command: string): Promise<string> {
+function sendRuntimeCommand(path: string, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ path });
     let said = '';
@@ -43,7 +46,7 @@ function ask(path: string, command: string): Promise<string> {
         }),
       );
     };
-    socket.setTimeout(PATIENCE, fail);
+    socket.setTimeout(RUNTIME_API_TIMEOUT_MS, fail);
     socket.on('error', fail);
     socket.on('data', (chunk) => {
       said += chunk.toString();

@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import { readText } from '../core/files/files.ts';
+import { readTextFile } from '../core/files/files.ts';
 
 /*
  * Reads `.env` files. Node's `parseEnv` and the dotenv package cut values and drop lines without reporting it, and know no
@@ -25,7 +25,7 @@ interface ParsedValue {
  * @throws QuorateError `file-missing`; `file-invalid` (larger than 1 MiB, not text); `document-invalid` (a NUL character).
  */
 export async function readEnvFile(path: string, warn: Warn): Promise<ReadonlyMap<string, string>> {
-  return parseEnvFile(await readText(path, MAX_ENV_FILE_BYTES), path, warn);
+  return parseEnvFile(await readTextFile(path, MAX_ENV_FILE_BYTES), path, warn);
 }
 
 function parseEnvFile(content: string, path: string, warn: Warn): ReadonlyMap<string, string> {

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 
 /** Of a file or folder: what decides who may use it. Access lists (setfacl) are not looked at. */
-export interface FileFacts {
+export interface FilePermissions {
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
@@ -15,19 +15,24 @@ export interface ServerUser {
 }
 
 /** Undefined for what is not there, or not to be seen. */
-export const factsOf = (path: string): Promise<FileFacts | undefined> => stat(path).catch(() => undefined);
+export const readFilePermissions = (path: string): Promise<FilePermissions | undefined> =>
+  stat(path).catch(() => undefined);
 
 const BITS = { read: 4, write: 2, execute: 1 } as const;
 
 /** Whether the user may do this with the file, by its mode alone. */
-export function may(what: keyof typeof BITS, { mode, uid, gid }: FileFacts, user: ServerUser): boolean {
+export function hasFilePermission(
+  what: keyof typeof BITS,
+  { mode, uid, gid }: FilePermissions,
+  user: ServerUser,
+): boolean {
   if (user.uid === 0) return true;
   const shift = uid === user.uid ? 6 : user.gids.includes(gid) ? 3 : 0;
   return ((mode >> shift) & BITS[what]) !== 0;
 }
 
 /** Finds a user in the texts of /etc/passwd and /etc/group; undefined when there is none such. */
-export function userOf(name: string, passwd: string, group: string): ServerUser | undefined {
+export function findSystemUser(name: string, passwd: string, group: string): ServerUser | undefined {
   const line = passwd.split('\n').find((one) => one.startsWith(`${name}:`));
   const [, , uid, gid] = line?.split(':') ?? [];
   if (uid === undefined || gid === undefined) return undefined;

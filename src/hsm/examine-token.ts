@@ -1,20 +1,20 @@
-import { assertFault } from '../core/errors.ts';
-import type { PinSource, TokenSettings } from './kms/configuration.ts';
-import { isCredential } from './kms/pin.ts';
-import type { RemoteLibrary } from './pkcs11/remote.ts';
-import type { Token } from './pkcs11/token.ts';
-import type { RemoteSession } from './pkcs11/wire.ts';
-import { factsOf, may, type ServerUser } from './access.ts';
-import { findKey, type JudgedKey } from './seal-keys.ts';
-import { fault, type Finding, ok, warning, namedCheck, type CheckId } from '../core/finding.ts';
-import { pinWarning } from './login.ts';
-import { findSealKey, findSealToken, readSealPin, type SealTools } from './seal-token.ts';
-import type { ServerSeal } from './server-config.ts';
-import { tryKey } from './trial.ts';
+import { rethrowUnexpected } from '../core/errors.ts';
+import type { PinSource, HsmTokenSettings } from './kms/configuration.ts';
+import { isSystemdCredential } from './kms/pin.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { HsmToken } from './pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import { readFilePermissions, hasFilePermission, type ServerUser } from './access.ts';
+import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, namedCheck, type CheckId } from '../core/finding.ts';
+import { checkPinLockout } from './login.ts';
+import { findSealKey, findSealToken, readSealPin, type SealTokenAccess } from './seal-token.ts';
+import type { BuiltInSealFeatures } from './server-config.ts';
+import { testSealKey } from './trial.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
-export interface ExamineTools extends SealTools {
+export interface TokenCheckContext extends SealTokenAccess {
   /** The user that the server runs as, where it was told. */
   readonly user: ServerUser | undefined;
 }
@@ -27,40 +27,40 @@ const ROUNDS = 3;
  * @param own what there is to it where the seal is one that the server brings.
  * @returns what was found, in the order of the look.
  */
-export async function examineToken(
-  settings: TokenSettings,
-  tools: ExamineTools,
-  own?: ServerSeal,
+export async function checkSealToken(
+  settings: HsmTokenSettings,
+  tools: TokenCheckContext,
+  own?: BuiltInSealFeatures,
 ): Promise<readonly Finding[]> {
   const about = namedCheck('token', settings.name);
   const findings: Finding[] = [];
   try {
-    findings.push(...(await examineFile('library', settings.lib, tools)));
+    findings.push(...(await checkFileReadable('library', settings.lib, tools)));
     const library = await tools.open(settings.lib);
     try {
       const { manufacturer, version } = await library.info();
-      findings.push(ok('library', `${settings.lib} (${manufacturer} ${version})`));
+      findings.push(okFinding('library', `${settings.lib} (${manufacturer} ${version})`));
       const { label, serial } = settings;
       const token = await findSealToken(library, settings);
-      findings.push(ok(about, `serial ${token.serial}, ${token.model}, firmware ${token.firmware}`));
+      findings.push(okFinding(about, `serial ${token.serial}, ${token.model}, firmware ${token.firmware}`));
       if (serial === undefined && label === undefined) {
         findings.push(
-          warning(
+          warningFinding(
             about,
             'it is identified by its slot number, which can change',
             'Use token_label instead, ideally with serial.',
           ),
         );
       }
-      findings.push(...(await examinePin(settings.pin, tools, own)));
-      const near = pinWarning(token, { lastTry: false });
-      if (near !== undefined) findings.push(warning(about, near));
-      findings.push(...(await examineKey(library, token, settings, tools, own)));
+      findings.push(...(await checkPinSource(settings.pin, tools, own)));
+      const near = checkPinLockout(token, { lastTry: false });
+      if (near !== undefined) findings.push(warningFinding(about, near));
+      findings.push(...(await checkSealKey(library, token, settings, tools, own)));
     } finally {
       library.close();
     }
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     const { user } = tools;
     const as = user === undefined ? '' : `for ${user.name}: `;
     // A library shows no tokens to somebody who may not open their files or devices, or does not start.
@@ -71,42 +71,54 @@ export async function examineToken(
     const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
     const toCome = isToCome ? ' A new server creates it when it is initialised (generate_key).' : '';
     findings.push({
-      ...fault(about, `${as}${error.message} [${error.code}]`, `${error.hint ?? ''}${rights}${toCome}` || undefined),
+      ...errorFinding(
+        about,
+        `${as}${error.message} [${error.code}]`,
+        `${error.hint ?? ''}${rights}${toCome}` || undefined,
+      ),
       error: error.code,
     });
   }
   return findings;
 }
 
-async function examineFile(about: CheckId, path: string, { user }: ExamineTools): Promise<Finding[]> {
-  const file = await factsOf(path);
-  if (file === undefined || user === undefined || may('read', file, user)) return [];
+async function checkFileReadable(about: CheckId, path: string, { user }: TokenCheckContext): Promise<Finding[]> {
+  const file = await readFilePermissions(path);
+  if (file === undefined || user === undefined || hasFilePermission('read', file, user)) return [];
   return [
-    fault(about, `${user.name} cannot read ${path}`, `Give the user read access, or add the user to the file's group.`),
+    errorFinding(
+      about,
+      `${user.name} cannot read ${path}`,
+      `Give the user read access, or add the user to the file's group.`,
+    ),
   ];
 }
 
-async function examinePin(
+async function checkPinSource(
   source: PinSource,
-  { user, env }: ExamineTools,
-  own: ServerSeal | undefined,
+  { user, env }: TokenCheckContext,
+  own: BuiltInSealFeatures | undefined,
 ): Promise<Finding[]> {
   if (source.kind !== 'file') {
     const where =
       source.kind === 'environment' ? `the server's environment (${source.name})` : 'the configuration, or BAO_HSM_PIN';
     // Such a server reads no file; of a PIN in its configuration the check of that has warned.
-    if (own !== undefined) return source.kind === 'environment' ? [ok(PIN_CHECK, `read from ${where}`)] : [];
+    if (own !== undefined) return source.kind === 'environment' ? [okFinding(PIN_CHECK, `read from ${where}`)] : [];
     return [
-      warning(PIN_CHECK, `read from ${where}`, 'Use pin_file, preferably with a systemd credential: a file is safer.'),
+      warningFinding(
+        PIN_CHECK,
+        `read from ${where}`,
+        'Use pin_file, preferably with a systemd credential: a file is safer.',
+      ),
     ];
   }
-  const file = await factsOf(source.path);
+  const file = await readFilePermissions(source.path);
   // Whoever reads the PIN next says so where there is none.
-  if (isCredential(source.path, env))
-    return file === undefined ? [] : [ok(PIN_CHECK, `${source.path}, a systemd credential`)];
+  if (isSystemdCredential(source.path, env))
+    return file === undefined ? [] : [okFinding(PIN_CHECK, `${source.path}, a systemd credential`)];
   if (file === undefined) {
     return [
-      fault(
+      errorFinding(
         PIN_CHECK,
         `${source.path} does not exist, or is not visible to you`,
         "Run this as root, or as the server's user.",
@@ -114,19 +126,19 @@ async function examinePin(
     ];
   }
   if ((file.mode & 0o007) !== 0)
-    return [fault(PIN_CHECK, `${source.path} is world-readable`, `chmod 600 ${source.path}`)];
-  if (user !== undefined && !may('read', file, user)) {
-    return [fault(PIN_CHECK, `${user.name} cannot read ${source.path}`, `chown ${user.name} ${source.path}`)];
+    return [errorFinding(PIN_CHECK, `${source.path} is world-readable`, `chmod 600 ${source.path}`)];
+  if (user !== undefined && !hasFilePermission('read', file, user)) {
+    return [errorFinding(PIN_CHECK, `${user.name} cannot read ${source.path}`, `chown ${user.name} ${source.path}`)];
   }
-  return [ok(PIN_CHECK, `${source.path} (mode ${(file.mode & 0o777).toString(8)})`)];
+  return [okFinding(PIN_CHECK, `${source.path} (mode ${(file.mode & 0o777).toString(8)})`)];
 }
 
-async function examineKey(
-  library: RemoteLibrary,
-  token: Token,
-  settings: TokenSettings,
-  tools: ExamineTools,
-  own: ServerSeal | undefined,
+async function checkSealKey(
+  library: IsolatedPkcs11Library,
+  token: HsmToken,
+  settings: HsmTokenSettings,
+  tools: TokenCheckContext,
+  own: BuiltInSealFeatures | undefined,
 ): Promise<Finding[]> {
   const { oaepHash, mechanism, allowExtractable, encryptOnToken } = settings;
   const pin = readSealPin(settings, tools);
@@ -136,17 +148,24 @@ async function examineKey(
       const about = namedCheck('key', key.label);
       const findings = key.faults
         .filter(({ severity }) => severity === 'warning' || allowExtractable)
-        .map(({ text }) => warning(about, text));
+        .map(({ text }) => warningFinding(about, text));
       if (key.mechanisms.length === 0 && allowExtractable) return findings;
-      if (own?.untried !== undefined) return [...findings, ...(await examineUntried(session, key, own))];
+      if (own?.untried !== undefined) return [...findings, ...(await checkUntestableKey(session, key, own))];
       if (mechanism !== undefined && key.mechanisms.length > 0 && !key.mechanisms.includes(mechanism)) {
-        return [...findings, fault(about, `it is an ${key.type} key, but the seal needs ${mechanism}`)];
+        return [...findings, errorFinding(about, `it is an ${key.type} key, but the seal needs ${mechanism}`)];
       }
-      const { encrypt, decrypt } = await tryKey(library, session, key, { rounds: ROUNDS, oaepHash, encryptOnToken });
+      const { encrypt, decrypt } = await testSealKey(library, session, key, {
+        rounds: ROUNDS,
+        oaepHash,
+        encryptOnToken,
+      });
       const times = `encrypt ${encrypt.median.toFixed(2)} ms, decrypt ${decrypt.median.toFixed(2)} ms`;
       return [
         ...findings,
-        ok(about, `${key.type}, id ${key.id}: encrypts and decrypts, and refuses tampered ciphertexts; ${times}`),
+        okFinding(
+          about,
+          `${key.type}, id ${key.id}: encrypts and decrypts, and refuses tampered ciphertexts; ${times}`,
+        ),
       ];
     });
   } finally {
@@ -155,16 +174,16 @@ async function examineKey(
 }
 
 /** Of keys that quorate cannot try only that they are there, and fit by their attributes. */
-async function examineUntried(
-  session: RemoteSession,
-  key: JudgedKey,
-  { untried, hmacKey }: ServerSeal,
+async function checkUntestableKey(
+  session: IsolatedPkcs11Session,
+  key: EvaluatedHsmKey,
+  { untried, hmacKey }: BuiltInSealFeatures,
 ): Promise<Finding[]> {
   const about = namedCheck('key', key.label);
-  const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => fault(about, text));
-  const there = ok(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
+  const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => errorFinding(about, text));
+  const there = okFinding(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
   const findings = unfit.length > 0 ? unfit : [there];
   if (hmacKey === undefined) return findings;
-  const { label, type, id } = await findKey(session, hmacKey);
-  return [...findings, ok(namedCheck('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
+  const { label, type, id } = await findHsmKey(session, hmacKey);
+  return [...findings, okFinding(namedCheck('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
 }

@@ -1,13 +1,20 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { randomBytes } from 'node:crypto';
 import { type ErrorCode, isQuorateError, QuorateError } from '../core/errors.ts';
-import type { KeyInfo } from './pkcs11/keys.ts';
+import type { Pkcs11KeyInfo } from './pkcs11/keys.ts';
 import type { OaepHash } from './pkcs11/mechanisms.ts';
-import type { RemoteLibrary } from './pkcs11/remote.ts';
-import type { Token } from './pkcs11/token.ts';
-import type { RemoteSession } from './pkcs11/wire.ts';
-import { hex, type JudgedKey, judgeKeys, keysLike, MECHANISM_NAMES, withoutPast } from './seal-keys.ts';
-import { tryKey } from './trial.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { HsmToken } from './pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import {
+  bytesToHex,
+  type EvaluatedHsmKey,
+  evaluateHsmKeys,
+  findMatchingHsmKeys,
+  MECHANISM_NAMES,
+  dropKeyHistoryWarnings,
+} from './seal-keys.ts';
+import { testSealKey } from './trial.ts';
 
 interface KeyRequest {
   readonly type: 'aes' | 'rsa';
@@ -18,16 +25,20 @@ interface KeyRequest {
 }
 
 const ID_BYTES = 8;
-const LABEL_LIMIT = 64;
+const MAX_LABEL_BYTES = 64;
 
 /** The hashes for RSA-OAEP in the order in which they are tried; some tokens do SHA-1 alone. */
 const HASHES: readonly OaepHash[] = ['sha256', 'sha1'];
 /** What a trial ends in where the key is of no use on this token, however often it is tried. */
-const USELESS: ReadonlySet<ErrorCode> = new Set(['hsm-mechanism-missing', 'hsm-key-unfit', 'hsm-decryption-failed']);
+const UNUSABLE_KEY_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  'hsm-mechanism-missing',
+  'hsm-key-unfit',
+  'hsm-decryption-failed',
+]);
 
 /** A new key that has encrypted and decrypted. */
-interface TriedKey {
-  readonly key: JudgedKey;
+interface TestedKey {
+  readonly key: EvaluatedHsmKey;
   /** With which an RSA key did. */
   readonly oaepHash: OaepHash | undefined;
 }
@@ -35,14 +46,14 @@ interface TriedKey {
 /**
  * Makes a key that a seal can use on this token: one for a mechanism that it offers, and that it was seen to do. A key that
  * turns out to be of no use is destroyed again; one that could not be tried to the end stays.
- * @throws QuorateError `hsm-mechanism-missing`, mostly before a key is made, and as `generateKey` and `tryKey`.
+ * @throws QuorateError `hsm-mechanism-missing`, mostly before a key is made, and as `generateSealKey` and `testSealKey`.
  */
-export async function generateTriedKey(
-  library: RemoteLibrary,
-  session: RemoteSession,
-  token: Token,
+export async function generateAndTestSealKey(
+  library: IsolatedPkcs11Library,
+  session: IsolatedPkcs11Session,
+  token: HsmToken,
   request: KeyRequest,
-): Promise<TriedKey> {
+): Promise<TestedKey> {
   const wanted = MECHANISM_NAMES[request.type === 'aes' ? 'aes-gcm' : 'rsa-oaep'];
   const offered = new Set(await library.mechanisms(token));
   if (!offered.has(wanted)) {
@@ -53,62 +64,62 @@ export async function generateTriedKey(
         : 'No key was created. quorate hsm tokens --mechanisms lists what it supports; some tokens support less in FIPS mode.',
     });
   }
-  const key = await generateKey(session, request);
+  const key = await generateSealKey(session, request);
   let last: unknown;
   for (const oaepHash of request.type === 'rsa' ? HASHES : HASHES.slice(0, 1)) {
     try {
-      await tryKey(library, session, key, { rounds: 1, oaepHash });
+      await testSealKey(library, session, key, { rounds: 1, oaepHash });
       return { key, oaepHash: request.type === 'rsa' ? oaepHash : undefined };
     } catch (error) {
       last = error;
-      if (!isQuorateError(error) || !USELESS.has(error.code)) throw error;
+      if (!isQuorateError(error) || !UNUSABLE_KEY_ERRORS.has(error.code)) throw error;
     }
   }
   if (!isQuorateError(last)) throw last;
-  throw await destroyed(session, [key.key, key.publicKey], last);
+  throw await destroyRejectedKey(session, [key.key, key.publicKey], last);
 }
 
 /**
  * Makes a key for a seal, reads its attributes back, and tries to read its value, which the token must refuse. A key that
  * can be read out, or ends with the session, is destroyed again. Needs a session with `write`, logged in.
  * @throws QuorateError `usage` (label), `hsm-key-exists` when label or id is taken (also where the reply of an earlier
- *   run was lost), `hsm-key-unfit` when the token made something else, and as `failureOf`.
+ *   run was lost), `hsm-key-unfit` when the token made something else, and as `toPkcs11Error`.
  */
-export async function generateKey(session: RemoteSession, request: KeyRequest): Promise<JudgedKey> {
+export async function generateSealKey(session: IsolatedPkcs11Session, request: KeyRequest): Promise<EvaluatedHsmKey> {
   const { type, label, bits } = request;
   const labelBytes = new TextEncoder().encode(label).length;
-  if (labelBytes === 0 || labelBytes > LABEL_LIMIT) {
-    throw new QuorateError('usage', `a key label must be 1 to ${LABEL_LIMIT} bytes long`);
+  if (labelBytes === 0 || labelBytes > MAX_LABEL_BYTES) {
+    throw new QuorateError('usage', `a key label must be 1 to ${MAX_LABEL_BYTES} bytes long`);
   }
-  const id = request.id ?? hex(randomBytes(ID_BYTES));
-  await refuseTaken(session, label, id);
+  const id = request.id ?? bytesToHex(randomBytes(ID_BYTES));
+  await assertLabelAndIdUnused(session, label, id);
   const order = { label, id: new Uint8Array(Buffer.from(id, 'hex')), bits };
   const halves = type === 'aes' ? [await session.generateAes(order)] : Object.values(await session.generateRsa(order));
-  const fault = await faultOf(session, halves, bits);
-  if (fault !== undefined) throw await destroyed(session, halves, new QuorateError('hsm-key-unfit', fault));
-  const made = judgeKeys(halves, new Set(halves))[0];
+  const fault = await findGeneratedKeyProblem(session, halves, bits);
+  if (fault !== undefined) throw await destroyRejectedKey(session, halves, new QuorateError('hsm-key-unfit', fault));
+  const made = evaluateHsmKeys(halves, new Set(halves))[0];
   if (made === undefined) throw new QuorateError('bug', 'the generated key was not evaluated');
   const unfit = made.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
-  if (unfit.length === 0) return withoutPast(made);
+  if (unfit.length === 0) return dropKeyHistoryWarnings(made);
   const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
-  throw await destroyed(session, halves, error);
+  throw await destroyRejectedKey(session, halves, error);
 }
 
 /** Takes back what was made a moment ago, and nobody can have used. @returns the error that says so. */
-async function destroyed(
-  session: RemoteSession,
-  keys: readonly (KeyInfo | undefined)[],
+async function destroyRejectedKey(
+  session: IsolatedPkcs11Session,
+  keys: readonly (Pkcs11KeyInfo | undefined)[],
   { code, message, hint }: QuorateError,
 ): Promise<QuorateError> {
   const gone = await Promise.all(keys.flatMap((key) => (key === undefined ? [] : [session.destroyKey(key)]))).then(
     () => 'the new key was destroyed',
     () => 'the new key could not be destroyed, and still exists',
   );
-  return new QuorateError(code, `${message}; ${gone}`, defined({ hint }));
+  return new QuorateError(code, `${message}; ${gone}`, omitUndefined({ hint }));
 }
 
-async function refuseTaken(session: RemoteSession, label: string, id: string): Promise<void> {
-  const taken = (await keysLike(session, { label }))[0] ?? (await keysLike(session, { id }))[0];
+async function assertLabelAndIdUnused(session: IsolatedPkcs11Session, label: string, id: string): Promise<void> {
+  const taken = (await findMatchingHsmKeys(session, { label }))[0] ?? (await findMatchingHsmKeys(session, { id }))[0];
   if (taken === undefined) return;
   const what = taken.label === label ? `a key with the label "${label}"` : `a key with the id ${id} ("${taken.label}")`;
   throw new QuorateError('hsm-key-exists', `the token already has ${what}`, {
@@ -117,7 +128,11 @@ async function refuseTaken(session: RemoteSession, label: string, id: string): P
 }
 
 /** What the token made otherwise than ordered, where that matters; what it does counts, and not all that it says. */
-async function faultOf(session: RemoteSession, halves: readonly KeyInfo[], bits: number): Promise<string | undefined> {
+async function findGeneratedKeyProblem(
+  session: IsolatedPkcs11Session,
+  halves: readonly Pkcs11KeyInfo[],
+  bits: number,
+): Promise<string | undefined> {
   for (const key of halves) {
     if (key.bits !== undefined && key.bits !== bits) {
       return `the token created a key of ${key.bits} bits instead of ${bits}`;

@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { RemoteLibrary } from './pkcs11/remote.ts';
-import type { Token } from './pkcs11/token.ts';
-import type { RemoteSession } from './pkcs11/wire.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { HsmToken } from './pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
 import type { Secret } from '../core/secret.ts';
 
 /**
@@ -10,7 +10,10 @@ import type { Secret } from '../core/secret.ts';
  * @returns a warning for people; undefined when all is well.
  * @throws QuorateError `pin-locked`, `pin-last-try` unless `lastTry`, `hsm-token-uninitialised`.
  */
-export function pinWarning({ label, flags }: Token, { lastTry }: { readonly lastTry: boolean }): string | undefined {
+export function checkPinLockout(
+  { label, flags }: HsmToken,
+  { lastTry }: { readonly lastTry: boolean },
+): string | undefined {
   if (!flags.initialised) {
     throw new QuorateError('hsm-token-uninitialised', 'this token is not initialised', {
       hint: 'Initialise it with quorate hsm init.',
@@ -38,17 +41,17 @@ export function pinWarning({ label, flags }: Token, { lastTry }: { readonly last
  * Logs in, once: a PIN that may be wrong is never tried again, and the error says how near the lock is by then.
  * @param pin empty where it is typed at the device, or where the token is open already. One that wants no login, and has
  *   no PIN, may refuse any: then its keys are there without.
- * @throws QuorateError as `pinWarning` and `Session.login`.
+ * @throws QuorateError as `checkPinLockout` and `Session.login`.
  */
-export async function loginOnce(
-  library: RemoteLibrary,
-  session: RemoteSession,
-  token: Token,
+export async function logInToHsmOnce(
+  library: IsolatedPkcs11Library,
+  session: IsolatedPkcs11Session,
+  token: HsmToken,
   pin: Secret,
   options: { readonly lastTry: boolean },
 ): Promise<void> {
   const { flags } = await library.refresh(token);
-  pinWarning({ ...token, flags }, options);
+  checkPinLockout({ ...token, flags }, options);
   const isOpen = !flags.loginRequired && !flags.userPinSet;
   if (isOpen && pin.length === 0) return;
   try {
@@ -59,12 +62,12 @@ export async function loginOnce(
     const now = await library.refresh(token).catch(() => undefined);
     if (now === undefined) throw error;
     throw new QuorateError(error.code, error.message, {
-      hint: `${nearness(now.flags)} Check the PIN before you try again.`,
+      hint: `${describeLockoutRisk(now.flags)} Check the PIN before you try again.`,
     });
   }
 }
 
-function nearness(flags: Token['flags']): string {
+function describeLockoutRisk(flags: HsmToken['flags']): string {
   if (flags.userPinLocked) return 'The PIN is now locked: only the security officer can set a new one.';
   if (flags.userPinFinalTry) return 'One more wrong PIN locks the token.';
   if (flags.userPinCountLow) return 'The token counted this attempt, and locks the PIN after a few failures.';

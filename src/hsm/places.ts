@@ -6,7 +6,7 @@ const inLibraryFolders = (...names: readonly string[]): string[] =>
   names.flatMap((name) => LIBRARY_FOLDERS.map((folder) => join(folder, name)));
 
 /** Where the installers of HSM clients put their PKCS#11 library, by the vendors' documentation. */
-const PLACES: readonly (readonly [string, readonly string[]])[] = [
+const VENDOR_LIBRARY_PATHS: readonly (readonly [string, readonly string[]])[] = [
   ['Thales Luna', ['/usr/safenet/lunaclient/lib/libCryptoki2_64.so']],
   ['Thales ProtectServer', ['/opt/safenet/protecttoolkit5/ptk/lib/libcryptoki.so']],
   ['Entrust nShield', ['/opt/nfast/toolkits/pkcs11/libcknfast.so']],
@@ -39,9 +39,9 @@ interface FoundLibrary {
 }
 
 /** The libraries that are in their vendors' usual places. One that has several paths is listed by the first. */
-export function librariesHere(): readonly FoundLibrary[] {
+export function findInstalledPkcs11Libraries(): readonly FoundLibrary[] {
   const byFile = new Map<string, FoundLibrary>();
-  for (const [vendor, paths] of PLACES) {
+  for (const [vendor, paths] of VENDOR_LIBRARY_PATHS) {
     for (const path of paths.filter((candidate) => existsSync(candidate))) {
       const file = realpathSync(path);
       if (!byFile.has(file)) byFile.set(file, { vendor, path });

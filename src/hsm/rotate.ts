@@ -1,17 +1,17 @@
-import { assertFault, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { rethrowUnexpected, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
-import type { SnapshotPiece } from '../vault/raft-snapshot.ts';
-import type { SealSettings, TokenSettings } from './kms/configuration.ts';
-import { findKey, type JudgedKey } from './seal-keys.ts';
-import { generateTriedKey } from './keygen.ts';
-import { findSealKey, findSealToken, readSealPin, type SealTools } from './seal-token.ts';
-import { tryKey } from './trial.ts';
+import type { SnapshotFileChunk } from '../vault/raft-snapshot.ts';
+import type { SealSettings, HsmTokenSettings } from './kms/configuration.ts';
+import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
+import { generateAndTestSealKey } from './keygen.ts';
+import { findSealKey, findSealToken, readSealPin, type SealTokenAccess } from './seal-token.ts';
+import { testSealKey } from './trial.ts';
 
 /** A token with the key that its seal uses, and the one that it will use. */
-export interface PreparedToken {
+export interface PreparedKeyRotation {
   readonly token: string;
-  readonly old: JudgedKey;
-  readonly made: JudgedKey;
+  readonly old: EvaluatedHsmKey;
+  readonly made: EvaluatedHsmKey;
   /** Whether an earlier run had made it. */
   readonly wasThere: boolean;
 }
@@ -22,9 +22,13 @@ const ROUNDS = 3;
  * Makes the next key of a seal on one of its tokens, of the same kind as the one in use, and tries it. The old key is not
  * touched. Where a fit key of that label and kind is there already, it is tried and taken: the run before was cut short.
  * @throws QuorateError `hsm-key-exists` when the label is that of another kind of key, `usage` when it is the old one's,
- *   and as `loginOnce`, `findKey`, `generateTriedKey` and `tryKey`.
+ *   and as `logInToHsmOnce`, `findHsmKey`, `generateAndTestSealKey` and `testSealKey`.
  */
-export async function prepareNextKey(settings: TokenSettings, label: string, tools: SealTools): Promise<PreparedToken> {
+export async function prepareNextSealKey(
+  settings: HsmTokenSettings,
+  label: string,
+  tools: SealTokenAccess,
+): Promise<PreparedKeyRotation> {
   const { oaepHash, encryptOnToken } = settings;
   const library = await tools.open(settings.lib);
   const pin = readSealPin(settings, tools);
@@ -33,7 +37,7 @@ export async function prepareNextKey(settings: TokenSettings, label: string, too
     return await library.withSession(token, { write: true }, async (session) => {
       const old = await findSealKey(library, session, token, pin, settings);
       if (old.label === label) throw new QuorateError('usage', 'the current key already has this label');
-      const there = await findKey(session, { label }).catch((error: unknown) => {
+      const there = await findHsmKey(session, { label }).catch((error: unknown) => {
         if (isQuorateError(error, 'hsm-key-missing')) return undefined;
         throw error;
       });
@@ -48,8 +52,8 @@ export async function prepareNextKey(settings: TokenSettings, label: string, too
       }
       const type = old.key.type === 'RSA' ? 'rsa' : 'aes';
       const bits = old.key.bits ?? 256;
-      const made = there ?? (await generateTriedKey(library, session, token, { type, bits, label })).key;
-      await tryKey(library, session, made, { rounds: ROUNDS, oaepHash, encryptOnToken });
+      const made = there ?? (await generateAndTestSealKey(library, session, token, { type, bits, label })).key;
+      await testSealKey(library, session, made, { rounds: ROUNDS, oaepHash, encryptOnToken });
       return { token: settings.name, old, made, wasThere: there !== undefined };
     });
   } finally {
@@ -59,7 +63,7 @@ export async function prepareNextKey(settings: TokenSettings, label: string, too
 }
 
 /** What is under a name of the configuration now. */
-export interface PresentKey {
+export interface CurrentSealKey {
   readonly serial: string;
   /** The id of the configured key; undefined where the token's PIN is not to be had here. */
   readonly id: string | undefined;
@@ -68,20 +72,20 @@ export interface PresentKey {
 /**
  * The keys that a seal's configuration names, as they are on the tokens now, by the names of the tokens. Tokens that are
  * not to be seen, for whatever reason, are left out.
- * @throws QuorateError as `loginOnce` and `findKey`.
+ * @throws QuorateError as `logInToHsmOnce` and `findHsmKey`.
  */
-export async function presentKeys(
+export async function readCurrentSealKeys(
   { tokens, timeout }: Pick<SealSettings, 'tokens' | 'timeout'>,
-  tools: SealTools,
-): Promise<ReadonlyMap<string, PresentKey>> {
-  const present = new Map<string, PresentKey>();
+  tools: SealTokenAccess,
+): Promise<ReadonlyMap<string, CurrentSealKey>> {
+  const present = new Map<string, CurrentSealKey>();
   for (const settings of tokens) {
-    const library = await unlessAway(tools.open(settings.lib, { timeout: timeout * 1000 }));
+    const library = await ignoreUnavailable(tools.open(settings.lib, { timeout: timeout * 1000 }));
     if (library === undefined) continue;
     try {
-      const token = await unlessAway(findSealToken(library, settings));
+      const token = await ignoreUnavailable(findSealToken(library, settings));
       if (token === undefined) continue;
-      const pin = pinOf(settings, tools);
+      const pin = tryReadSealPin(settings, tools);
       try {
         const id =
           pin === undefined
@@ -102,16 +106,16 @@ export async function presentKeys(
   return present;
 }
 
-async function unlessAway<T>(work: Promise<T>): Promise<T | undefined> {
+async function ignoreUnavailable<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     return undefined;
   }
 }
 
-function pinOf(settings: TokenSettings, tools: SealTools): Secret | undefined {
+function tryReadSealPin(settings: HsmTokenSettings, tools: SealTokenAccess): Secret | undefined {
   try {
     return readSealPin(settings, tools);
   } catch (error) {
@@ -123,12 +127,12 @@ function pinOf(settings: TokenSettings, tools: SealTools): Secret | undefined {
 /**
  * Whether a key that a blob needs is the one that the seal's configuration names for its token. Another token may bear
  * the name of one that was replaced, and another key the label of one that was renamed.
- * @param present as `presentKeys`; what is not in it is known by its name alone, or by the configuration.
+ * @param present as `readCurrentSealKeys`; what is not in it is known by its name alone, or by the configuration.
  */
-export function isConfigured(
-  needed: NeededKey,
-  tokens: readonly TokenSettings[],
-  present: ReadonlyMap<string, PresentKey>,
+export function isConfiguredSealKey(
+  needed: SnapshotSealKey,
+  tokens: readonly HsmTokenSettings[],
+  present: ReadonlyMap<string, CurrentSealKey>,
 ): boolean {
   return tokens.some(({ name, keyLabel, keyId, serial }) => {
     const now = present.get(name);
@@ -143,7 +147,7 @@ export function isConfigured(
 }
 
 /** A key on a token that something stored by a server cannot be decrypted without. */
-export interface NeededKey {
+export interface SnapshotSealKey {
   readonly token: string;
   readonly serial: string;
   /** The key's label. */
@@ -155,14 +159,16 @@ export interface NeededKey {
 /** What quorate-kms writes beside the data that it encrypts (src/hsm/kms/FORMAT.md): plain JSON. */
 const START = Buffer.from('{"format":"quorate-kms/');
 /** Longer than any list of 16 tokens. */
-const LIMIT = 64 << 10;
+const MAX_SHARE_LIST_BYTES = 64 << 10;
 
 /**
  * The keys that the blobs of quorate-kms in the storage of a snapshot were encrypted with, one list a blob. The checksums
  * beside the storage are encrypted too, but with the tokens that were there when the snapshot was taken.
  */
-export async function neededKeys(snapshot: AsyncIterable<SnapshotPiece>): Promise<readonly (readonly NeededKey[])[]> {
-  const blobs: (readonly NeededKey[])[] = [];
+export async function findSnapshotSealKeys(
+  snapshot: AsyncIterable<SnapshotFileChunk>,
+): Promise<readonly (readonly SnapshotSealKey[])[]> {
+  const blobs: (readonly SnapshotSealKey[])[] = [];
   let held = Buffer.alloc(0);
   for await (const { file, bytes } of snapshot) {
     if (file !== 'state.bin') continue;
@@ -174,13 +180,13 @@ export async function neededKeys(snapshot: AsyncIterable<SnapshotPiece>): Promis
         break;
       }
       held = held.subarray(at);
-      const end = endOf(held);
+      const end = findJsonObjectEnd(held);
       if (end === undefined) {
-        if (held.length < LIMIT) break;
+        if (held.length < MAX_SHARE_LIST_BYTES) break;
         held = held.subarray(START.length);
         continue;
       }
-      const keys = keysIn(held.toString('utf8', 0, end));
+      const keys = parseShareKeys(held.toString('utf8', 0, end));
       if (keys !== undefined) blobs.push(keys);
       held = held.subarray(end);
     }
@@ -189,10 +195,10 @@ export async function neededKeys(snapshot: AsyncIterable<SnapshotPiece>): Promis
 }
 
 /** Where the object that the bytes begin with ends; undefined when it is not all there. */
-function endOf(bytes: Uint8Array): number | undefined {
+function findJsonObjectEnd(bytes: Uint8Array): number | undefined {
   let depth = 0;
   let quoted = false;
-  for (let at = 0; at < bytes.length && at < LIMIT; at += 1) {
+  for (let at = 0; at < bytes.length && at < MAX_SHARE_LIST_BYTES; at += 1) {
     const byte = bytes[at];
     if (quoted && byte === 0x5c) at += 1;
     else if (byte === 0x22) quoted = !quoted;
@@ -205,9 +211,9 @@ function endOf(bytes: Uint8Array): number | undefined {
   return undefined;
 }
 
-function keysIn(text: string): readonly NeededKey[] | undefined {
+function parseShareKeys(text: string): readonly SnapshotSealKey[] | undefined {
   try {
-    const { shares } = JSON.parse(text) as { readonly shares?: readonly Partial<NeededKey>[] };
+    const { shares } = JSON.parse(text) as { readonly shares?: readonly Partial<SnapshotSealKey>[] };
     return shares?.map(({ token = '', serial = '', key = '', id = '' }) => ({ token, serial, key, id }));
   } catch {
     return undefined;

@@ -1,17 +1,17 @@
 import { QuorateError } from '../core/errors.ts';
-import { type KeyFlag, type KeyInfo, keyQuery } from './pkcs11/keys.ts';
-import type { RemoteSession } from './pkcs11/wire.ts';
-import type { Mechanism } from './kms/envelope.ts';
+import { type Pkcs11KeyFlag, type Pkcs11KeyInfo, buildKeyQuery } from './pkcs11/keys.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import type { SealMechanism } from './kms/envelope.ts';
 
 /** Which key is meant; both must fit where both are given, and with neither the token must have only one. */
-export interface KeyChoice {
+export interface HsmKeySelector {
   readonly label?: string;
   /** Hexadecimal, lower case, without 0x. */
   readonly id?: string;
 }
 
 /** `key "seal" (id 01)`, for messages. */
-function describeKeyChoice({ label, id }: KeyChoice): string {
+function describeKeyChoice({ label, id }: HsmKeySelector): string {
   const parts = [...(label === undefined ? [] : [`"${label}"`]), ...(id === undefined ? [] : [`(id ${id})`])];
   return parts.length === 0 ? 'key' : `key ${parts.join(' ')}`;
 }
@@ -24,48 +24,52 @@ export function parseKeyId(text: string): string {
 }
 
 /** How many keys a message names. */
-const NAMED = 12;
+const MAX_LISTED_KEYS = 12;
 
 /** Every key that the session sees, judged. One question after the other: a shared partition can hold thousands. */
-export async function keysOf(session: RemoteSession): Promise<JudgedKey[]> {
-  const keys: KeyInfo[] = [];
+export async function listHsmKeys(session: IsolatedPkcs11Session): Promise<EvaluatedHsmKey[]> {
+  const keys: Pkcs11KeyInfo[] = [];
   for (const handle of await session.findHandles()) keys.push(await session.describeKey({ handle }));
-  return judged(session, keys);
+  return probeAndEvaluateKeys(session, keys);
 }
 
 /** The keys that fit, judged. No other key of the token is read. */
-export async function keysLike(session: RemoteSession, choice: KeyChoice): Promise<JudgedKey[]> {
-  const found = await session.findKeys(keyQuery(choice));
+export async function findMatchingHsmKeys(
+  session: IsolatedPkcs11Session,
+  choice: HsmKeySelector,
+): Promise<EvaluatedHsmKey[]> {
+  const found = await session.findKeys(buildKeyQuery(choice));
   // The other half of a pair may bear another label; only the id joins them.
   const halves = found.filter((key) => key.class !== 'secret' && key.id.length > 0);
-  const known = new Set(found.map(({ handle }) => hex(handle)));
+  const known = new Set(found.map(({ handle }) => bytesToHex(handle)));
   for (const half of choice.id === undefined ? halves : []) {
     const other = half.class === 'private' ? 'public' : 'private';
-    if (found.some((key) => key.class === other && hex(key.id) === hex(half.id))) continue;
+    if (found.some((key) => key.class === other && bytesToHex(key.id) === bytesToHex(half.id))) continue;
     for (const key of await session.findKeys({ id: half.id, class: other })) {
-      if (!known.has(hex(key.handle))) found.push(key);
-      known.add(hex(key.handle));
+      if (!known.has(bytesToHex(key.handle))) found.push(key);
+      known.add(bytesToHex(key.handle));
     }
   }
-  return judged(session, found);
+  return probeAndEvaluateKeys(session, found);
 }
 
 /**
  * The one key that is meant.
  * @throws QuorateError `hsm-key-missing`, naming what is there, or `hsm-key-ambiguous`.
  */
-export async function findKey(session: RemoteSession, choice: KeyChoice): Promise<JudgedKey> {
-  const fitting = Object.keys(choice).length === 0 ? await keysOf(session) : await keysLike(session, choice);
+export async function findHsmKey(session: IsolatedPkcs11Session, choice: HsmKeySelector): Promise<EvaluatedHsmKey> {
+  const fitting =
+    Object.keys(choice).length === 0 ? await listHsmKeys(session) : await findMatchingHsmKeys(session, choice);
   const [key, ...others] = fitting;
   if (key === undefined) {
     throw new QuorateError('hsm-key-missing', `the token has no ${describeKeyChoice(choice)}`, {
-      hint: await whatIsThere(session),
+      hint: await describeAvailableKeys(session),
     });
   }
   if (others.length > 0) {
     throw new QuorateError('hsm-key-ambiguous', `${fitting.length} keys match: ${describeKeyChoice(choice)}`, {
       hint: `Choose one by its id: ${fitting
-        .slice(0, NAMED)
+        .slice(0, MAX_LISTED_KEYS)
         .map(({ id }) => id)
         .join(', ')}.`,
     });
@@ -73,66 +77,72 @@ export async function findKey(session: RemoteSession, choice: KeyChoice): Promis
   return key;
 }
 
-async function whatIsThere(session: RemoteSession): Promise<string> {
+async function describeAvailableKeys(session: IsolatedPkcs11Session): Promise<string> {
   const handles = await session.findHandles();
   const names = new Set<string>();
   // Both halves of a pair bear one name.
-  for (const handle of handles.slice(0, 2 * NAMED)) {
+  for (const handle of handles.slice(0, 2 * MAX_LISTED_KEYS)) {
     const { label, id } = await session.describeKey({ handle });
-    names.add(label === '' ? `(id ${hex(id)})` : `"${label}"`);
+    names.add(label === '' ? `(id ${bytesToHex(id)})` : `"${label}"`);
   }
   if (names.size === 0) return 'The token has no keys. Create one with quorate hsm keygen.';
-  const shown = [...names].slice(0, NAMED);
-  const more = handles.length > 2 * NAMED || names.size > NAMED ? ' and more: quorate hsm inspect lists them all' : '';
+  const shown = [...names].slice(0, MAX_LISTED_KEYS);
+  const more =
+    handles.length > 2 * MAX_LISTED_KEYS || names.size > MAX_LISTED_KEYS
+      ? ' and more: quorate hsm inspect lists them all'
+      : '';
   return `Available keys: ${shown.join(', ')}${more}.`;
 }
 
 /** Whether a value is protected is seen by asking for it, where the token does not call it sensitive. */
-async function judged(session: RemoteSession, keys: readonly KeyInfo[]): Promise<JudgedKey[]> {
-  const kept = new Set<KeyInfo>();
+async function probeAndEvaluateKeys(
+  session: IsolatedPkcs11Session,
+  keys: readonly Pkcs11KeyInfo[],
+): Promise<EvaluatedHsmKey[]> {
+  const kept = new Set<Pkcs11KeyInfo>();
   for (const key of keys) {
     const isOpen = key.class !== 'public' && key.flags.sensitive !== true && key.flags.extractable === false;
     if (isOpen && (await session.tryToReadValue(key)) !== 'readable') kept.add(key);
   }
-  return judgeKeys(keys, kept);
+  return evaluateHsmKeys(keys, kept);
 }
 
 /** What is wrong with a key: `unfit` keys must not seal anything, the rest should be known. */
-interface KeyFault {
+interface KeyProblem {
   readonly severity: 'unfit' | 'warning';
   readonly text: string;
 }
 
 /** A key of a token, or both halves of an RSA pair, and what to think of it. */
-export interface JudgedKey {
+export interface EvaluatedHsmKey {
   readonly label: string;
   /** CKA_ID, hexadecimal. */
   readonly id: string;
   /** `AES-256`, `RSA-3072`, ... */
   readonly type: string;
   /** The secret key, the private one of a pair, or a public key whose private one is missing. */
-  readonly key: KeyInfo;
-  readonly publicKey: KeyInfo | undefined;
+  readonly key: Pkcs11KeyInfo;
+  readonly publicKey: Pkcs11KeyInfo | undefined;
   /** What it can be used for under a seal; nothing while it is unfit. */
-  readonly mechanisms: readonly Mechanism[];
-  readonly faults: readonly KeyFault[];
+  readonly mechanisms: readonly SealMechanism[];
+  readonly faults: readonly KeyProblem[];
 }
 
-const WIDE: readonly KeyFlag[] = ['sign', 'verify', 'wrap', 'unwrap', 'derive'];
-const RSA_LEAST = 2048;
-const RSA_WANTED = 3072;
-const AES_WANTED = 256;
+const UNNEEDED_KEY_USAGES: readonly Pkcs11KeyFlag[] = ['sign', 'verify', 'wrap', 'unwrap', 'derive'];
+const MIN_RSA_BITS = 2048;
+const RECOMMENDED_RSA_BITS = 3072;
+const RECOMMENDED_AES_BITS = 256;
 
-const NO_KEYS: ReadonlySet<KeyInfo> = new Set();
+const NO_KEYS: ReadonlySet<Pkcs11KeyInfo> = new Set();
 
 /** What a seal's mechanisms are called in the list of a token. */
-export const MECHANISM_NAMES: Readonly<Record<Mechanism, string>> = {
+export const MECHANISM_NAMES: Readonly<Record<SealMechanism, string>> = {
   'aes-gcm': 'CKM_AES_GCM',
   'rsa-oaep': 'CKM_RSA_PKCS_OAEP',
 };
 
 /** A key as it can be used on a token that offers these mechanisms. */
-export function withOffer(key: JudgedKey, offered: ReadonlySet<string>): JudgedKey {
+export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: ReadonlySet<string>): EvaluatedHsmKey {
   const lacking = key.mechanisms.map((one) => MECHANISM_NAMES[one]).filter((name) => !offered.has(name));
   if (lacking.length === 0) return key;
   const faults = [unfit(`the token does not support ${lacking.join(', ')}`), ...key.faults];
@@ -142,7 +152,7 @@ export function withOffer(key: JudgedKey, offered: ReadonlySet<string>): JudgedK
 const COPIES = 'copies may exist';
 
 /** A key that was made this moment: what the token says of its past, which some never tell right, means nothing. */
-export function withoutPast(key: JudgedKey): JudgedKey {
+export function dropKeyHistoryWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
   return { ...key, faults: key.faults.filter(({ text }) => !text.endsWith(COPIES)) };
 }
 
@@ -150,31 +160,42 @@ export function withoutPast(key: JudgedKey): JudgedKey {
  * Joins RSA pairs by id and length, or by label where they have no id, and judges every key. Sorted by label, then id.
  * @param kept keys whose value the token was seen to refuse, whatever it says of them.
  */
-export function judgeKeys(keys: readonly KeyInfo[], kept: ReadonlySet<KeyInfo> = NO_KEYS): JudgedKey[] {
+export function evaluateHsmKeys(
+  keys: readonly Pkcs11KeyInfo[],
+  kept: ReadonlySet<Pkcs11KeyInfo> = NO_KEYS,
+): EvaluatedHsmKey[] {
   const publics = new Set(keys.filter((key) => key.class === 'public'));
   const judged = keys
     .filter((key) => key.class !== 'public')
     .map((key) => {
-      const half = key.class === 'private' ? halfOf(key, [...publics]) : undefined;
+      const half = key.class === 'private' ? findPublicHalf(key, [...publics]) : undefined;
       if (half !== undefined) publics.delete(half);
-      return judge(key, half, kept);
+      return evaluateKey(key, half, kept);
     });
-  return [...judged, ...[...publics].map((key) => judge(key, undefined, kept))].toSorted(
+  return [...judged, ...[...publics].map((key) => evaluateKey(key, undefined, kept))].toSorted(
     (a, b) => a.label.localeCompare(b.label) || a.id.localeCompare(b.id),
   );
 }
 
-function halfOf(key: KeyInfo, publics: readonly KeyInfo[]): KeyInfo | undefined {
-  const like = publics.filter((one) => hex(one.id) === hex(key.id) && one.type === key.type && one.bits === key.bits);
+function findPublicHalf(key: Pkcs11KeyInfo, publics: readonly Pkcs11KeyInfo[]): Pkcs11KeyInfo | undefined {
+  const like = publics.filter(
+    (one) => bytesToHex(one.id) === bytesToHex(key.id) && one.type === key.type && one.bits === key.bits,
+  );
   return like.find(({ label }) => label === key.label) ?? (key.id.length > 0 ? like[0] : undefined);
 }
 
-function judge(key: KeyInfo, publicKey: KeyInfo | undefined, kept: ReadonlySet<KeyInfo>): JudgedKey {
+function evaluateKey(
+  key: Pkcs11KeyInfo,
+  publicKey: Pkcs11KeyInfo | undefined,
+  kept: ReadonlySet<Pkcs11KeyInfo>,
+): EvaluatedHsmKey {
   const faults =
-    key.class === 'public' ? [unfit('its private key is not on this token')] : faultsOf(key, publicKey, kept.has(key));
+    key.class === 'public'
+      ? [unfit('its private key is not on this token')]
+      : findKeyProblems(key, publicKey, kept.has(key));
   return {
     label: key.label,
-    id: hex(key.id),
+    id: bytesToHex(key.id),
     type: key.bits === undefined ? key.type : `${key.type}-${key.bits}`,
     key,
     publicKey,
@@ -183,14 +204,14 @@ function judge(key: KeyInfo, publicKey: KeyInfo | undefined, kept: ReadonlySet<K
   };
 }
 
-function mechanismsOf(key: KeyInfo): Mechanism[] {
+function mechanismsOf(key: Pkcs11KeyInfo): SealMechanism[] {
   if (key.type === 'AES') return ['aes-gcm'];
   return key.type === 'RSA' ? ['rsa-oaep'] : [];
 }
 
-function faultsOf(key: KeyInfo, publicKey: KeyInfo | undefined, isKept: boolean): KeyFault[] {
+function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefined, isKept: boolean): KeyProblem[] {
   const { flags, bits, type } = key;
-  const faults: KeyFault[] = [];
+  const faults: KeyProblem[] = [];
   if (flags.extractable !== false)
     faults.push(unfit(told(flags.extractable, 'the key can be extracted', 'extractable')));
   if (flags.sensitive !== true && !isKept)
@@ -208,19 +229,20 @@ function faultsOf(key: KeyInfo, publicKey: KeyInfo | undefined, isKept: boolean)
   const opensOthers = flags.decrypt === true && flags.wrap === true;
   if (opensOthers)
     faults.push(keyWarning('with both wrap and decrypt, it can be used to extract other keys of the token'));
-  const wide = WIDE.filter((flag) => flags[flag] === true && !(opensOthers && flag === 'wrap'));
+  const wide = UNNEEDED_KEY_USAGES.filter((flag) => flags[flag] === true && !(opensOthers && flag === 'wrap'));
   if (wide.length > 0) faults.push(keyWarning(`it is also allowed to ${wide.join(', ')}`));
   if (type === 'AES') {
     if (flags.encrypt !== true || flags.decrypt !== true)
       faults.push(unfit('it is not allowed to both encrypt and decrypt'));
-    if (bits !== undefined && bits < AES_WANTED) faults.push(keyWarning(`it has ${bits} bits; AES-256 is recommended`));
+    if (bits !== undefined && bits < RECOMMENDED_AES_BITS)
+      faults.push(keyWarning(`it has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
     if (flags.decrypt !== true) faults.push(unfit('it is not allowed to decrypt'));
     // quorate-kms makes the public key of what the private one tells; OpenBao's own plugins want the object.
     if (publicKey === undefined)
       faults.push(keyWarning('its public key is not on this token, but the built-in pkcs11 seals need it'));
-    if (bits !== undefined && bits < RSA_LEAST) faults.push(unfit(`the key size of ${bits} bits is too small`));
-    else if (bits !== undefined && bits < RSA_WANTED)
+    if (bits !== undefined && bits < MIN_RSA_BITS) faults.push(unfit(`the key size of ${bits} bits is too small`));
+    else if (bits !== undefined && bits < RECOMMENDED_RSA_BITS)
       faults.push(keyWarning(`it has ${bits} bits; 3072 or more are recommended`));
   } else {
     faults.push(unfit('a seal needs an AES or RSA key'));
@@ -228,14 +250,14 @@ function faultsOf(key: KeyInfo, publicKey: KeyInfo | undefined, isKept: boolean)
   return faults;
 }
 
-const unfit = (text: string): KeyFault => ({ severity: 'unfit', text });
-const keyWarning = (text: string): KeyFault => ({ severity: 'warning', text });
+const unfit = (text: string): KeyProblem => ({ severity: 'unfit', text });
+const keyWarning = (text: string): KeyProblem => ({ severity: 'warning', text });
 
 function told(value: boolean | undefined, words: string, attribute: string): string {
   return value === undefined ? `the token does not report whether it is ${attribute}` : words;
 }
 
 /** `0a1b`, for CKA_ID. */
-export function hex(bytes: Uint8Array): string {
+export function bytesToHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }

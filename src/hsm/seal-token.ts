@@ -1,31 +1,33 @@
 import { basename } from 'node:path';
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
-import type { TokenSettings } from './kms/configuration.ts';
-import { isCredential, readPin } from './kms/pin.ts';
-import { loginOnce } from './login.ts';
-import type { OpenPkcs11, RemoteLibrary } from './pkcs11/remote.ts';
-import type { Token } from './pkcs11/token.ts';
-import type { RemoteSession } from './pkcs11/wire.ts';
-import { findKey, type JudgedKey } from './seal-keys.ts';
+import type { HsmTokenSettings } from './kms/configuration.ts';
+import { isSystemdCredential, readPin } from './kms/pin.ts';
+import { logInToHsmOnce } from './login.ts';
+import type { OpenPkcs11, IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { HsmToken } from './pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 
 /** How the tokens of a server's seal are reached: as the server, or its plugin, reaches them. */
-export interface SealTools {
+export interface SealTokenAccess {
   readonly open: OpenPkcs11;
   /** What the library and the PIN's source meet there. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-export const findSealToken = (library: RemoteLibrary, { label, slot, serial }: TokenSettings): Promise<Token> =>
-  library.findToken(defined({ label, slot, serial }));
+export const findSealToken = (
+  library: IsolatedPkcs11Library,
+  { label, slot, serial }: HsmTokenSettings,
+): Promise<HsmToken> => library.findToken(omitUndefined({ label, slot, serial }));
 
-/** The PIN as the server reads it; the caller wipes it. @throws QuorateError as `readPin`. */
-export function readSealPin({ pin: source }: TokenSettings, { env }: SealTools): Secret {
+/** The PIN as the server reads it; the caller wipes it. @throws QuorateError as `readPinFromOptions`. */
+export function readSealPin({ pin: source }: HsmTokenSettings, { env }: SealTokenAccess): Secret {
   try {
     return readPin(source, env);
   } catch (error) {
-    if (source.kind !== 'file' || !isCredential(source.path, env) || !isQuorateError(error, 'file-missing'))
+    if (source.kind !== 'file' || !isSystemdCredential(source.path, env) || !isQuorateError(error, 'file-missing'))
       throw error;
     throw new QuorateError('file-missing', `the systemd credential ${basename(source.path)} does not exist`, {
       hint: "Pass the running server's credentials folder: --credentials /run/credentials/openbao.service. If the server is stopped, pass any folder that has the PIN in a file of that name.",
@@ -33,14 +35,14 @@ export function readSealPin({ pin: source }: TokenSettings, { env }: SealTools):
   }
 }
 
-/** Logs in, and finds the key that the seal uses. @throws QuorateError as `loginOnce` and `findKey`. */
+/** Logs in, and finds the key that the seal uses. @throws QuorateError as `logInToHsmOnce` and `findHsmKey`. */
 export async function findSealKey(
-  library: RemoteLibrary,
-  session: RemoteSession,
-  token: Token,
+  library: IsolatedPkcs11Library,
+  session: IsolatedPkcs11Session,
+  token: HsmToken,
   pin: Secret,
-  { keyLabel, keyId }: TokenSettings,
-): Promise<JudgedKey> {
-  await loginOnce(library, session, token, pin, { lastTry: false });
-  return findKey(session, defined({ label: keyLabel, id: keyId }));
+  { keyLabel, keyId }: HsmTokenSettings,
+): Promise<EvaluatedHsmKey> {
+  await logInToHsmOnce(library, session, token, pin, { lastTry: false });
+  return findHsmKey(session, omitUndefined({ label: keyLabel, id: keyId }));
 }

@@ -1,8 +1,8 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { QuorateError } from '../core/errors.ts';
-import { blocksOf, type HclObject, type HclValue, parseHcl } from '../core/documents/hcl.ts';
-import type { KeyChoice } from './seal-keys.ts';
-import type { Server } from './stanza.ts';
+import { findHclBlocks, type HclObject, type HclValue, parseHcl } from '../core/documents/hcl.ts';
+import type { HsmKeySelector } from './seal-keys.ts';
+import type { ServerVariant } from './stanza.ts';
 
 /** A `plugin "kms" "NAME"` stanza. */
 export interface PluginStanza {
@@ -18,7 +18,7 @@ export interface PluginStanza {
 }
 
 /** A `seal "TYPE"` stanza, its own settings as the server hands them to a plugin: text. */
-export interface SealEntry {
+export interface ParsedSealStanza {
   readonly type: string;
   readonly settings: ReadonlyMap<string, string>;
   /** Keys whose value is a block or a list, which a seal cannot have. */
@@ -38,7 +38,7 @@ export interface ServerConfig {
   /** Where a server with Raft storage keeps that. */
   readonly raftFolder: string | undefined;
   readonly plugins: readonly PluginStanza[];
-  readonly seals: readonly SealEntry[];
+  readonly seals: readonly ParsedSealStanza[];
 }
 
 /** What the server takes out of a seal's stanza itself (KMS plugins of OpenBao 2.7.2 never see these). */
@@ -48,22 +48,24 @@ const SERVERS_OWN = /^(?:purpose|disabled|health_check_.*)$/;
  * The seal and plugin stanzas of a server's configuration, which may lie in several files, as with `-config=FOLDER`.
  * @throws QuorateError `document-invalid`.
  */
-export function readServerConfig(files: readonly { readonly name: string; readonly text: string }[]): ServerConfig {
+export function parseServerConfig(files: readonly { readonly name: string; readonly text: string }[]): ServerConfig {
   const roots = files.map(({ name, text }) => ({ name, root: parseHcl(text, name) }));
   const placed = (name: string, line: number | undefined): string => (line === undefined ? name : `${name}:${line}`);
   return {
     multiseal: roots.some(({ name, root }) =>
-      flagOf(valueOf(root, 'enable_multiseal') ?? false, `${name}: enable_multiseal`),
+      parseHclBoolean(valueOf(root, 'enable_multiseal') ?? false, `${name}: enable_multiseal`),
     ),
     pluginDirectory: roots.map(({ root }) => textOf(root, 'plugin_directory')).findLast((one) => one !== undefined),
-    hasStorage: roots.some(({ root }) => ['storage', 'backend'].some((type) => blocksOf(root, type, 1).length > 0)),
+    hasStorage: roots.some(({ root }) =>
+      ['storage', 'backend'].some((type) => findHclBlocks(root, type, 1).length > 0),
+    ),
     raftFolder: roots
-      .flatMap(({ root }) => blocksOf(root, 'storage', 1))
+      .flatMap(({ root }) => findHclBlocks(root, 'storage', 1))
       .filter(({ labels }) => labels[0] === 'raft')
       .map(({ body }) => textOf(body, 'path'))
       .at(-1),
     plugins: roots.flatMap(({ name, root }) =>
-      blocksOf(root, 'plugin', 2)
+      findHclBlocks(root, 'plugin', 2)
         .filter(({ labels }) => labels[0] === 'kms')
         .map(({ labels, body, line }) => ({
           name: labels[1] ?? '',
@@ -76,9 +78,9 @@ export function readServerConfig(files: readonly { readonly name: string; readon
         })),
     ),
     seals: roots.flatMap(({ name, root }) =>
-      blocksOf(root, 'seal', 1).map(({ labels, body, line }) => ({
+      findHclBlocks(root, 'seal', 1).map(({ labels, body, line }) => ({
         type: labels[0] ?? '',
-        ...settingsOf(body, placed(name, line)),
+        ...readStanzaSettings(body, placed(name, line)),
         place: placed(name, line),
       })),
     ),
@@ -89,7 +91,7 @@ export function readServerConfig(files: readonly { readonly name: string; readon
  * What a plugin finds in its environment: the server's, which goes before that of its stanza (OpenBao 2.7.2).
  * @param known the server's, as far as it is known.
  */
-export function environmentOf(
+export function buildPluginEnvironment(
   plugin: PluginStanza | undefined,
   known: Readonly<Record<string, string | undefined>>,
 ): Readonly<Record<string, string | undefined>> {
@@ -100,14 +102,17 @@ export function environmentOf(
   return { ...Object.fromEntries(own), ...known };
 }
 
-function settingsOf(body: HclObject, place: string): Pick<SealEntry, 'settings' | 'nested' | 'twice' | 'disabled'> {
+function readStanzaSettings(
+  body: HclObject,
+  place: string,
+): Pick<ParsedSealStanza, 'settings' | 'nested' | 'twice' | 'disabled'> {
   const settings = new Map<string, string>();
   const nested: string[] = [];
   const twice: string[] = [];
   let disabled = false;
   for (const { keys, value, octal } of body.entries) {
     const key = keys.join(' ');
-    if (key === 'disabled') disabled = flagOf(value, `${place}: disabled`);
+    if (key === 'disabled') disabled = parseHclBoolean(value, `${place}: disabled`);
     if (SERVERS_OWN.test(key)) continue;
     if (octal === true) {
       throw new QuorateError(
@@ -123,7 +128,7 @@ function settingsOf(body: HclObject, place: string): Pick<SealEntry, 'settings' 
 }
 
 /** A truth value as a server reads it (strconv.ParseBool of Go for text; of numbers 0 alone is false). */
-function flagOf(value: HclValue, what: string): boolean {
+function parseHclBoolean(value: HclValue, what: string): boolean {
   if (typeof value === 'boolean') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return Number(value) !== 0;
   if (typeof value === 'string') {
@@ -152,7 +157,7 @@ function listOf(body: HclObject, key: string): readonly string[] {
  * documentation.
  */
 
-export const PKCS11_KEYS = [
+export const PKCS11_SEAL_SETTINGS = [
   ...['lib', 'slot', 'token_label', 'pin', 'key_label', 'default_key_label', 'key_id', 'mechanism', 'rsa_oaep_hash'],
   ...['hmac_key_label', 'default_hmac_key_label', 'hmac_key_id', 'hmac_mechanism', 'generate_key', 'force_rw_session'],
   ...['max_parallel', 'rsa_encrypt_local'],
@@ -161,7 +166,7 @@ export const PKCS11_KEYS = [
 ];
 
 /** What Vault Enterprise from 1.16 on takes in every stanza of several seals. */
-export const SEVERAL_KEYS = ['name', 'priority'];
+export const MULTISEAL_SETTINGS = ['name', 'priority'];
 
 /** What they have in common with quorate-kms. */
 const SHARED_KEYS = [
@@ -170,45 +175,49 @@ const SHARED_KEYS = [
 ];
 
 /** Mechanisms of theirs that quorate-kms has not. */
-const OTHERS: Readonly<Record<number, { readonly name: string; readonly takesHmac: boolean }>> = {
+const UNTESTABLE_MECHANISMS: Readonly<Record<number, { readonly name: string; readonly takesHmac: boolean }>> = {
   0x0001: { name: 'CKM_RSA_PKCS', takesHmac: false },
   0x1082: { name: 'CKM_AES_CBC', takesHmac: true },
   0x1085: { name: 'CKM_AES_CBC_PAD', takesHmac: true },
 };
 
 /** What such a seal has beyond quorate-kms. */
-export interface ServerSeal {
+export interface BuiltInSealFeatures {
   /** The name of a mechanism that quorate has no trial for. */
   readonly untried: string | undefined;
   /** The second key, for an HMAC, where the mechanism takes one; without label and id when the stanza names none. */
-  readonly hmacKey: KeyChoice | undefined;
+  readonly hmacKey: HsmKeySelector | undefined;
   /** Whether the server creates keys that are missing when it is initialised, as Vault Enterprise can. */
   readonly generates: boolean;
 }
 
 /** The beginning of the variables by which the server, or its plugin, takes the settings of a seal. */
-export const variablesOf = (server: Server): string => (server === 'vault' ? 'VAULT_HSM_' : 'BAO_HSM_');
+export const getHsmVariablePrefix = (server: ServerVariant): string => (server === 'vault' ? 'VAULT_HSM_' : 'BAO_HSM_');
 
 /** The variable that gives a setting of a seal. With several seals, those of Vault end in the seal's name. */
-export function variableOf(key: string, { settings }: Pick<SealEntry, 'settings'>, server: Server): string {
+export function getHsmVariableName(
+  key: string,
+  { settings }: Pick<ParsedSealStanza, 'settings'>,
+  server: ServerVariant,
+): string {
   const name = server === 'vault' ? settings.get('name') : undefined;
-  return `${variablesOf(server)}${key.toUpperCase()}${name === undefined ? '' : `_${name}`}`;
+  return `${getHsmVariablePrefix(server)}${key.toUpperCase()}${name === undefined ? '' : `_${name}`}`;
 }
 
 /** The configuration with what the server's environment says of such seals, which goes before their stanzas. */
-export function withEnvironment(
+export function applySealEnvironment(
   config: ServerConfig,
-  server: Server,
+  server: ServerVariant,
   known: Readonly<Record<string, string | undefined>>,
 ): ServerConfig {
-  const seals = config.seals.map((seal): SealEntry => {
+  const seals = config.seals.map((seal): ParsedSealStanza => {
     if (seal.type !== 'pkcs11') return seal;
-    const env = environmentOf(
+    const env = buildPluginEnvironment(
       config.plugins.findLast(({ name }) => name === seal.type),
       known,
     );
-    const given = PKCS11_KEYS.flatMap((key): [string, string][] => {
-      const name = variableOf(key, seal, server);
+    const given = PKCS11_SEAL_SETTINGS.flatMap((key): [string, string][] => {
+      const name = getHsmVariableName(key, seal, server);
       const value = env[name] ?? '';
       return value === '' ? [] : [[key, key === 'pin' ? `env://${name}` : value]];
     });
@@ -217,22 +226,22 @@ export function withEnvironment(
   return { ...config, seals };
 }
 
-export function serverSeal({ settings }: SealEntry, server: Server): ServerSeal {
-  const other = OTHERS[Number(settings.get('mechanism') ?? '')];
+export function readBuiltInSealFeatures({ settings }: ParsedSealStanza, server: ServerVariant): BuiltInSealFeatures {
+  const other = UNTESTABLE_MECHANISMS[Number(settings.get('mechanism') ?? '')];
   const [label, id] = [settings.get('hmac_key_label'), settings.get('hmac_key_id')?.replace(/^0x/i, '').toLowerCase()];
   return {
     untried: other?.name,
-    hmacKey: other?.takesHmac === true ? defined({ label, id }) : undefined,
+    hmacKey: other?.takesHmac === true ? omitUndefined({ label, id }) : undefined,
     generates: server === 'vault' && ['1', 't', 'true'].includes(settings.get('generate_key')?.toLowerCase() ?? ''),
   };
 }
 
 /** The settings as quorate-kms would have them, so that the same code reads them. */
-export function sharedSettings(seal: SealEntry, server: Server): ReadonlyMap<string, string> {
-  const { untried } = serverSeal(seal, server);
+export function toQuorateKmsSettings(seal: ParsedSealStanza, server: ServerVariant): ReadonlyMap<string, string> {
+  const { untried } = readBuiltInSealFeatures(seal, server);
   const shared = new Map(
     [...seal.settings].filter(([key]) => SHARED_KEYS.includes(key) && !(key === 'mechanism' && untried !== undefined)),
   );
-  if (!shared.has('pin')) shared.set('pin_env', variableOf('pin', seal, server));
+  if (!shared.has('pin')) shared.set('pin_env', getHsmVariableName('pin', seal, server));
   return shared;
 }

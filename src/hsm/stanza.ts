@@ -1,19 +1,19 @@
 import { QuorateError } from '../core/errors.ts';
-import type { Mechanism } from './kms/envelope.ts';
+import type { SealMechanism } from './kms/envelope.ts';
 
 /** The servers whose seal stanzas differ. `openbao` is 2.7 and later, which takes PKCS#11 by a plugin only. */
-export const SERVERS = ['openbao', 'openbao-2.6', 'vault'] as const;
-export type Server = (typeof SERVERS)[number];
+export const SERVER_VARIANTS = ['openbao', 'openbao-2.6', 'vault'] as const;
+export type ServerVariant = (typeof SERVER_VARIANTS)[number];
 
 /** Where the server finds a PIN; `environment` is what remains for servers that know no files. */
-export type PinPlace =
+export type PinLocation =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'credential'; readonly name: string }
   | { readonly kind: 'environment' }
   /** In the configuration itself, in clear. */
   | { readonly kind: 'stanza'; readonly pin: string };
 
-export interface SealToken {
+export interface SealTokenSpec {
   readonly lib: string;
   readonly label: string;
   readonly serial?: string;
@@ -22,15 +22,15 @@ export interface SealToken {
   readonly keyLabel: string;
   /** Hexadecimal. */
   readonly keyId?: string;
-  readonly mechanism: Mechanism;
+  readonly mechanism: SealMechanism;
   readonly oaepHash?: string;
-  readonly pin: PinPlace;
+  readonly pin: PinLocation;
 }
 
-export interface SealStanza {
-  readonly server: Server;
+export interface SealStanzaSpec {
+  readonly server: ServerVariant;
   /** One, or with quorate-kms several, of which `threshold` decrypt. */
-  readonly tokens: readonly SealToken[];
+  readonly tokens: readonly SealTokenSpec[];
   readonly threshold: number;
 }
 
@@ -41,7 +41,7 @@ const MECHANISMS = { 'aes-gcm': '0x1087', 'rsa-oaep': '0x0009' } as const;
  * before that, and in Vault Enterprise, the server's own `pkcs11`.
  * @throws QuorateError `usage` for what the server cannot have: several tokens, or a PIN file, but with quorate-kms.
  */
-export function sealStanza({ server, tokens, threshold }: SealStanza): string[] {
+export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec): string[] {
   const [first] = tokens;
   if (first === undefined) throw new QuorateError('bug', 'the seal has no token');
   if (server !== 'openbao') {
@@ -61,7 +61,7 @@ export function sealStanza({ server, tokens, threshold }: SealStanza): string[] 
 
 type Setting = readonly [key: string, value: string];
 
-function pluginSettings(token: SealToken, prefix: string): Setting[] {
+function pluginSettings(token: SealTokenSpec, prefix: string): Setting[] {
   const settings: Setting[] = [...tokenSettings(token), ...keySettings(token, token.mechanism)];
   const pin: Setting[] =
     token.pin.kind === 'file'
@@ -74,7 +74,7 @@ function pluginSettings(token: SealToken, prefix: string): Setting[] {
   return [...settings, ...pin].map(([key, value]) => [`${prefix}${key}`, value]);
 }
 
-function ownSettings(token: SealToken, server: Exclude<Server, 'openbao'>): Setting[] {
+function ownSettings(token: SealTokenSpec, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
   if (token.pin.kind === 'file' || token.pin.kind === 'credential') {
     throw new QuorateError('usage', 'this server cannot read a PIN from a file', {
       hint: `Use --pin-env: the server reads ${server === 'vault' ? 'VAULT_HSM_PIN' : 'BAO_HSM_PIN'} from its environment, which systemd can take from a file of mode 0600 (EnvironmentFile=).`,
@@ -85,7 +85,7 @@ function ownSettings(token: SealToken, server: Exclude<Server, 'openbao'>): Sett
   return [...tokenSettings(rest), ...keySettings(token, MECHANISMS[token.mechanism]), ...pin];
 }
 
-function tokenSettings({ lib, label, serial, slot }: Omit<SealToken, 'pin'>): Setting[] {
+function tokenSettings({ lib, label, serial, slot }: Omit<SealTokenSpec, 'pin'>): Setting[] {
   return [
     ['lib', lib],
     ...(label === '' ? [] : [['token_label', label] as const]),
@@ -94,7 +94,7 @@ function tokenSettings({ lib, label, serial, slot }: Omit<SealToken, 'pin'>): Se
   ];
 }
 
-function keySettings({ keyLabel, keyId, oaepHash }: SealToken, mechanism: string): Setting[] {
+function keySettings({ keyLabel, keyId, oaepHash }: SealTokenSpec, mechanism: string): Setting[] {
   return [
     ['key_label', keyLabel],
     ...(keyId === undefined ? [] : [['key_id', `0x${keyId}`] as const]),

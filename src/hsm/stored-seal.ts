@@ -1,6 +1,6 @@
 import { QuorateError } from '../core/errors.ts';
 import { readRaftStorage } from '../vault/raft-storage.ts';
-import { type BlobInfo, readBlob } from './kms/messages.ts';
+import { type BlobInfo, decodeBlobInfo } from './kms/messages.ts';
 
 /** What a server has on its disk that only its seal opens. */
 export interface StoredSeal {
@@ -26,7 +26,7 @@ export async function readStoredSeal(folder: string): Promise<StoredSeal | undef
     const { type = 'shamir' } = JSON.parse(Buffer.from(config).toString()) as { readonly type?: string };
     // Other seals' are none that this could read, or need to.
     if (type !== 'quorate-kms') return { type, blobs: [] };
-    return { type, blobs: KEYS.flatMap((key) => stored.get(key) ?? []).map(readBlob) };
+    return { type, blobs: KEYS.flatMap((key) => stored.get(key) ?? []).map(decodeBlobInfo) };
   } catch {
     // Whatever it was might quote what is stored.
     throw new QuorateError('file-invalid', "cannot parse the seal configuration in the server's storage");

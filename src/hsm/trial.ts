@@ -1,12 +1,12 @@
 import { randomFillSync } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { OaepHash } from './pkcs11/mechanisms.ts';
-import type { RemoteLibrary } from './pkcs11/remote.ts';
-import type { GcmText } from './pkcs11/gcm.ts';
-import type { RemoteSession } from './pkcs11/wire.ts';
-import { hex, type JudgedKey, MECHANISM_NAMES } from './seal-keys.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { GcmCiphertext } from './pkcs11/gcm.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import { bytesToHex, type EvaluatedHsmKey, MECHANISM_NAMES } from './seal-keys.ts';
 
-interface TrialOptions {
+interface KeyTestOptions {
   readonly rounds: number;
   /** For RSA keys. */
   readonly oaepHash: OaepHash;
@@ -15,16 +15,16 @@ interface TrialOptions {
 }
 
 /** Milliseconds in the library. */
-export interface Latency {
+export interface LatencyStats {
   readonly median: number;
   readonly slowest: number;
 }
 
-interface TrialResult {
+interface KeyTestResult {
   readonly mechanism: string;
   readonly rounds: number;
-  readonly encrypt: Latency;
-  readonly decrypt: Latency;
+  readonly encrypt: LatencyStats;
+  readonly decrypt: LatencyStats;
   /** What was changed, and was refused. */
   readonly refused: readonly string[];
 }
@@ -37,14 +37,14 @@ const AAD = new TextEncoder().encode('quorate hsm test');
  * Proves with several rounds that a key encrypts and decrypts, and that the token refuses what was tampered with.
  * Nothing on the token changes. Needs a session that is logged in.
  * @throws QuorateError `hsm-key-unfit`, `hsm-mechanism-missing`, `hsm-failed` when what came back is not what went in,
- *   or when a tampered text was decrypted, and as `failureOf`.
+ *   or when a tampered text was decrypted, and as `toPkcs11Error`.
  */
-export async function tryKey(
-  library: RemoteLibrary,
-  session: RemoteSession,
-  key: JudgedKey,
-  options: TrialOptions,
-): Promise<TrialResult> {
+export async function testSealKey(
+  library: IsolatedPkcs11Library,
+  session: IsolatedPkcs11Session,
+  key: EvaluatedHsmKey,
+  options: KeyTestOptions,
+): Promise<KeyTestResult> {
   const [mechanism] = key.mechanisms;
   if (mechanism === undefined) {
     const why = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
@@ -71,18 +71,21 @@ function withOtherHash(error: unknown, hash: OaepHash): unknown {
 }
 
 /** How to encrypt and decrypt with a key, and which changes of an encrypted text the token must notice. */
-interface Work<Text> {
+interface CipherUnderTest<Text> {
   readonly encrypt: (plaintext: Uint8Array) => Promise<Text>;
   readonly decrypt: (text: Text) => Promise<Uint8Array>;
   readonly tampered: (text: Text) => Readonly<Record<string, Text>>;
 }
 
-function gcmWork(session: RemoteSession, { key }: JudgedKey): Work<GcmText & { readonly aad: Uint8Array }> {
+function gcmWork(
+  session: IsolatedPkcs11Session,
+  { key }: EvaluatedHsmKey,
+): CipherUnderTest<GcmCiphertext & { readonly aad: Uint8Array }> {
   const ivs = new Set<string>();
   return {
     encrypt: async (plaintext) => {
       const text = await session.encryptGcm(key, plaintext, AAD);
-      const iv = hex(text.iv);
+      const iv = bytesToHex(text.iv);
       if (ivs.has(iv)) throw untrustworthy('the token reused an IV, which breaks AES-GCM');
       ivs.add(iv);
       return { ...text, aad: AAD };
@@ -98,10 +101,10 @@ function gcmWork(session: RemoteSession, { key }: JudgedKey): Work<GcmText & { r
 }
 
 function oaepWork(
-  session: RemoteSession,
-  { key, publicKey }: JudgedKey,
-  { oaepHash, encryptOnToken = false }: TrialOptions,
-): Work<Uint8Array> {
+  session: IsolatedPkcs11Session,
+  { key, publicKey }: EvaluatedHsmKey,
+  { oaepHash, encryptOnToken = false }: KeyTestOptions,
+): CipherUnderTest<Uint8Array> {
   return {
     encrypt: (plaintext) => session.encryptOaep(publicKey ?? key, plaintext, oaepHash, { onToken: encryptOnToken }),
     decrypt: (text) => session.decryptOaep(key, text, oaepHash),
@@ -110,10 +113,10 @@ function oaepWork(
 }
 
 async function trial<Text>(
-  library: RemoteLibrary,
-  { encrypt, decrypt, tampered }: Work<Text>,
+  library: IsolatedPkcs11Library,
+  { encrypt, decrypt, tampered }: CipherUnderTest<Text>,
   rounds: number,
-): Promise<Omit<TrialResult, 'mechanism'>> {
+): Promise<Omit<KeyTestResult, 'mechanism'>> {
   const times = { encrypt: [] as number[], decrypt: [] as number[] };
   let refused: readonly string[] = [];
   for (let round = 1; round <= rounds; round += 1) {
@@ -124,7 +127,7 @@ async function trial<Text>(
     times.decrypt.push(library.lastDuration());
     if (round < rounds) continue;
     const changed = Object.entries(tampered(text));
-    for (const [what, one] of changed) await mustRefuse(what, () => decrypt(one));
+    for (const [what, one] of changed) await assertTamperingRejected(what, () => decrypt(one));
     // Had the token only failed, it would not do this.
     (await decrypt(text)).fill(0);
     refused = changed.map(([what]) => what);
@@ -138,7 +141,7 @@ function compare(plaintext: Uint8Array, back: Uint8Array): void {
   if (!same) throw new QuorateError('hsm-failed', 'the token could not decrypt its own ciphertext');
 }
 
-async function mustRefuse(what: string, work: () => Promise<Uint8Array>): Promise<void> {
+async function assertTamperingRejected(what: string, work: () => Promise<Uint8Array>): Promise<void> {
   try {
     (await work()).fill(0);
   } catch (error) {
@@ -156,7 +159,7 @@ const untrustworthy = (what: string): QuorateError =>
 const flipped = (bytes: Uint8Array, at: number): Uint8Array =>
   bytes.map((byte, index) => (index === at ? byte ^ 1 : byte));
 
-function latency(times: readonly number[]): Latency {
+function latency(times: readonly number[]): LatencyStats {
   const sorted = times.toSorted((a, b) => a - b);
   return { median: sorted[Math.floor(sorted.length / 2)] ?? 0, slowest: sorted.at(-1) ?? 0 };
 }

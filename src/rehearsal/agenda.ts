@@ -1,9 +1,9 @@
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
-import { type MigrateSealScript, SHAMIR } from '../ceremony/kinds/migrate-seal/script.ts';
-import { custodiansOf, loadScript } from '../ceremony/load.ts';
+import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
+import { listScriptCustodians, loadCeremonyScript } from '../ceremony/load.ts';
 import type { CommonScript } from '../ceremony/script.ts';
 import { QuorateError } from '../core/errors.ts';
-import { readTemplate } from '../core/files/templates.ts';
+import { readCeremonyTemplate } from '../core/files/templates.ts';
 
 export interface ScriptFile {
   readonly text: string;
@@ -11,7 +11,7 @@ export interface ScriptFile {
 }
 
 /** The ceremonies of one rehearsal, as their scripts were written. */
-export interface Agenda {
+export interface RehearsalPlan {
   readonly init: InitScript;
   /** Whether `init` is the user's own script, to which nothing may be added. */
   readonly isOwnInit: boolean;
@@ -22,17 +22,17 @@ export interface Agenda {
 }
 
 /** The name of the administrator in a script that names none. */
-export const ADMINISTRATOR = 'Administrator';
+export const DEFAULT_ADMINISTRATOR_NAME = 'Administrator';
 
 /**
  * Reads the script to rehearse; without one, the init template.
- * @throws QuorateError as `loadScript`.
+ * @throws QuorateError as `loadCeremonyScript`.
  */
-export async function loadAgenda(given: ScriptFile | undefined): Promise<Agenda> {
-  const template = await readTemplate('init');
-  const init = (await loadScript(template.text, template.file)).script as InitScript;
+export async function loadRehearsalPlan(given: ScriptFile | undefined): Promise<RehearsalPlan> {
+  const template = await readCeremonyTemplate('init');
+  const init = (await loadCeremonyScript(template.text, template.file)).script as InitScript;
   if (given === undefined) return { init, isOwnInit: false };
-  const { namespace, ...script } = (await loadScript(given.text, given.file)).script;
+  const { namespace, ...script } = (await loadCeremonyScript(given.text, given.file)).script;
   if (script.ceremony === 'restore-share') {
     throw new QuorateError('usage', 'a restore-share script needs a real backup, so it cannot be rehearsed', {
       hint: 'Run it on the node with trial: true, which stores nothing, or try quorate rehearse --scenario wallet.',
@@ -53,18 +53,18 @@ export async function loadAgenda(given: ScriptFile | undefined): Promise<Agenda>
 }
 
 /** The names of all who take part. */
-export function namesOf({ init, ceremony }: Agenda): readonly string[] {
+export function listParticipantNames({ init, ceremony }: RehearsalPlan): readonly string[] {
   const names = [init, ...(ceremony === undefined ? [] : [ceremony])].flatMap((script) => [
-    ...custodiansOf(script).map(({ name }) => name),
-    script.administrator?.name ?? ADMINISTRATOR,
+    ...listScriptCustodians(script).map(({ name }) => name),
+    script.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME,
     ...script.witnesses.map(({ name }) => name),
   ]);
   return [...new Set(names)];
 }
 
 /** Whether the script is for a cluster with an auto-unseal seal. */
-export function needsAutoUnseal({ ceremony }: Agenda): boolean {
-  if (ceremony?.ceremony === 'migrate-seal') return (ceremony as MigrateSealScript).from !== SHAMIR;
+export function needsAutoUnseal({ ceremony }: RehearsalPlan): boolean {
+  if (ceremony?.ceremony === 'migrate-seal') return (ceremony as MigrateSealScript).from !== SHAMIR_SEAL_TYPE;
   return ceremony?.ceremony === 'rotate-recovery-key' || (ceremony as { seal?: string } | undefined)?.seal === 'auto';
 }
 

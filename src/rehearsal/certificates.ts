@@ -1,8 +1,8 @@
 import { webcrypto } from 'node:crypto';
 import type { Secret } from '../core/secret.ts';
-import { loadX509, pemLines, privateKeyPem, serialNumber } from '../core/x509.ts';
+import { loadX509, ensureTrailingNewline, exportPrivateKeyPem, generateSerialNumber } from '../core/x509.ts';
 
-const DAY = 24 * 60 * 60 * 1000;
+const DAY_MS = 24 * 60 * 60 * 1000;
 const LIFETIME_DAYS = 90;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
@@ -24,14 +24,14 @@ interface Certificates {
  * `names`, good for 127.0.0.1 and localhost (ECDSA P-256, 90 days). The CA's private key is a WebCrypto key that
  * cannot be exported: it never leaves this function.
  */
-export async function makeCertificates(names: readonly string[]): Promise<Certificates> {
+export async function generateClusterCertificates(names: readonly string[]): Promise<Certificates> {
   const x509 = await loadX509();
-  const notBefore = new Date(Date.now() - DAY);
-  const notAfter = new Date(Date.now() + LIFETIME_DAYS * DAY);
+  const notBefore = new Date(Date.now() - DAY_MS);
+  const notAfter = new Date(Date.now() + LIFETIME_DAYS * DAY_MS);
 
   const caKeys = await webcrypto.subtle.generateKey(ALGORITHM, false, ['sign', 'verify']);
   const ca = await x509.X509CertificateGenerator.createSelfSigned({
-    serialNumber: serialNumber(),
+    serialNumber: generateSerialNumber(),
     name: 'CN=quorate rehearsal CA',
     notBefore,
     notAfter,
@@ -48,7 +48,7 @@ export async function makeCertificates(names: readonly string[]): Promise<Certif
     names.map(async (name): Promise<PeerCertificate> => {
       const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
       const certificate = await x509.X509CertificateGenerator.create({
-        serialNumber: serialNumber(),
+        serialNumber: generateSerialNumber(),
         subject: `CN=${name}`,
         issuer: ca.subject,
         notBefore,
@@ -68,8 +68,11 @@ export async function makeCertificates(names: readonly string[]): Promise<Certif
           await x509.AuthorityKeyIdentifierExtension.create(caKeys.publicKey),
         ],
       });
-      return { certificate: pemLines(certificate.toString('pem')), key: await privateKeyPem(keys.privateKey) };
+      return {
+        certificate: ensureTrailingNewline(certificate.toString('pem')),
+        key: await exportPrivateKeyPem(keys.privateKey),
+      };
     }),
   );
-  return { ca: pemLines(ca.toString('pem')), peers };
+  return { ca: ensureTrailingNewline(ca.toString('pem')), peers };
 }

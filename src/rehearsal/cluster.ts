@@ -2,30 +2,30 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { Flavour } from '../vault/flavour.ts';
-import { type KeptPeer, writeKept } from './kept.ts';
+import type { ServerProduct } from '../vault/flavour.ts';
+import { type RunningRehearsalPeer, writeRehearsalStateFile } from './kept.ts';
 import {
-  addressOf,
+  formatPeerAddress,
   CA_FILE,
-  choosePlaces,
-  CONFIG_FILE,
-  configure,
-  emptyFolder,
-  layOut,
+  allocatePeerPorts,
+  CLUSTER_CONFIG_FILE,
+  writeClusterConfigs,
+  ensureEmptyFolder,
+  createPeerFolders,
   PEER_FILES,
-  type PeerPlace,
+  type PeerPorts,
 } from './layout.ts';
-import { type Launch, ServerProcess } from './server-process.ts';
-import { Watchdog } from './watchdog.ts';
+import { type ServerLaunchOptions, ServerProcess } from './server-process.ts';
+import { CleanupWatchdog } from './watchdog.ts';
 
-const PORT_TRIES = 3;
+const MAX_PORT_ATTEMPTS = 3;
 
-export interface ClusterOptions {
+export interface ThrowawayClusterOptions {
   /** Made when it is not there, else it must be empty: everything in it is the cluster's, and goes with it. */
   readonly folder: string;
-  /** The server's program, as `findServer` of the programs finds it. */
+  /** The server's program, as `findServerBinary` of the programs finds it. */
   readonly binary: string;
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   /** Default 3. */
   readonly peers?: number;
   /** A file audit device in the configuration (OpenBao only; HashiCorp Vault takes them by API). Default true. */
@@ -47,7 +47,7 @@ export interface ClusterOptions {
   /** Variables for the servers, besides PATH and HOME: they get no other. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Called with the folder once it is there: what has to lie in it before a server starts, and what follows from that. */
-  readonly prepare?: (folder: string) => Promise<Pick<ClusterOptions, 'seal' | 'environment'>>;
+  readonly prepare?: (folder: string) => Promise<Pick<ThrowawayClusterOptions, 'seal' | 'environment'>>;
   readonly signal?: AbortSignal;
 }
 
@@ -73,17 +73,17 @@ interface ThrowawayPeer {
  * @throws QuorateError `file-exists` when the folder is not empty, `program-failed` with the end of a server's log,
  *   `cancelled`. Then no server is left, and a folder that was made here is gone.
  */
-export async function startCluster(given: ClusterOptions): Promise<ThrowawayCluster> {
+export async function startThrowawayCluster(given: ThrowawayClusterOptions): Promise<ThrowawayCluster> {
   const mayStay = existsSync(given.folder);
-  const folder = await emptyFolder(given.folder);
-  const watchdog = await Watchdog.start();
+  const folder = await ensureEmptyFolder(given.folder);
+  const watchdog = await CleanupWatchdog.start();
   let cluster: ThrowawayCluster | undefined;
   try {
     const options = { ...given, ...(await given.prepare?.(folder)) };
     const names = Array.from({ length: options.peers ?? 3 }, (_, index) => `peer-${index + 1}`);
-    await layOut(folder, names);
+    await createPeerFolders(folder, names);
     for (let tries = 1; ; tries += 1) {
-      const places = await choosePlaces(names, options.ports);
+      const places = await allocatePeerPorts(names, options.ports);
       const settings = {
         flavour: options.flavour,
         audit: options.audit ?? true,
@@ -93,16 +93,19 @@ export async function startCluster(given: ClusterOptions): Promise<ThrowawayClus
         restores: options.restores ?? false,
       };
       // On one CPU, OpenBao can hang in its init while it looks for others (docs/server-behaviour.md, L7).
-      await configure(folder, places, { ...settings, joining: options.joins === false ? [] : names.slice(1) });
+      await writeClusterConfigs(folder, places, {
+        ...settings,
+        joining: options.joins === false ? [] : names.slice(1),
+      });
       cluster = new ThrowawayCluster(folder, places, options, watchdog);
       try {
         await cluster.startAll();
         // A peer that is wiped later has nobody to help it.
-        await configure(folder, places, { ...settings, joining: names });
+        await writeClusterConfigs(folder, places, { ...settings, joining: names });
         return cluster;
       } catch (error) {
         await cluster.killAll('SIGKILL');
-        if (options.ports !== undefined || tries === PORT_TRIES || !portTaken(error)) throw error;
+        if (options.ports !== undefined || tries === MAX_PORT_ATTEMPTS || !portTaken(error)) throw error;
         // It would be blamed on the next try, which has other ports.
         await Promise.all(cluster.peers.map(({ logFile }) => rm(logFile, { force: true })));
       }
@@ -118,16 +121,21 @@ export async function startCluster(given: ClusterOptions): Promise<ThrowawayClus
 /** A real Raft cluster on 127.0.0.1. Peers are counted from 0. It ends when this process does, unless kept. */
 export class ThrowawayCluster {
   readonly folder: string;
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   readonly peers: readonly ThrowawayPeer[];
   readonly #processes: readonly ServerProcess[];
   readonly #signal: AbortSignal | undefined;
   // A promise, so that peers that are started side by side share one.
-  #watchdog: Promise<Watchdog> | undefined;
+  #watchdog: Promise<CleanupWatchdog> | undefined;
   #watchdogPid: number | undefined;
 
-  /** Use `startCluster`. */
-  constructor(folder: string, places: readonly PeerPlace[], options: ClusterOptions, watchdog: Watchdog) {
+  /** Use `startThrowawayCluster`. */
+  constructor(
+    folder: string,
+    places: readonly PeerPorts[],
+    options: ThrowawayClusterOptions,
+    watchdog: CleanupWatchdog,
+  ) {
     this.folder = folder;
     this.flavour = options.flavour;
     this.#signal = options.signal;
@@ -153,7 +161,7 @@ export class ThrowawayCluster {
 
   /** A quorate.yaml with this cluster under the name `rehearsal`. */
   get configFile(): string {
-    return join(this.folder, CONFIG_FILE);
+    return join(this.folder, CLUSTER_CONFIG_FILE);
   }
 
   /** The process that ends the servers when this one dies. */
@@ -168,7 +176,7 @@ export class ThrowawayCluster {
   }
 
   /** Starts a peer that is not running, and waits until it listens. @throws QuorateError `program-failed`, `cancelled`. */
-  async start(index: number, launch?: Launch): Promise<void> {
+  async start(index: number, launch?: ServerLaunchOptions): Promise<void> {
     const process = this.#process(index);
     await this.#spawn(process, launch);
     await process.listening(this.#signal);
@@ -218,7 +226,7 @@ export class ThrowawayCluster {
   }
 
   /**
-   * Lets the servers live when this process ends, until `stopKept`. `gnupgHomes` are removed then too.
+   * Lets the servers live when this process ends, until `stopRunningRehearsal`. `gnupgHomes` are removed then too.
    * `beside` is a cluster in a subfolder, such as a key service, that lives and ends with this one.
    * Returns the file that says what runs.
    */
@@ -228,26 +236,26 @@ export class ThrowawayCluster {
     const { gnupgHomes = [], beside } = options;
     const helpers = beside?.listRunning().map((peer) => ({ ...peer, name: basename(beside.folder) })) ?? [];
     const peers = [...this.listRunning(), ...helpers];
-    const file = await writeKept({ folder: this.folder, peers, gnupgHomes: [...gnupgHomes] });
+    const file = await writeRehearsalStateFile({ folder: this.folder, peers, gnupgHomes: [...gnupgHomes] });
     await this.releaseWatchdog();
     await beside?.releaseWatchdog();
     return file;
   }
 
-  /** Describes the running peers for `writeKept`. */
-  listRunning(): KeptPeer[] {
+  /** Describes the running peers for `writeRehearsalStateFile`. */
+  listRunning(): RunningRehearsalPeer[] {
     return this.peers.flatMap(({ name, address, pid, folder }) =>
       pid === undefined ? [] : [{ name, address, pid, config: join(folder, PEER_FILES.config) }],
     );
   }
 
-  async #spawn(process: ServerProcess, launch?: Launch): Promise<void> {
-    this.#watchdog ??= Watchdog.start();
+  async #spawn(process: ServerProcess, launch?: ServerLaunchOptions): Promise<void> {
+    this.#watchdog ??= CleanupWatchdog.start();
     this.#watchdogPid = (await this.#watchdog).pid;
     await process.spawn(() => this.#guard(), launch);
   }
 
-  /** Lets the servers outlive this process. Call `writeKept` first, or nothing can stop them. */
+  /** Lets the servers outlive this process. Call `writeRehearsalStateFile` first, or nothing can stop them. */
   async releaseWatchdog(): Promise<void> {
     const watchdog = await this.#watchdog;
     this.#watchdog = undefined;
@@ -267,11 +275,11 @@ export class ThrowawayCluster {
   }
 }
 
-function describePeer(folder: string, place: PeerPlace, pid: () => number | undefined): ThrowawayPeer {
+function describePeer(folder: string, place: PeerPorts, pid: () => number | undefined): ThrowawayPeer {
   const own = join(folder, place.name);
   return {
     ...place,
-    address: addressOf(place),
+    address: formatPeerAddress(place),
     get pid() {
       return pid();
     },

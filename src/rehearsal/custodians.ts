@@ -1,18 +1,18 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { createHash } from 'node:crypto';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { tmpdir } from 'node:os';
 import { QuorateError } from '../core/errors.ts';
-import { readText } from '../core/files/files.ts';
+import { readTextFile } from '../core/files/files.ts';
 import { MAX_SOCKET_PATH_BYTES } from '../core/platform/system.ts';
-import type { RunProgram } from '../core/programs/run.ts';
-import { Watchdog } from './watchdog.ts';
+import type { SubprocessRunner } from '../core/programs/run.ts';
+import { CleanupWatchdog } from './watchdog.ts';
 
-const TIMEOUT = 60_000;
+const KEYGEN_TIMEOUT_MS = 60_000;
 
 /** A made-up person with real keys, which have no passphrase: for rehearsals and tests only. */
-export interface MadeUpCustodian {
+export interface SimulatedCustodian {
   readonly name: string;
   /** The person's own folder: the files named below are in it. */
   readonly folder: string;
@@ -28,14 +28,14 @@ export interface MadeUpCustodian {
   readonly sshFingerprint: string;
 }
 
-export function personNamed(people: readonly MadeUpCustodian[], name: string): MadeUpCustodian {
+export function getSimulatedCustodian(people: readonly SimulatedCustodian[], name: string): SimulatedCustodian {
   const found = people.find((one) => one.name === name);
   if (found === undefined) throw new QuorateError('bug', `the rehearsal has no person called ${name}`);
   return found;
 }
 
-export interface MadeUpCustodians {
-  readonly people: readonly MadeUpCustodian[];
+export interface SimulatedCustodians {
+  readonly people: readonly SimulatedCustodian[];
   readonly gnupgHomes: readonly string[];
   /** Ends their gpg-agents and deletes their GnuPG homes. Call it even when this process is about to end. */
   readonly cleanUp: () => Promise<void>;
@@ -50,7 +50,7 @@ interface CustodiansOptions {
   readonly folder: string;
   /** Letters, digits, dots and dashes. */
   readonly names: readonly string[];
-  readonly run: RunProgram;
+  readonly run: SubprocessRunner;
   readonly signal?: AbortSignal;
 }
 
@@ -59,16 +59,16 @@ interface CustodiansOptions {
  * process die, their agents and GnuPG homes go too.
  * @throws QuorateError `program-missing` (gpg, ssh-keygen), `program-failed`, `cancelled`; nothing runs on then.
  */
-export async function createCustodians(options: CustodiansOptions): Promise<MadeUpCustodians> {
-  const watchdog = await Watchdog.start();
+export async function createSimulatedCustodians(options: CustodiansOptions): Promise<SimulatedCustodians> {
+  const watchdog = await CleanupWatchdog.start();
   const gnupgHomes: string[] = [];
   const cleanUp = async (): Promise<void> => {
-    await Promise.all(gnupgHomes.map((home) => removeHome(home, options.run)));
+    await Promise.all(gnupgHomes.map((home) => removeGnupgHome(home, options.run)));
     await watchdog.release();
   };
   const leave = async (): Promise<void> => {
     const end = (home: string): Promise<void> =>
-      home.startsWith(`${options.folder}/`) ? endAgents(home, options.run) : removeHome(home, options.run);
+      home.startsWith(`${options.folder}/`) ? endAgents(home, options.run) : removeGnupgHome(home, options.run);
     await Promise.all(gnupgHomes.map(end));
     await watchdog.release();
   };
@@ -96,15 +96,15 @@ async function makeKeys(
   folder: string,
   gnupgHome: string,
   options: CustodiansOptions,
-): Promise<MadeUpCustodian> {
+): Promise<SimulatedCustodian> {
   const run = (program: string, args: readonly string[], stdin?: string) =>
     options.run({
       program,
       args,
       env: { GNUPGHOME: gnupgHome },
-      timeout: TIMEOUT,
+      timeout: KEYGEN_TIMEOUT_MS,
       ...(stdin === undefined ? {} : { stdin: new TextEncoder().encode(stdin) }),
-      ...defined({ signal: options.signal }),
+      ...omitUndefined({ signal: options.signal }),
     });
 
   await run('gpg', ['--batch', '--quiet', '--generate-key'], keyParameters(name));
@@ -118,7 +118,7 @@ async function makeKeys(
   const sshKeyFile = join(folder, 'ssh');
   const sshPublicFile = `${sshKeyFile}.pub`;
   await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', name, '-f', sshKeyFile]);
-  const sshFingerprint = fingerprintOf(await readText(sshPublicFile));
+  const sshFingerprint = fingerprintOf(await readTextFile(sshPublicFile));
   return { name, folder, gnupgHome, pgpFile, fingerprint, sshKeyFile, sshPublicFile, sshFingerprint };
 }
 
@@ -149,29 +149,29 @@ function fingerprintOf(publicKey: string): string {
 const PREFIX = 'quorate-gpg-';
 
 /** GnuPG uses one byte less than the system allows. */
-const SOCKET_LIMIT = MAX_SOCKET_PATH_BYTES - 1;
+const MAX_GNUPG_SOCKET_BYTES = MAX_SOCKET_PATH_BYTES - 1;
 /** The longest name that gpg-agent puts in a home. */
 const LONGEST_SOCKET = '/S.gpg-agent.browser';
 
 /** Makes `folder`/gnupg, or a folder with a short path in the system's temporary one when that path is too long. */
 async function makeHome(folder: string): Promise<string> {
   const home = join(folder, 'gnupg');
-  if (Buffer.byteLength(home + LONGEST_SOCKET) > SOCKET_LIMIT) return mkdtemp(join(tmpdir(), PREFIX));
+  if (Buffer.byteLength(home + LONGEST_SOCKET) > MAX_GNUPG_SOCKET_BYTES) return mkdtemp(join(tmpdir(), PREFIX));
   await mkdir(home, { mode: 0o700 });
   return home;
 }
 
 /** Whether `home` is in `folder`, or has the name of those that `makeHome` puts elsewhere. */
-export function isMadeUpHome(home: string, folder: string): boolean {
+export function isRehearsalGnupgHome(home: string, folder: string): boolean {
   return home.startsWith(`${folder}/`) || basename(home).startsWith(PREFIX);
 }
 
-export async function removeHome(home: string, run: RunProgram): Promise<void> {
+export async function removeGnupgHome(home: string, run: SubprocessRunner): Promise<void> {
   await endAgents(home, run);
   await rm(home, { recursive: true, force: true });
 }
 
-async function endAgents(home: string, run: RunProgram): Promise<void> {
+async function endAgents(home: string, run: SubprocessRunner): Promise<void> {
   const ended = run({
     program: 'gpgconf',
     args: ['--homedir', home, '--kill', 'all'],

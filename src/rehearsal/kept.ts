@@ -3,17 +3,17 @@ import { dirname, join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
-import { fileError } from '../core/files/file-faults.ts';
-import { readText, replaceFile } from '../core/files/files.ts';
+import { toFileError } from '../core/files/file-faults.ts';
+import { readTextFile, replaceFile } from '../core/files/files.ts';
 import { listCommandLines, readWorkingFolder } from '../core/platform/processes.ts';
-import type { RunProgram } from '../core/programs/run.ts';
-import { isMadeUpHome, removeHome } from './custodians.ts';
+import type { SubprocessRunner } from '../core/programs/run.ts';
+import { isRehearsalGnupgHome, removeGnupgHome } from './custodians.ts';
 
 /** The file in a kept cluster's folder that says what still runs. */
 const KEPT_FILE = 'cluster.json';
 
-const POLL = 50;
-const GRACE = 5_000;
+const POLL_INTERVAL_MS = 50;
+const STOP_TIMEOUT_MS = 5_000;
 
 const schema = v.strictObject({
   quorate: v.literal('kept cluster'),
@@ -26,7 +26,7 @@ const schema = v.strictObject({
       config: v.string(),
     }),
   ),
-  /** The folder of a PostgreSQL server that was started with `markPostgres`. */
+  /** The folder of a PostgreSQL server that was started with `buildPostgresMarkerArgument`. */
   postgres: v.optional(v.string()),
   gnupgHomes: v.array(v.string()),
   /** More folders whose files are useless without the servers, including files that are written later. */
@@ -36,7 +36,7 @@ const schema = v.strictObject({
 });
 
 type KeptCluster = Omit<v.InferOutput<typeof schema>, 'quorate'>;
-export type KeptPeer = KeptCluster['peers'][number];
+export type RunningRehearsalPeer = KeptCluster['peers'][number];
 
 interface KeptServer {
   readonly name: string;
@@ -49,15 +49,15 @@ interface KeptServer {
 }
 
 /**
- * Builds the argument by which `stopKept` identifies a PostgreSQL server: a custom setting, which has no effect. Its
+ * Builds the argument by which `stopRunningRehearsal` identifies a PostgreSQL server: a custom setting, which has no effect. Its
  * working directory cannot be used, because root in a container may not read that of another user's process.
  */
-export function markPostgres(folder: string): string {
+export function buildPostgresMarkerArgument(folder: string): string {
   return `--quorate.rehearsal=${folder}`;
 }
 
 /** Writes what a kept cluster consists of, with all that now lies in its folder; returns the file's path. */
-export async function writeKept(cluster: Omit<KeptCluster, 'made'>): Promise<string> {
+export async function writeRehearsalStateFile(cluster: Omit<KeptCluster, 'made'>): Promise<string> {
   const { folder } = cluster;
   const file = join(folder, KEPT_FILE);
   const made = (await filesBelow(folder, ownFolders(cluster))).map((path) => relative(folder, path));
@@ -98,20 +98,20 @@ interface Stopped {
  * @throws QuorateError `file-missing` or `file-invalid` when no cluster was kept there, or when it was moved;
  *   `program-failed` when a server does not end, or processes cannot be listed. Then nothing is deleted.
  */
-export async function stopKept(folder: string, run: RunProgram, standing?: string): Promise<Stopped> {
+export async function stopRunningRehearsal(folder: string, run: SubprocessRunner, standing?: string): Promise<Stopped> {
   const place = await realpath(folder).catch((error: unknown) => {
-    throw fileError(folder, error);
+    throw toFileError(folder, error);
   });
   const cluster = await readKept(place);
   const servers = listServers(cluster);
   const stopped = servers.filter((server) => findProcesses(server).length > 0).map(({ name }) => name);
   await Promise.all(servers.map(endServer));
-  for (const home of cluster.gnupgHomes) if (isMadeUpHome(home, place)) await removeHome(home, run);
+  for (const home of cluster.gnupgHomes) if (isRehearsalGnupgHome(home, place)) await removeGnupgHome(home, run);
   const own = ownFolders(cluster);
   for (const path of own) if (path.startsWith(`${place}/`)) await rm(path, { recursive: true, force: true });
   const made = new Set([KEPT_FILE, ...cluster.made]);
   const names = (await filesBelow(place, own)).map((path) => relative(place, path));
-  await removeFiles(
+  await removeFilesAndEmptyFolders(
     place,
     names.filter((name) => made.has(name)),
     standing,
@@ -120,7 +120,11 @@ export async function stopKept(folder: string, run: RunProgram, standing?: strin
 }
 
 /** Deletes files of `folder`, and then each folder that is empty and in which nobody stands, itself too. */
-export async function removeFiles(folder: string, names: readonly string[], standing?: string): Promise<void> {
+export async function removeFilesAndEmptyFolders(
+  folder: string,
+  names: readonly string[],
+  standing?: string,
+): Promise<void> {
   for (const name of names) await rm(join(folder, name), { force: true });
   await removeEmpty(await realpath(folder), standing);
 }
@@ -135,7 +139,7 @@ async function removeEmpty(folder: string, standing = ''): Promise<void> {
 
 async function readKept(folder: string): Promise<KeptCluster> {
   const file = join(folder, KEPT_FILE);
-  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), await readText(file));
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), await readTextFile(file));
   if (!parsed.success)
     throw new QuorateError('file-invalid', `${file} is not a valid state file of quorate rehearse --keep`);
   if (parsed.output.folder !== folder) {
@@ -156,7 +160,7 @@ function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
   }));
   if (postgres === undefined) return servers;
   // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
-  return [...servers, { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: markPostgres(postgres) }];
+  return [...servers, { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresMarkerArgument(postgres) }];
 }
 
 function findProcesses({ argument, folder }: KeptServer): readonly number[] {
@@ -176,10 +180,10 @@ function findProcesses({ argument, folder }: KeptServer): readonly number[] {
 async function endServer(server: KeptServer): Promise<void> {
   for (const signal of [server.stopSignal, 'SIGKILL'] as const) {
     for (const pid of findProcesses(server)) send(pid, signal);
-    const limit = Date.now() + GRACE;
+    const limit = Date.now() + STOP_TIMEOUT_MS;
     while (Date.now() < limit) {
       if (findProcesses(server).length === 0) return;
-      await sleep(POLL);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
   throw new QuorateError(

@@ -2,14 +2,14 @@ import { join } from 'node:path';
 import type { MigrateSealScript } from '../ceremony/kinds/migrate-seal/script.ts';
 import { QuorateError } from '../core/errors.ts';
 import { apiCall, writePath } from '../vault/api/commands.ts';
-import { partOf } from '../vault/responses.ts';
-import { type ClusterOptions, startCluster, type ThrowawayCluster } from './cluster.ts';
-import { openSinglePeer } from './single-peer.ts';
+import { getResponseSection } from '../vault/responses.ts';
+import { type ThrowawayClusterOptions, startThrowawayCluster, type ThrowawayCluster } from './cluster.ts';
+import { initialiseAndUnsealPeer } from './single-peer.ts';
 import { connectPeer } from '../vault/connect.ts';
 import { writeExclusive } from '../core/files/files.ts';
 
 /** A further temporary server, whose transit engine stands in for the HSM or key service of a script. */
-export interface KeyService {
+export interface TransitKeyService {
   readonly cluster: ThrowawayCluster;
   /** The stanza of a transit seal, with its token. `disabled` marks the old seal of a migration. */
   stanza(key: 'old' | 'new', disabled?: boolean): string;
@@ -19,21 +19,21 @@ export interface KeyService {
 
 const POLICY = 'path "transit/+/+" { capabilities = ["update"] }';
 
-/** @throws QuorateError as `startCluster`; then nothing runs. */
-export async function startKeyService(
-  options: Pick<ClusterOptions, 'folder' | 'binary' | 'flavour'> & { readonly signal: AbortSignal },
-): Promise<KeyService> {
-  const cluster = await startCluster({ ...options, peers: 1, audit: false });
+/** @throws QuorateError as `startThrowawayCluster`; then nothing runs. */
+export async function startTransitKeyService(
+  options: Pick<ThrowawayClusterOptions, 'folder' | 'binary' | 'flavour'> & { readonly signal: AbortSignal },
+): Promise<TransitKeyService> {
+  const cluster = await startThrowawayCluster({ ...options, peers: 1, audit: false });
   const address = cluster.peers[0]?.address ?? '';
   const peer = connectPeer({ name: 'the key service', address, ca: cluster.caFile });
   try {
-    const session = await openSinglePeer(peer, options.signal);
+    const session = await initialiseAndUnsealPeer(peer, options.signal);
     await session.write(writePath('mount', { mount_point: 'transit' }), { type: 'transit' });
     for (const key of ['old', 'new']) await session.write(`transit/keys/${key}`, {});
     await session.write(writePath('writeAclPolicy', { name: 'seal' }), { policy: POLICY });
     const created = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['seal'], period: '24h' });
     session.close();
-    const token = partOf(created, 'auth')['client_token'];
+    const token = getResponseSection(created, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the key service issued no token');
     const tokenFile = join(cluster.folder, 'seal.token');
     await writeExclusive(tokenFile, token);

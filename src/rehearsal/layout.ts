@@ -1,18 +1,18 @@
 import { mkdir, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
-import { fileError } from '../core/files/file-faults.ts';
-import { readText, replaceFile, writeExclusive } from '../core/files/files.ts';
-import { makeFolder } from '../core/files/make-folder.ts';
-import type { Flavour } from '../vault/flavour.ts';
-import { makeCertificates, type PeerCertificate } from './certificates.ts';
-import { freePorts } from './ports.ts';
+import { toFileError } from '../core/files/file-faults.ts';
+import { readTextFile, replaceFile, writeExclusive } from '../core/files/files.ts';
+import { ensurePrivateFolder } from '../core/files/make-folder.ts';
+import type { ServerProduct } from '../vault/flavour.ts';
+import { generateClusterCertificates, type PeerCertificate } from './certificates.ts';
+import { reserveFreePorts } from './ports.ts';
 
 /** Files in the folder of a temporary cluster, which also has a folder for each peer. */
 export const CA_FILE = 'ca.pem';
-export const CONFIG_FILE = 'quorate.yaml';
+export const CLUSTER_CONFIG_FILE = 'quorate.yaml';
 
-export function addressOf({ port }: PeerPlace): string {
+export function formatPeerAddress({ port }: PeerPorts): string {
   return `https://127.0.0.1:${port}`;
 }
 
@@ -20,9 +20,9 @@ export function addressOf({ port }: PeerPlace): string {
  * Makes `path`, or takes it when it is empty; its real path.
  * @throws QuorateError `file-exists` when something is in it, `file-invalid`.
  */
-export async function emptyFolder(path: string): Promise<string> {
+export async function ensureEmptyFolder(path: string): Promise<string> {
   try {
-    await makeFolder(path);
+    await ensurePrivateFolder(path);
     if ((await readdir(path)).length > 0) {
       throw new QuorateError('file-exists', `${path} is not empty`, {
         hint: 'A temporary cluster needs an empty folder, because the folder is deleted with it.',
@@ -30,13 +30,13 @@ export async function emptyFolder(path: string): Promise<string> {
     }
     return await realpath(path);
   } catch (error) {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
 }
 
 /** Writes certificates and makes the peers' folders: what does not depend on the ports. */
-export async function layOut(folder: string, names: readonly string[]): Promise<void> {
-  const certificates = await makeCertificates(names);
+export async function createPeerFolders(folder: string, names: readonly string[]): Promise<void> {
+  const certificates = await generateClusterCertificates(names);
   try {
     await writeExclusive(join(folder, CA_FILE), certificates.ca);
     await Promise.all(
@@ -56,9 +56,12 @@ async function writeCertificate(folder: string, { certificate, key }: PeerCertif
   await key.expose((bytes) => writeExclusive(join(folder, PEER_FILES.key), bytes));
 }
 
-/** Ports for the peers; those of `ports` are taken as they are. Throws as `freePorts`. */
-export async function choosePlaces(names: readonly string[], ports?: readonly number[]): Promise<readonly PeerPlace[]> {
-  const free = await freePorts(2 * names.length);
+/** Ports for the peers; those of `ports` are taken as they are. Throws as `reserveFreePorts`. */
+export async function allocatePeerPorts(
+  names: readonly string[],
+  ports?: readonly number[],
+): Promise<readonly PeerPorts[]> {
+  const free = await reserveFreePorts(2 * names.length);
   return names.map((name, index) => ({
     name,
     port: ports?.[index] ?? (free[2 * index] as number),
@@ -67,9 +70,9 @@ export async function choosePlaces(names: readonly string[], ports?: readonly nu
 }
 
 /** Writes the servers' configurations, and a quorate.yaml that names the cluster. */
-export async function configure(
+export async function writeClusterConfigs(
   folder: string,
-  places: readonly PeerPlace[],
+  places: readonly PeerPorts[],
   settings: ServerConfigOptions,
 ): Promise<void> {
   await Promise.all(
@@ -77,28 +80,33 @@ export async function configure(
       replaceFile(join(folder, place.name, PEER_FILES.config), serverConfig(place, places, settings)),
     ),
   );
-  const peers = places.map((place) => `      - { name: ${place.name}, address: '${addressOf(place)}' }\n`).join('');
+  const peers = places
+    .map((place) => `      - { name: ${place.name}, address: '${formatPeerAddress(place)}' }\n`)
+    .join('');
   const text = `# A temporary cluster on this machine.\nclusters:\n  rehearsal:\n    ca: ${CA_FILE}\n    peers:\n${peers}`;
-  await replaceFile(join(folder, CONFIG_FILE), text);
+  await replaceFile(join(folder, CLUSTER_CONFIG_FILE), text);
 }
 
 /** A `seal` stanza as rehearsals write it, which has no block in it. */
-export const SEAL_STANZA = /^seal "[^]*?^\}/gm;
+export const SEAL_STANZA_PATTERN = /^seal "[^]*?^\}/gm;
 
 /** Puts these seal stanzas, and no others, into the configuration of the peer in `folder`. */
-export async function replaceSeal(folder: string, stanzas: string): Promise<void> {
+export async function replaceSealStanzas(folder: string, stanzas: string): Promise<void> {
   const file = join(folder, PEER_FILES.config);
-  await replaceFile(file, `${(await readText(file)).replaceAll(SEAL_STANZA, '').trimEnd()}\n\n${stanzas}\n`);
+  await replaceFile(
+    file,
+    `${(await readTextFile(file)).replaceAll(SEAL_STANZA_PATTERN, '').trimEnd()}\n\n${stanzas}\n`,
+  );
 }
 
-export interface PeerPlace {
+export interface PeerPorts {
   readonly name: string;
   readonly port: number;
   readonly clusterPort: number;
 }
 
 interface ServerConfigOptions {
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   /** An audit device from the start (OpenBao; HashiCorp Vault takes audit devices by API only). */
   readonly audit: boolean;
   /** HCL put at the top level (`extra`, `seal`), and inside the listener stanza (`listener`). */
@@ -132,7 +140,7 @@ const FAST_AUTOPILOT = `  autopilot_reconcile_interval = "200ms"
  * The configuration of one peer. Paths are relative to the peer's folder, so that the audit stanza is the same text on
  * all peers: OpenBao's standbys refuse to serve when theirs differs from the active node's (observed on 2.7.2).
  */
-function serverConfig(own: PeerPlace, all: readonly PeerPlace[], options: ServerConfigOptions): string {
+function serverConfig(own: PeerPorts, all: readonly PeerPorts[], options: ServerConfigOptions): string {
   const others = all.filter((peer) => peer.name !== own.name);
   return `cluster_name = "rehearsal"
 api_addr = "https://127.0.0.1:${own.port}"
@@ -158,7 +166,7 @@ ${options.extra}
 `;
 }
 
-function retryJoin(peer: PeerPlace): string {
+function retryJoin(peer: PeerPorts): string {
   return `  retry_join {
     leader_api_addr = "https://127.0.0.1:${peer.port}"
     leader_ca_cert_file = "../ca.pem"

@@ -1,13 +1,17 @@
-import type { People, ServerTask } from '../ceremony/people.ts';
+import type { ParticipantInteraction, OperatorTask } from '../ceremony/people.ts';
 import { QuorateError } from '../core/errors.ts';
 import type { ThrowawayCluster } from './cluster.ts';
-import { replaceSeal } from './layout.ts';
+import { replaceSealStanzas } from './layout.ts';
 
 /** The seal stanzas of a migration, as they belong into a server's configuration. */
-export type MigrationStanzas = (seals: 'both' | 'new') => string;
+export type SealMigrationStanzas = (seals: 'both' | 'new') => string;
 
 /** `people`, for whom the rehearsal does to the temporary servers what an operator would do to the real ones. */
-export function withOperator(people: People, cluster: ThrowawayCluster, stanzas?: MigrationStanzas): People {
+export function withSimulatedOperator(
+  people: ParticipantInteraction,
+  cluster: ThrowawayCluster,
+  stanzas?: SealMigrationStanzas,
+): ParticipantInteraction {
   return {
     ...people,
     async act(step) {
@@ -20,7 +24,7 @@ export function withOperator(people: People, cluster: ThrowawayCluster, stanzas?
   };
 }
 
-async function perform(task: ServerTask, cluster: ThrowawayCluster, stanzas?: MigrationStanzas): Promise<void> {
+async function perform(task: OperatorTask, cluster: ThrowawayCluster, stanzas?: SealMigrationStanzas): Promise<void> {
   if (task.action === 'set-data-aside') {
     await cluster.stop('SIGTERM');
     await Promise.all(cluster.peers.map((_, index) => cluster.wipe(index)));
@@ -32,6 +36,6 @@ async function perform(task: ServerTask, cluster: ThrowawayCluster, stanzas?: Mi
   await cluster.kill(index, 'SIGTERM');
   if (task.action === 'stop') return;
   if (task.action === 'start-empty') await cluster.wipe(index);
-  if (task.action === 'change-seal') await replaceSeal(peer.folder, stanzas?.(task.seals) ?? '');
+  if (task.action === 'change-seal') await replaceSealStanzas(peer.folder, stanzas?.(task.seals) ?? '');
   await cluster.start(index);
 }

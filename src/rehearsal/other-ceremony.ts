@@ -1,33 +1,33 @@
 import { dirname } from 'node:path';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
-import { type MigrateSealScript, SHAMIR } from '../ceremony/kinds/migrate-seal/script.ts';
-import { withActive } from '../ceremony/leadership.ts';
-import { waitUntilApplied } from '../ceremony/rotation/applied.ts';
-import { votersHealthy } from '../ceremony/rotation/voters.ts';
+import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
+import { withActivePeerSession } from '../ceremony/leadership.ts';
+import { waitForRaftReplication } from '../ceremony/rotation/applied.ts';
+import { checkRaftVoters } from '../ceremony/rotation/voters.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
 import { saveSnapshot } from '../ceremony/snapshot/save.ts';
 import type { CommonScript } from '../ceremony/script.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer } from '../vault/peer.ts';
 import type { ThrowawayCluster } from './cluster.ts';
-import type { MadeUpCustodian } from './custodians.ts';
-import type { KeyService } from './key-service.ts';
-import type { MigrationStanzas } from './operator.ts';
-import { addedScriptText, ceremonyScriptText, REHEARSAL_CLUSTER, restoresInPlace } from './script.ts';
-import { restartAll } from './seal.ts';
-import type { Stage } from './stage.ts';
+import type { SimulatedCustodian } from './custodians.ts';
+import type { TransitKeyService } from './key-service.ts';
+import type { SealMigrationStanzas } from './operator.ts';
+import { renderAuxiliaryScript, renderRehearsalCeremonyScript, REHEARSAL_CLUSTER, restoresInPlace } from './script.ts';
+import { restartAllPeers } from './seal.ts';
+import type { RehearsalRunner } from './stage.ts';
 
 const VOTERS_TIMEOUT_MS = 120_000;
 
 /** A temporary cluster right after its init. */
-export interface Initialised {
-  readonly stage: Stage;
+export interface InitialisedRehearsalCluster {
+  readonly stage: RehearsalRunner;
   readonly init: InitScript;
   readonly cluster: ThrowawayCluster;
   readonly peers: readonly Peer[];
-  readonly everybody: readonly MadeUpCustodian[];
+  readonly everybody: readonly SimulatedCustodian[];
   readonly hasAutoUnseal: boolean;
-  readonly keyService: KeyService | undefined;
+  readonly keyService: TransitKeyService | undefined;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -36,20 +36,25 @@ export interface Initialised {
  * Brings the cluster into the state that a script of another kind than init starts from, and runs the script.
  * @returns the folder of its record. @throws QuorateError as ceremonies do.
  */
-export async function rehearseCeremony(script: CommonScript, initialised: Initialised): Promise<string> {
+export async function rehearseCeremony(
+  script: CommonScript,
+  initialised: InitialisedRehearsalCluster,
+): Promise<string> {
   const { stage, cluster, peers, everybody, keyService, say, signal } = initialised;
   const run = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   say('Waiting until all peers are Raft voters');
   // The ceremony's own preflight reports a cluster that is still not healthy then.
-  await withActive(run, (session) => votersHealthy(run, session, VOTERS_TIMEOUT_MS));
-  const failedRotation = script.ceremony === 'recover' ? await breakRotationOff(initialised) : undefined;
+  await withActivePeerSession(run, (session) => checkRaftVoters(run, session, VOTERS_TIMEOUT_MS));
+  const failedRotation = script.ceremony === 'recover' ? await simulateFailedRotation(initialised) : undefined;
   if (script.ceremony === 'unseal') {
-    await waitUntilApplied(run, true);
+    await waitForRaftReplication(run, true);
     say('Restarting every peer, which seals it');
-    await restartAll(cluster);
+    await restartAllPeers(cluster);
   }
-  const savedSnapshot = script.ceremony.endsWith('-snapshot') ? await saveStandIn(script, initialised) : undefined;
-  let stanzas: MigrationStanzas | undefined;
+  const savedSnapshot = script.ceremony.endsWith('-snapshot')
+    ? await saveRehearsalSnapshot(script, initialised)
+    : undefined;
+  let stanzas: SealMigrationStanzas | undefined;
   if (script.ceremony === 'migrate-seal' && keyService !== undefined) {
     say("Using a transit seal in place of each of the script's auto-unseal seals: your seal stanzas are not tested");
     stanzas = migrationStanzas(script as MigrateSealScript, keyService);
@@ -58,7 +63,7 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
   if (first !== undefined) say(`The simulated custodians' encrypted shares are in ${dirname(first.shareFile)}`);
   say(`Your script (${script.ceremony}): ${script.title}`);
   return stage.perform(
-    ceremonyScriptText(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }),
+    renderRehearsalCeremonyScript(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }),
     {
       stanzas,
     },
@@ -66,7 +71,10 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
 }
 
 /** Saves a snapshot in place of the script's. A restore into an empty peer then finds all servers stopped. */
-async function saveStandIn(script: CommonScript, { stage, cluster, peers, say, signal }: Initialised): Promise<string> {
+async function saveRehearsalSnapshot(
+  script: CommonScript,
+  { stage, cluster, peers, say, signal }: InitialisedRehearsalCluster,
+): Promise<string> {
   say("Using a snapshot of the temporary cluster in place of the script's file");
   const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
@@ -77,20 +85,27 @@ async function saveStandIn(script: CommonScript, { stage, cluster, peers, say, s
   return path;
 }
 
-function migrationStanzas({ from, to }: MigrateSealScript, keyService: KeyService): MigrationStanzas {
+function migrationStanzas({ from, to }: MigrateSealScript, keyService: TransitKeyService): SealMigrationStanzas {
   return (seals) =>
     [
-      to === SHAMIR ? '' : keyService.stanza('new'),
-      from === SHAMIR || seals === 'new' ? '' : keyService.stanza('old', true),
+      to === SHAMIR_SEAL_TYPE ? '' : keyService.stanza('new'),
+      from === SHAMIR_SEAL_TYPE || seals === 'new' ? '' : keyService.stanza('old', true),
     ].join('\n');
 }
 
 /** Leaves what a recovery starts from: the record of a rotation that took its snapshot, and no peer that runs. */
-async function breakRotationOff({ stage, init, cluster, everybody, hasAutoUnseal, say }: Initialised): Promise<string> {
+async function simulateFailedRotation({
+  stage,
+  init,
+  cluster,
+  everybody,
+  hasAutoUnseal,
+  say,
+}: InitialisedRehearsalCluster): Promise<string> {
   const { shares, threshold, custodians } = init;
   const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
   say('Simulating a rotation that fails after its snapshot, to recover from');
-  const text = addedScriptText(init, everybody, {
+  const text = renderAuxiliaryScript(init, everybody, {
     ceremony,
     title: 'A rotation that fails',
     shares,

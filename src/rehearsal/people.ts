@@ -1,35 +1,35 @@
-import { readBounded } from '../core/files/files.ts';
+import { readFileWithLimit } from '../core/files/files.ts';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import type { Gpg } from '../core/programs/gpg.ts';
-import { asksForObjections } from '../ceremony/acts.ts';
-import type { IssuedShare, People, ShareProof, ShareRequest } from '../ceremony/people.ts';
+import type { GpgCli } from '../core/programs/gpg.ts';
+import { isObjectionField } from '../ceremony/acts.ts';
+import type { IssuedShare, ParticipantInteraction, ShareProof, ShareRequest } from '../ceremony/people.ts';
 import { fingerprintShare, parseShare } from '../ceremony/share.ts';
-import { type MadeUpCustodian, personNamed } from './custodians.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from './custodians.ts';
 
 /** A custodian, and the file with their encrypted share. */
-export interface Holder {
+export interface ShareHolder {
   readonly name: string;
   readonly shareFile: string;
 }
 
 interface MadeUpPeopleOptions {
   /** Everybody with a key: custodians, and whoever the root token is encrypted to. */
-  readonly everybody: readonly MadeUpCustodian[];
+  readonly everybody: readonly SimulatedCustodian[];
   /** The custodians who answer this request, in their order. */
-  readonly givers: (request: ShareRequest) => readonly Holder[];
-  readonly gpg: Gpg;
+  readonly givers: (request: ShareRequest) => readonly ShareHolder[];
+  readonly gpg: GpgCli;
   readonly say: (line: string) => void;
-  readonly progress: People['progress'];
+  readonly progress: ParticipantInteraction['progress'];
   readonly signal: AbortSignal;
 }
 
 /** The people of a rehearsal: each decrypts with their own GnuPG home, and agrees to what they are asked. */
-export function madeUpPeople(options: MadeUpPeopleOptions): People {
+export function createSimulatedParticipants(options: MadeUpPeopleOptions): ParticipantInteraction {
   const { gpg, signal } = options;
 
   const decrypt = (name: string, message: Uint8Array): Promise<Secret> =>
-    gpg.decrypt(message, { home: personNamed(options.everybody, name).gnupgHome, signal });
+    gpg.decrypt(message, { home: getSimulatedCustodian(options.everybody, name).gnupgHome, signal });
 
   return {
     say: options.say,
@@ -37,7 +37,7 @@ export function madeUpPeople(options: MadeUpPeopleOptions): People {
     async nextShare(request) {
       const giver = options.givers(request).find(({ name }) => !request.present.includes(name));
       if (giver === undefined) return null;
-      return { text: await decrypt(giver.name, await readBounded(giver.shareFile)), who: giver.name };
+      return { text: await decrypt(giver.name, await readFileWithLimit(giver.shareFile)), who: giver.name };
     },
     refused: (error) => Promise.reject(error),
     async prove({ holder, ciphertext, single }: IssuedShare): Promise<ShareProof> {
@@ -62,7 +62,7 @@ export function madeUpPeople(options: MadeUpPeopleOptions): People {
     password: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),
     act: ({ fields }) =>
       Promise.resolve(
-        Object.fromEntries(fields.map((field) => [field, asksForObjections(field) ? 'none' : 'rehearsed'])),
+        Object.fromEntries(fields.map((field) => [field, isObjectionField(field) ? 'none' : 'rehearsed'])),
       ),
     acceptException: () => Promise.resolve(false),
     foreignProgress: () => Promise.resolve('reset'),

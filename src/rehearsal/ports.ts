@@ -7,7 +7,7 @@ import { QuorateError } from '../core/errors.ts';
 // Below the range from which Linux takes ports for outgoing connections (32768 up), so that a port that is free
 // while its server restarts is not taken by a client in between.
 const [LOWEST, HIGHEST] = [20_000, 32_000];
-const TRIES = 500;
+const MAX_PORT_ATTEMPTS = 500;
 
 const reservations: Socket[] = [];
 
@@ -16,10 +16,10 @@ const reservations: Socket[] = [];
  * `cluster_address` for a listener takes the next port for it. Programs other than quorate can still take them.
  * @throws QuorateError `program-failed` when there seem to be none.
  */
-export async function freePorts(count: number): Promise<readonly number[]> {
+export async function reserveFreePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let tries = 0; ports.length < count; tries += 1) {
-    if (tries >= TRIES) throw new QuorateError('program-failed', 'found no free ports on 127.0.0.1');
+    if (tries >= MAX_PORT_ATTEMPTS) throw new QuorateError('program-failed', 'found no free ports on 127.0.0.1');
     const port = randomInt(LOWEST, HIGHEST) & ~1;
     if ((await reservePort(port)) && (await isFree(port)) && (await isFree(port + 1))) ports.push(port);
   }
@@ -27,7 +27,7 @@ export async function freePorts(count: number): Promise<readonly number[]> {
 }
 
 /**
- * Keeps `freePorts` of every process away from a port, until this process exits. A server binds its cluster port only
+ * Keeps `reserveFreePorts` of every process away from a port, until this process exits. A server binds its cluster port only
  * when it is unsealed, and frees all its ports during a restart, so a free TCP port may well be in use. The UDP port of
  * the same number serves as the lock.
  * @returns false if the port is reserved already.

@@ -1,44 +1,49 @@
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { remainingLogin } from '../ceremony/kinds/init/login.ts';
+import { buildCeremonyAuthSettings } from '../ceremony/kinds/init/login.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
-import { electedPeer, unsealedFollower } from '../ceremony/leadership.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../ceremony/leadership.ts';
 import { REPORT_FILE } from '../ceremony/record/folder.ts';
 import { ROSTER_FILE } from '../ceremony/roster/keep.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
-import { fileNameOf } from '../ceremony/script.ts';
-import { defined } from '../core/defined.ts';
+import { slugifyPersonName } from '../ceremony/script.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { renderYaml } from '../core/documents/document.ts';
-import { fileError } from '../core/files/file-faults.ts';
-import { readBounded, readText, replaceFile, writeExclusive } from '../core/files/files.ts';
-import { makeFolder } from '../core/files/make-folder.ts';
-import { type Flavour, FLAVOUR_NAMES } from '../vault/flavour.ts';
+import { toFileError } from '../core/files/file-faults.ts';
+import { readFileWithLimit, readTextFile, replaceFile, writeExclusive } from '../core/files/files.ts';
+import { ensurePrivateFolder } from '../core/files/make-folder.ts';
+import { type ServerProduct, SERVER_PRODUCT_NAMES } from '../vault/flavour.ts';
 import type { Peer } from '../vault/peer.ts';
-import { type Agenda, namesOf } from './agenda.ts';
-import { startCluster, type ThrowawayCluster } from './cluster.ts';
-import { createCustodians, type MadeUpCustodian, type MadeUpCustodians, personNamed } from './custodians.ts';
-import { type KeyService, startKeyService } from './key-service.ts';
-import { CONFIG_FILE } from './layout.ts';
+import { type RehearsalPlan, listParticipantNames } from './agenda.ts';
+import { startThrowawayCluster, type ThrowawayCluster } from './cluster.ts';
+import {
+  createSimulatedCustodians,
+  type SimulatedCustodian,
+  type SimulatedCustodians,
+  getSimulatedCustodian,
+} from './custodians.ts';
+import { type TransitKeyService, startTransitKeyService } from './key-service.ts';
+import { CLUSTER_CONFIG_FILE } from './layout.ts';
 import { rehearseCeremony } from './other-ceremony.ts';
-import { addedScriptText, initScriptText } from './script.ts';
-import { type MadeUpSeal, openBySeal, restartAll } from './seal.ts';
-import type { ServerChoice } from './server-choice.ts';
-import { signAndVerify } from './signing.ts';
-import { SECRET_ID_FILE, Stage, type StageOptions } from './stage.ts';
+import { renderAuxiliaryScript, renderRehearsalInitScript } from './script.ts';
+import { type SoftHsmSeal, rehearseAutoUnseal, restartAllPeers } from './seal.ts';
+import type { ServerBinary } from './server-choice.ts';
+import { signAndVerifyRecords } from './signing.ts';
+import { SECRET_ID_FILE, RehearsalRunner, type RehearsalRunnerOptions } from './stage.ts';
 
-interface RehearsalOptions extends StageOptions {
-  readonly agenda: Agenda;
-  readonly server: ServerChoice;
+interface RehearsalOptions extends RehearsalRunnerOptions {
+  readonly agenda: RehearsalPlan;
+  readonly server: ServerBinary;
   /** Peers as the config file of the temporary cluster describes them. */
   readonly connect: (configFile: string) => Promise<readonly Peer[]>;
   readonly keep: boolean;
   /** The seal that the cluster starts with. A function makes a seal by made-up HSMs in a folder. */
-  readonly seal: 'shamir' | 'transit' | ((folder: string) => Promise<MadeUpSeal>);
+  readonly seal: 'shamir' | 'transit' | ((folder: string) => Promise<SoftHsmSeal>);
 }
 
-export interface Rehearsal {
+export interface RehearsalResult {
   readonly directory: string;
-  readonly server: Flavour;
+  readonly server: ServerProduct;
   readonly peers: readonly { readonly address: string; readonly caFile: string }[];
   /** These four are of the shares that are valid in the end. */
   readonly shares: number;
@@ -59,8 +64,8 @@ export interface Rehearsal {
 
 /** The stand-ins for an HSM or a key service that a rehearsal has. */
 interface Seals {
-  hsm?: MadeUpSeal;
-  keyService?: KeyService;
+  hsm?: SoftHsmSeal;
+  keyService?: TransitKeyService;
 }
 
 /**
@@ -68,31 +73,31 @@ interface Seals {
  * script of another kind is preceded by an init. Whatever happens, no server and no agent is left, unless it is to be kept.
  * @throws QuorateError as ceremonies do.
  */
-export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
+export async function rehearse(options: RehearsalOptions): Promise<RehearsalResult> {
   const { directory, agenda, server, seal, signal, programs, say } = options;
-  say(`Starting three peers of ${FLAVOUR_NAMES[server.flavour]} in ${directory}`);
+  say(`Starting three peers of ${SERVER_PRODUCT_NAMES[server.flavour]} in ${directory}`);
   const seals: Seals = {};
   const prepare = async (folder: string): Promise<{ readonly seal?: string }> => {
     if (typeof seal === 'function') return (seals.hsm = await seal(join(folder, 'hsm')));
     if (seal === 'shamir' && agenda.ceremony?.ceremony !== 'migrate-seal') return {};
-    seals.keyService = await startKeyService({ ...server, folder: join(folder, 'key-service'), signal });
+    seals.keyService = await startTransitKeyService({ ...server, folder: join(folder, 'key-service'), signal });
     return seal === 'transit' ? { seal: seals.keyService.stanza('old') } : {};
   };
   let cluster: ThrowawayCluster | undefined;
-  let made: MadeUpCustodians | undefined;
+  let made: SimulatedCustodians | undefined;
   let kept = false;
   try {
     const restores =
       server.flavour === 'vault' && ['recover', 'restore-snapshot'].includes(agenda.ceremony?.ceremony ?? '');
-    cluster = await startCluster({ ...server, folder: directory, signal, prepare, restores });
+    cluster = await startThrowawayCluster({ ...server, folder: directory, signal, prepare, restores });
     const folder = join(directory, 'people');
-    made = await createCustodians({ folder, names: namesOf(agenda), run: programs.run, signal });
-    const rehearsal = await live(options, cluster, made.people, seals);
+    made = await createSimulatedCustodians({ folder, names: listParticipantNames(agenda), run: programs.run, signal });
+    const rehearsal = await runOnCluster(options, cluster, made.people, seals);
     if (!options.keep) return rehearsal;
     await preparePractice(rehearsal, agenda.init['ceremony-login']);
     await copyPublicKeys(directory, made.people);
     await made.keep();
-    await cluster.keep({ gnupgHomes: made.gnupgHomes, ...defined({ beside: seals.keyService?.cluster }) });
+    await cluster.keep({ gnupgHomes: made.gnupgHomes, ...omitUndefined({ beside: seals.keyService?.cluster }) });
     kept = true;
     return { ...rehearsal, kept };
   } finally {
@@ -103,23 +108,23 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   }
 }
 
-async function live(
+async function runOnCluster(
   options: RehearsalOptions,
   cluster: ThrowawayCluster,
-  everybody: readonly MadeUpCustodian[],
+  everybody: readonly SimulatedCustodian[],
   { hsm, keyService }: Seals,
-): Promise<Rehearsal> {
+): Promise<RehearsalResult> {
   const { directory, agenda, server, programs, say, signal } = options;
   const { init, ceremony, namespace } = agenda;
   const hasAutoUnseal = options.seal !== 'shamir';
   const peers = await options.connect(cluster.configFile);
-  const stage = new Stage(options, cluster, peers, everybody);
+  const stage = new RehearsalRunner(options, cluster, peers, everybody);
   try {
     if (namespace !== undefined)
       say(`The script is for the namespace ${namespace}, and is rehearsed in the root namespace`);
     say(ceremony === undefined ? `Init: ${init.title}` : 'Initialising the temporary cluster');
     const secretIdFile = join(directory, SECRET_ID_FILE);
-    const initText = initScriptText(agenda, everybody, { flavour: server.flavour, secretIdFile });
+    const initText = renderRehearsalInitScript(agenda, everybody, { flavour: server.flavour, secretIdFile });
     const initRecord = await stage.perform(initText, { isPreparation: ceremony !== undefined });
     let record = initRecord;
     let unsealRecord: string | undefined;
@@ -127,16 +132,16 @@ async function live(
       const initialised = { stage, init, cluster, peers, everybody, hasAutoUnseal, keyService, say, signal };
       record = await rehearseCeremony(ceremony, initialised);
     } else if (hasAutoUnseal) {
-      await openBySeal(options, cluster, peers, hsm);
+      await rehearseAutoUnseal(options, cluster, peers, hsm);
     } else {
       say('Restarting every peer, which seals it');
-      await restartAll(cluster);
+      await restartAllPeers(cluster);
       say('Unseal');
       const unseal = { ceremony: 'unseal', title: 'Unseal after the restart of every peer' };
-      unsealRecord = await stage.perform(addedScriptText(init, everybody, unseal));
+      unsealRecord = await stage.perform(renderAuxiliaryScript(init, everybody, unseal));
     }
     // The next command on a kept cluster needs an active node, and the election follows the unseal.
-    if (options.keep) await electedPeer({ cluster: { name: 'rehearsal', peers }, signal }, unsealedFollower);
+    if (options.keep) await waitForActivePeer({ cluster: { name: 'rehearsal', peers }, signal }, hasUnsealedStandby);
     say("Signing the record with every participant's key, and verifying it");
     const allowedSigners = join(directory, 'allowed_signers');
     const signing = { everybody, allowedSigners, sshKeygen: programs.sshKeygen, signal };
@@ -146,13 +151,16 @@ async function live(
       peers: cluster.peers.map(({ address }) => ({ address, caFile: cluster.caFile })),
       shares: stage.holders.length,
       threshold: (await loadRoster(stage.roster)).threshold,
-      custodians: stage.holders.map((one) => ({ ...one, gnupgHome: personNamed(everybody, one.name).gnupgHome })),
+      custodians: stage.holders.map((one) => ({
+        ...one,
+        gnupgHome: getSimulatedCustodian(everybody, one.name).gnupgHome,
+      })),
       roster: stage.roster,
       ceremony: ceremony?.ceremony ?? init.ceremony,
       record,
       report: join(record, REPORT_FILE),
-      ...defined({ initRecord: record === initRecord ? undefined : initRecord, unsealRecord }),
-      verified: await signAndVerify([...new Set([initRecord, record])], signing),
+      ...omitUndefined({ initRecord: record === initRecord ? undefined : initRecord, unsealRecord }),
+      verified: await signAndVerifyRecords([...new Set([initRecord, record])], signing),
       kept: false,
     };
   } finally {
@@ -166,25 +174,25 @@ async function live(
  * @throws QuorateError `file-missing`, `file-invalid`.
  */
 async function preparePractice(
-  { directory, roster, record, initRecord = record }: Rehearsal,
+  { directory, roster, record, initRecord = record }: RehearsalResult,
   login: InitScript['ceremony-login'],
 ): Promise<void> {
   const copy = join(directory, ROSTER_FILE);
   await copyFile(roster, copy).catch((error: unknown) => {
-    throw fileError(copy, error);
+    throw toFileError(copy, error);
   });
-  const auth = login === undefined ? undefined : await remainingLogin(login, initRecord, SECRET_ID_FILE);
-  const more = renderYaml({ roster: ROSTER_FILE, ...defined({ auth }) });
-  const config = join(directory, CONFIG_FILE);
+  const auth = login === undefined ? undefined : await buildCeremonyAuthSettings(login, initRecord, SECRET_ID_FILE);
+  const more = renderYaml({ roster: ROSTER_FILE, ...omitUndefined({ auth }) });
+  const config = join(directory, CLUSTER_CONFIG_FILE);
   // The cluster is the last thing in the file that was written for it.
-  await replaceFile(config, `${await readText(config)}${more.replaceAll(/^(?=.)/gm, '    ')}`);
+  await replaceFile(config, `${await readTextFile(config)}${more.replaceAll(/^(?=.)/gm, '    ')}`);
 }
 
 /** Puts the OpenPGP public keys where a ceremony with remote custodians looks for them. */
-async function copyPublicKeys(directory: string, people: readonly MadeUpCustodian[]): Promise<void> {
+async function copyPublicKeys(directory: string, people: readonly SimulatedCustodian[]): Promise<void> {
   const folder = join(directory, 'keys');
-  await makeFolder(folder);
+  await ensurePrivateFolder(folder);
   for (const { name, pgpFile } of people) {
-    await writeExclusive(join(folder, `${fileNameOf(name)}.asc`), await readBounded(pgpFile));
+    await writeExclusive(join(folder, `${slugifyPersonName(name)}.asc`), await readFileWithLimit(pgpFile));
   }
 }

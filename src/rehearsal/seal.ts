@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../core/errors.ts';
 import { writeExclusive } from '../core/files/files.ts';
-import type { OpenPkcs11, RemoteLibrary } from '../hsm/pkcs11/remote.ts';
+import type { OpenPkcs11, IsolatedPkcs11Library } from '../hsm/pkcs11/remote.ts';
 import { Secret } from '../core/secret.ts';
-import { waitUntilApplied } from '../ceremony/rotation/applied.ts';
+import { waitForRaftReplication } from '../ceremony/rotation/applied.ts';
 import type { Peer } from '../vault/peer.ts';
 import type { ThrowawayCluster } from './cluster.ts';
 import { REHEARSAL_CLUSTER } from './script.ts';
-import { PEER_FILES, SEAL_STANZA } from './layout.ts';
+import { PEER_FILES, SEAL_STANZA_PATTERN } from './layout.ts';
 
 const KEY_LABEL = 'seal';
 
@@ -23,7 +23,7 @@ interface SealParts {
 }
 
 /** Made-up HSMs and what the servers need to use them. */
-export interface MadeUpSeal {
+export interface SoftHsmSeal {
   /** HCL. */
   readonly seal: string;
   readonly environment: Readonly<Record<string, string>>;
@@ -39,9 +39,13 @@ export interface MadeUpSeal {
 /**
  * SoftHSM tokens in `folder`, each with an AES key and a random PIN in a file beside it, and the configuration of a
  * seal by them: one token, or any two of three.
- * @throws QuorateError as `openRemote` and `SealParts.install` do.
+ * @throws QuorateError as `openIsolatedPkcs11Library` and `SealParts.install` do.
  */
-export async function makeSeal(kind: 'pkcs11' | '2-of-3', folder: string, parts: SealParts): Promise<MadeUpSeal> {
+export async function createSoftHsmSeal(
+  kind: 'pkcs11' | '2-of-3',
+  folder: string,
+  parts: SealParts,
+): Promise<SoftHsmSeal> {
   const [tokens, away, plugins] = [join(folder, 'tokens'), join(folder, 'away'), join(folder, 'plugins')];
   for (const one of [folder, tokens, away]) await mkdir(one, { mode: 0o700 });
   await mkdir(plugins, { mode: 0o755 });
@@ -100,7 +104,7 @@ export async function makeSeal(kind: 'pkcs11' | '2-of-3', folder: string, parts:
   };
 }
 
-async function makeToken(library: RemoteLibrary, label: string, file: string): Promise<void> {
+async function makeToken(library: IsolatedPkcs11Library, label: string, file: string): Promise<void> {
   const free = (await library.tokens()).find(({ flags }) => !flags.initialised);
   if (free === undefined) throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new token');
   const digits = (): string => Array.from({ length: 12 }, () => randomInt(10).toString()).join('');
@@ -122,10 +126,10 @@ async function makeToken(library: RemoteLibrary, label: string, file: string): P
 const pinFile = (folder: string, label: string): string => join(folder, `${label}.pin`);
 
 /** ms; most take seconds. */
-const OPEN_LIMIT = 180_000;
+const AUTO_UNSEAL_TIMEOUT_MS = 180_000;
 
 /** What is said, and what ends it. */
-interface Talk {
+interface ProgressContext {
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -135,24 +139,24 @@ interface Talk {
  * it happens: one breaks, one is replaced permanently, and too few are left until one comes back.
  * @throws QuorateError `sealed` when a peer does not open within three minutes, or opens with too few tokens; `cancelled`.
  */
-export async function openBySeal(
-  talk: Talk,
+export async function rehearseAutoUnseal(
+  talk: ProgressContext,
   cluster: ThrowawayCluster,
   peers: readonly Peer[],
-  seal: MadeUpSeal | undefined,
+  seal: SoftHsmSeal | undefined,
 ): Promise<void> {
   const { say, signal } = talk;
   const [first, second, last] = seal?.labels ?? [];
   if (seal === undefined || first === undefined || second === undefined || last === undefined) {
     say(`Restarting every peer: the ${seal === undefined ? 'key service' : 'HSM'} unseals them, without key shares`);
-    await restartAll(cluster);
-    await allOpen(peers, signal);
+    await restartAllPeers(cluster);
+    await waitUntilAllUnsealed(peers, signal);
     return;
   }
   say(`Restarting every peer without ${last}: the other two tokens unseal them, without key shares`);
   await seal.takeAway(last);
-  await restartAll(cluster);
-  await allOpen(peers, signal);
+  await restartAllPeers(cluster);
+  await waitUntilAllUnsealed(peers, signal);
 
   const fresh = 'hsm-d';
   say(`Replacing ${last}, which is permanently lost, by ${fresh} in every configuration`);
@@ -166,15 +170,15 @@ export async function openBySeal(
       (await readFile(file, 'utf8')).replace(from, () => to),
     );
   const before = await logsOf(cluster);
-  await restartAll(cluster);
-  await allOpen(peers, signal);
+  await restartAllPeers(cluster);
+  await waitUntilAllUnsealed(peers, signal);
   await reencrypted(talk, cluster, peers, before);
 
   say(`Restarting every peer with only ${fresh}: one token is not enough, so they stay sealed`);
   await seal.takeAway(first);
   await seal.takeAway(second);
   const known = await logsOf(cluster);
-  await restartAll(cluster);
+  await restartAllPeers(cluster);
   await until('the peers to report missing tokens', signal, async () =>
     (await logsOf(cluster)).every((log, index) => log.slice(known[index]?.length).includes('decryption needs 2 of 3')),
   );
@@ -185,26 +189,26 @@ export async function openBySeal(
   }
   say(`${second} is back: together with ${fresh} it unseals the peers, without a restart`);
   await seal.putBack(second);
-  await allOpen(peers, signal);
+  await waitUntilAllUnsealed(peers, signal);
   await seal.putBack(first);
   say('All tokens are back: restarting every peer, so that the servers encrypt with each of them again');
-  await restartAll(cluster);
-  await allOpen(peers, signal);
+  await restartAllPeers(cluster);
+  await waitUntilAllUnsealed(peers, signal);
 }
 
-export async function restartAll(cluster: ThrowawayCluster): Promise<void> {
+export async function restartAllPeers(cluster: ThrowawayCluster): Promise<void> {
   await cluster.stop('SIGTERM');
   await Promise.all(cluster.peers.map((_, index) => cluster.start(index)));
 }
 
-const sealOf = (configuration: string): string => configuration.match(SEAL_STANZA)?.[0] ?? '';
+const sealOf = (configuration: string): string => configuration.match(SEAL_STANZA_PATTERN)?.[0] ?? '';
 
 const logsOf = (cluster: ThrowawayCluster): Promise<string[]> =>
   Promise.all(cluster.peers.map(({ folder }) => readFile(join(folder, PEER_FILES.log), 'utf8')));
 
 /** Waits until the leader has re-encrypted what is stored, and the others have that too. */
 async function reencrypted(
-  { signal }: Talk,
+  { signal }: ProgressContext,
   cluster: ThrowawayCluster,
   peers: readonly Peer[],
   before: readonly string[],
@@ -215,10 +219,10 @@ async function reencrypted(
     ),
   );
   // A peer that is restarted before it has followed still needs the lost token.
-  await waitUntilApplied({ cluster: { name: REHEARSAL_CLUSTER, peers }, signal }, true);
+  await waitForRaftReplication({ cluster: { name: REHEARSAL_CLUSTER, peers }, signal }, true);
 }
 
-async function allOpen(peers: readonly Peer[], signal: AbortSignal): Promise<void> {
+async function waitUntilAllUnsealed(peers: readonly Peer[], signal: AbortSignal): Promise<void> {
   for (const peer of peers) {
     await until(`the seal to unseal ${peer.name}`, signal, () =>
       peer.sealStatus({ signal }).then(
@@ -230,7 +234,7 @@ async function allOpen(peers: readonly Peer[], signal: AbortSignal): Promise<voi
 }
 
 async function until(what: string, signal: AbortSignal, condition: () => Promise<boolean>): Promise<void> {
-  const limit = Date.now() + OPEN_LIMIT;
+  const limit = Date.now() + AUTO_UNSEAL_TIMEOUT_MS;
   while (!(await condition())) {
     if (signal.aborted) throw new QuorateError('cancelled', 'interrupted while the HSM was unsealing the peers');
     if (Date.now() > limit) throw new QuorateError('sealed', `timed out after three minutes waiting for ${what}`);

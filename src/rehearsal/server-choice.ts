@@ -1,11 +1,11 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { Programs } from '../core/programs/programs.ts';
+import type { ExternalPrograms } from '../core/programs/programs.ts';
 import type { Environment } from '../core/programs/run.ts';
-import type { Flavour } from '../vault/flavour.ts';
-import { type Agenda, isAuditDevice } from './agenda.ts';
+import type { ServerProduct } from '../vault/flavour.ts';
+import { type RehearsalPlan, isAuditDevice } from './agenda.ts';
 
-export interface ServerChoice {
-  readonly flavour: Flavour;
+export interface ServerBinary {
+  readonly flavour: ServerProduct;
   readonly binary: string;
 }
 
@@ -14,12 +14,12 @@ export interface ServerChoice {
  * the script enables an audit device by the API, which only Vault allows.
  * @throws QuorateError `program-missing`.
  */
-export async function chooseServer(
-  { findServer }: Pick<Programs, 'findServer'>,
+export async function chooseServerBinary(
+  { findServer }: Pick<ExternalPrograms, 'findServer'>,
   env: Environment,
-  wanted: Flavour | undefined,
-  agenda?: Agenda,
-): Promise<ServerChoice> {
+  wanted: ServerProduct | undefined,
+  agenda?: RehearsalPlan,
+): Promise<ServerBinary> {
   if (wanted !== undefined) return { flavour: wanted, binary: await findServer(wanted) };
   const isForVault = agenda?.init['first-writes'].some(isAuditDevice) === true;
   for (const flavour of isForVault ? (['vault', 'openbao'] as const) : (['openbao', 'vault'] as const)) {

@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { connect, createSecureContext, type SecureContext } from 'node:tls';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../core/errors.ts';
-import { readText } from '../core/files/files.ts';
+import { readTextFile } from '../core/files/files.ts';
 import { PEER_FILES } from './layout.ts';
 
 // Waits for a line before it becomes the server: by then the watchdog knows the process id, which exec keeps.
 // Should this process die before that, `read` ends and the server never starts.
-export const START_GATE = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
-const POLL = 40;
+export const DELAYED_START_SCRIPT = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
+const POLL_INTERVAL_MS = 40;
 /** One that cannot start ends; a busy machine takes long. */
-const START_LIMIT = 120_000;
-const STOP_LIMIT = 15_000;
-const LOG_LINES = 6;
+const START_TIMEOUT_MS = 120_000;
+const STOP_TIMEOUT_MS = 15_000;
+const MAX_QUOTED_LOG_LINES = 6;
 
 interface ServerPlace {
   readonly name: string;
@@ -27,7 +27,7 @@ interface ServerPlace {
 }
 
 /** Additions to one start of a server. */
-export interface Launch {
+export interface ServerLaunchOptions {
   readonly args?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
 }
@@ -41,7 +41,7 @@ export class ServerProcess {
   }
 
   get running(): boolean {
-    return this.#child !== undefined && isRunning(this.#child);
+    return this.#child !== undefined && isChildProcessRunning(this.#child);
   }
 
   get pid(): number | undefined {
@@ -52,7 +52,7 @@ export class ServerProcess {
    * Starts the server; `guarded` is awaited with its process id known and before its program runs.
    * @throws QuorateError `program-failed` when no process can be made.
    */
-  async spawn(guarded: () => Promise<void>, launch: Launch = {}): Promise<void> {
+  async spawn(guarded: () => Promise<void>, launch: ServerLaunchOptions = {}): Promise<void> {
     if (this.running) throw new QuorateError('bug', `${this.place.name} is running already`);
     const { folder, binary, environment } = this.place;
     const log = await open(join(folder, PEER_FILES.log), 'a', 0o600);
@@ -61,7 +61,7 @@ export class ServerProcess {
         '/bin/sh',
         [
           '-c',
-          START_GATE,
+          DELAYED_START_SCRIPT,
           'quorate-server',
           binary,
           'server',
@@ -77,7 +77,7 @@ export class ServerProcess {
         },
       );
       this.#child = child;
-      await openGate(child, this.place.name, guarded);
+      await startGuardedProcess(child, this.place.name, guarded);
     } finally {
       await log.close();
     }
@@ -88,14 +88,14 @@ export class ServerProcess {
    * @throws QuorateError `program-failed` with the end of its log when it exited or takes over 2 minutes; `cancelled`.
    */
   async listening(signal?: AbortSignal): Promise<void> {
-    const secureContext = createSecureContext({ ca: await readText(this.place.caFile) });
-    const limit = Date.now() + START_LIMIT;
+    const secureContext = createSecureContext({ ca: await readTextFile(this.place.caFile) });
+    const limit = Date.now() + START_TIMEOUT_MS;
     for (;;) {
       if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted while the servers were starting');
       if (!this.running) throw await this.#failure('exited while starting');
       if (await answers(this.place.port, secureContext)) return;
       if (Date.now() > limit) throw await this.#failure('is not listening after 2 minutes');
-      await sleep(POLL);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
@@ -113,7 +113,7 @@ export class ServerProcess {
     }
     child.ref();
     const exited = once(child, 'exit');
-    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_LIMIT);
+    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
     child.kill(signal);
     await exited;
     clearTimeout(timer);
@@ -124,15 +124,15 @@ export class ServerProcess {
   }
 }
 
-export function isRunning(child: ChildProcess): boolean {
+export function isChildProcessRunning(child: ChildProcess): boolean {
   return child.exitCode === null && child.signalCode === null;
 }
 
 /**
- * Lets a process that waits in `START_GATE` run its program, once `guard` has passed its id to a watchdog.
+ * Lets a process that waits in `DELAYED_START_SCRIPT` run its program, once `guard` has passed its id to a watchdog.
  * @throws QuorateError `program-failed` if the process could not be created.
  */
-export async function openGate(
+export async function startGuardedProcess(
   child: ChildProcess,
   name: string,
   guard: (pid: number) => Promise<void>,
@@ -158,7 +158,9 @@ async function lastLines(file: string): Promise<readonly string[]> {
   const text = await readFile(file, 'utf8').catch(() => '');
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   // A server's log must not steer the terminal.
-  return lines.slice(-LOG_LINES).map((line) => line.replace(/[\u0000-\u001f\u007f-\u009f]/g, ' ').slice(0, 300));
+  return lines
+    .slice(-MAX_QUOTED_LOG_LINES)
+    .map((line) => line.replace(/[\u0000-\u001f\u007f-\u009f]/g, ' ').slice(0, 300));
 }
 
 /** Whether a TLS handshake with 127.0.0.1:port succeeds: the server's accept loop is running, and it is ours. */

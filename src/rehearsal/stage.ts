@@ -1,62 +1,65 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { type CeremonySetting, startCeremony } from '../ceremony/engine.ts';
+import { type CeremonyEnvironment, startCeremony } from '../ceremony/engine.ts';
 import { ROLE_ID_FILE } from '../ceremony/kinds/init/login.ts';
-import { loadScript } from '../ceremony/load.ts';
-import type { People } from '../ceremony/people.ts';
+import { loadCeremonyScript } from '../ceremony/load.ts';
+import type { ParticipantInteraction } from '../ceremony/people.ts';
 import { ROSTER_FILE } from '../ceremony/roster/keep.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
-import { defined } from '../core/defined.ts';
-import { readText } from '../core/files/files.ts';
-import type { Programs } from '../core/programs/programs.ts';
-import type { Peer, Session } from '../vault/peer.ts';
+import { omitUndefined } from '../core/defined.ts';
+import { readTextFile } from '../core/files/files.ts';
+import type { ExternalPrograms } from '../core/programs/programs.ts';
+import type { Peer, PeerSession } from '../vault/peer.ts';
 import type { ThrowawayCluster } from './cluster.ts';
-import type { MadeUpCustodian } from './custodians.ts';
-import { type MigrationStanzas, withOperator } from './operator.ts';
-import { type Holder, madeUpPeople } from './people.ts';
+import type { SimulatedCustodian } from './custodians.ts';
+import { type SealMigrationStanzas, withSimulatedOperator } from './operator.ts';
+import { type ShareHolder, createSimulatedParticipants } from './people.ts';
 import { REHEARSAL_CLUSTER } from './script.ts';
 import { createTemporaryServers } from './temporary-server.ts';
 
 export const SECRET_ID_FILE = 'ceremony-login.secret-id';
 
-export interface StageOptions extends Pick<CeremonySetting, 'tools' | 'policy' | 'quorate' | 'signal'> {
+export interface RehearsalRunnerOptions extends Pick<CeremonyEnvironment, 'tools' | 'policy' | 'quorate' | 'signal'> {
   /** Everything is written there. */
   readonly directory: string;
-  readonly programs: Programs;
+  readonly programs: ExternalPrograms;
   /** Logs in with the AppRole that the init has made. */
-  readonly login: (peer: Peer, files: { readonly roleId: string; readonly secretIdFile: string }) => Promise<Session>;
+  readonly login: (
+    peer: Peer,
+    files: { readonly roleId: string; readonly secretIdFile: string },
+  ) => Promise<PeerSession>;
   readonly say: (line: string) => void;
-  readonly progress: People['progress'];
+  readonly progress: ParticipantInteraction['progress'];
   /** Plays the people in place of the automatic ones; each custodian's GnuPG home is known by name. */
-  readonly play?: (homes: ReadonlyMap<string, string>) => People;
+  readonly play?: (homes: ReadonlyMap<string, string>) => ParticipantInteraction;
 }
 
-interface Performance {
+interface ScriptRunOptions {
   /** It only prepares the cluster for the user's script, and so asks the user nothing. */
   readonly isPreparation?: boolean;
   /** The custodians leave when the new shares are to be verified. */
   readonly breaksOff?: boolean;
-  readonly stanzas?: MigrationStanzas | undefined;
+  readonly stanzas?: SealMigrationStanzas | undefined;
 }
 
 /** Runs ceremonies one after the other on a temporary cluster, and remembers who holds which share. */
-export class Stage {
+export class RehearsalRunner {
   /** The custodians of the shares that are valid, and their roster; empty before the init. */
-  holders: readonly Holder[] = [];
+  holders: readonly ShareHolder[] = [];
   roster = '';
   /** The folders of the records so far, the init's first. */
   readonly records: string[] = [];
-  readonly #options: StageOptions;
+  readonly #options: RehearsalRunnerOptions;
   readonly #cluster: ThrowawayCluster;
   readonly #peers: readonly Peer[];
-  readonly #everybody: readonly MadeUpCustodian[];
+  readonly #everybody: readonly SimulatedCustodian[];
 
   constructor(
-    options: StageOptions,
+    options: RehearsalRunnerOptions,
     cluster: ThrowawayCluster,
     peers: readonly Peer[],
-    everybody: readonly MadeUpCustodian[],
+    everybody: readonly SimulatedCustodian[],
   ) {
     this.#options = options;
     this.#cluster = cluster;
@@ -64,40 +67,40 @@ export class Stage {
     this.#everybody = everybody;
   }
 
-  async login(peer: Peer): Promise<Session> {
+  async login(peer: Peer): Promise<PeerSession> {
     const { directory, login } = this.#options;
-    const roleId = (await readText(join(this.records[0] ?? directory, ROLE_ID_FILE))).trim();
+    const roleId = (await readTextFile(join(this.records[0] ?? directory, ROLE_ID_FILE))).trim();
     return login(peer, { roleId, secretIdFile: join(directory, SECRET_ID_FILE) });
   }
 
   /** Writes the script beside the records and runs it. @returns the folder of its record. @throws as `startCeremony`. */
   async perform(
     text: string,
-    { isPreparation = false, breaksOff = false, stanzas }: Performance = {},
+    { isPreparation = false, breaksOff = false, stanzas }: ScriptRunOptions = {},
   ): Promise<string> {
     const { directory, say, play, programs } = this.#options;
-    const loaded = await loadScript(text, 'the script of the rehearsal');
+    const loaded = await loadCeremonyScript(text, 'the script of the rehearsal');
     const scriptFile = `${loaded.kind.name}.yaml`;
     await writeFile(join(directory, scriptFile), text, { flag: 'wx', mode: 0o600 });
     const everybody = this.#everybody;
-    const issued: Holder[] = [];
+    const issued: ShareHolder[] = [];
     const people =
       (isPreparation ? undefined : play?.(new Map(everybody.map(({ name, gnupgHome }) => [name, gnupgHome])))) ??
-      madeUpPeople({
+      createSimulatedParticipants({
         ...this.#options,
         everybody,
         gpg: programs.gpg,
         givers: ({ isNew = false }) =>
           isNew && breaksOff ? [] : isNew || this.holders.length === 0 ? issued : this.holders,
       });
-    const prove: People['prove'] = (share) => {
+    const prove: ParticipantInteraction['prove'] = (share) => {
       issued.push({ name: share.holder, shareFile: resolve(this.records.at(-1) ?? directory, share.file) });
       return people.prove(share);
     };
-    const setting: CeremonySetting = {
+    const setting: CeremonyEnvironment = {
       ...this.#options,
       cluster: { name: REHEARSAL_CLUSTER, peers: this.#peers },
-      people: withOperator({ ...people, prove }, this.#cluster, stanzas),
+      people: withSimulatedOperator({ ...people, prove }, this.#cluster, stanzas),
       scriptFolder: directory,
       login: (peer) => this.login(peer),
       temporaryServers: createTemporaryServers({
@@ -106,7 +109,7 @@ export class Stage {
         signal: this.#options.signal,
       }),
       accepted: new Map(),
-      ...defined({ roster: this.roster === '' ? undefined : await loadRoster(this.roster) }),
+      ...omitUndefined({ roster: this.roster === '' ? undefined : await loadRoster(this.roster) }),
       onStep: (number, step, steps) => {
         say(`  ${number}/${steps}  ${step.title}`);
       },

@@ -3,32 +3,32 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TemporarySeal, TemporaryServer, TemporaryServers } from '../ceremony/snapshot/temporary-server.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import { fileError } from '../core/files/file-faults.ts';
-import type { Programs } from '../core/programs/programs.ts';
+import { toFileError } from '../core/files/file-faults.ts';
+import type { ExternalPrograms } from '../core/programs/programs.ts';
 import type { Environment } from '../core/programs/run.ts';
 import { connectPeer } from '../vault/connect.ts';
-import type { Flavour } from '../vault/flavour.ts';
-import { startCluster } from './cluster.ts';
+import type { ServerProduct } from '../vault/flavour.ts';
+import { startThrowawayCluster } from './cluster.ts';
 import { describeServerFailure } from './server-process.ts';
-import { Watchdog } from './watchdog.ts';
+import { CleanupWatchdog } from './watchdog.ts';
 
 const NAME = 'the temporary server';
 /** A run of autopilot can deadlock Vault's restore of a snapshot (docs/server-behaviour.md, L13). */
 const WITHOUT_AUTOPILOT = { VAULT_RAFT_AUTOPILOT_DISABLE: 'true' };
 
-interface Surroundings extends Pick<Programs, 'findServer'> {
+interface TemporaryServerContext extends Pick<ExternalPrograms, 'findServer'> {
   /** The source of the variables that a seal asks for. */
   readonly env: Environment;
   readonly signal: AbortSignal;
 }
 
-export function createTemporaryServers(surroundings: Surroundings): TemporaryServers {
+export function createTemporaryServers(surroundings: TemporaryServerContext): TemporaryServers {
   return { findProgram: surroundings.findServer, start: (flavour, seal) => start(surroundings, flavour, seal) };
 }
 
 async function start(
-  { findServer, env, signal }: Surroundings,
-  flavour: Flavour,
+  { findServer, env, signal }: TemporaryServerContext,
+  flavour: ServerProduct,
   seal?: TemporarySeal,
 ): Promise<TemporaryServer> {
   const recovery = {
@@ -38,10 +38,10 @@ async function start(
   const binary = await findServer(flavour);
   const parent = env['TMPDIR'] ?? tmpdir();
   const folder = await mkdtemp(join(parent, 'quorate-snapshot-')).catch((error: unknown) => {
-    throw fileError(parent, error);
+    throw toFileError(parent, error);
   });
   // Removes the copy of the data if this process is killed.
-  const janitor = await Watchdog.start();
+  const janitor = await CleanupWatchdog.start();
   const removeFolder = async (): Promise<void> => {
     await rm(folder, { recursive: true, force: true });
     await janitor.release();
@@ -50,7 +50,7 @@ async function start(
     await janitor.guardHome(folder);
     const listener = 'http_read_timeout = "1h"';
     const options = { folder, binary, flavour, peers: 1, audit: false, listener, environment: WITHOUT_AUTOPILOT };
-    const cluster = await startCluster({ ...options, signal });
+    const cluster = await startThrowawayCluster({ ...options, signal });
     const [server] = cluster.peers;
     const peer = connectPeer({ name: NAME, address: server?.address ?? '', ca: cluster.caFile });
     return {

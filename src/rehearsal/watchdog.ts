@@ -31,7 +31,7 @@ exit 0
  * A small process that outlives this one by a moment, to end what this one started: servers by their process ids,
  * and GnuPG homes with the agents that run in them. It has a session of its own, so that Ctrl-C does not end it first.
  */
-export class Watchdog {
+export class CleanupWatchdog {
   #process: ChildProcess;
   #input: Writable;
 
@@ -44,7 +44,7 @@ export class Watchdog {
    * @param signal the signal for the guarded processes.
    * @throws QuorateError `program-failed` when `/bin/sh` cannot be run.
    */
-  static async start(signal: NodeJS.Signals = 'SIGKILL'): Promise<Watchdog> {
+  static async start(signal: NodeJS.Signals = 'SIGKILL'): Promise<CleanupWatchdog> {
     const child = spawn('/bin/sh', ['-c', SCRIPT, 'quorate-watchdog', signal.replace('SIG', '')], {
       cwd: '/',
       env: environment(),
@@ -59,7 +59,7 @@ export class Watchdog {
     // A pipe is a socket to Node; it must not keep this process alive.
     if (input instanceof Socket) input.unref();
     input.on('error', () => undefined);
-    return new Watchdog(child, input);
+    return new CleanupWatchdog(child, input);
   }
 
   get pid(): number | undefined {

@@ -1,8 +1,8 @@
 import { parseDuration } from '../core/duration.ts';
-import { Fields, isRecord } from '../vault/fields.ts';
+import { ResponseFieldReader, isRecord } from '../vault/fields.ts';
 
 /** What the store's metadata says of a secret; its value is never read for this. */
-export interface KeptSecret {
+export interface SecretMetadata {
   /** As `bao kv get` takes it. */
   readonly path: string;
   /** `owner` and `rotate-every` of its `custom_metadata`, as somebody wrote them. */
@@ -17,13 +17,13 @@ export interface KeptSecret {
  * What a KV store of version 2 answers for `metadata/PATH`. Undefined where there is no current value: it was deleted, or
  * there are only metadata. @throws QuorateError `server-response`.
  */
-export function readMetadata(path: string, data: unknown, now: number): KeptSecret | undefined {
-  const it = new Fields(data);
+export function parseSecretMetadata(path: string, data: unknown, now: number): SecretMetadata | undefined {
+  const it = new ResponseFieldReader(data);
   const version = it.count('current_version');
   it.settle('the server', `the metadata of ${path}`);
   if (version === 0) return undefined;
   const { versions, custom_metadata: custom } = data as Readonly<Record<string, unknown>>;
-  const current = new Fields(isRecord(versions) ? versions[version] : undefined);
+  const current = new ResponseFieldReader(isRecord(versions) ? versions[version] : undefined);
   const written = Date.parse(current.text('created_time'));
   const deleted = current.textIfAny('deletion_time');
   const isDestroyed = current.flagIfAny('destroyed');
@@ -38,9 +38,9 @@ export function readMetadata(path: string, data: unknown, now: number): KeptSecr
 }
 
 /** `unclear`: nobody can tell when it is due, as what is written there is no time. */
-export type State = 'due' | 'soon' | 'good' | 'unscheduled' | 'unclear';
+export type RotationState = 'due' | 'soon' | 'good' | 'unscheduled' | 'unclear';
 
-export interface Schedule {
+export interface RotationSchedule {
   /** Milliseconds since 1970. */
   readonly now: number;
   /** Seconds: for secrets that do not say how often they are to be rotated. */
@@ -50,10 +50,10 @@ export interface Schedule {
 }
 
 /** `due` in milliseconds since 1970, where that is known. */
-export function judge(
-  { rotateEvery, written }: KeptSecret,
-  { now, every, within }: Schedule,
-): { readonly state: State; readonly due: number | undefined } {
+export function evaluateRotationDue(
+  { rotateEvery, written }: SecretMetadata,
+  { now, every, within }: RotationSchedule,
+): { readonly state: RotationState; readonly due: number | undefined } {
   const interval = rotateEvery === undefined ? every : parseDuration(rotateEvery);
   if (interval === undefined) return { state: rotateEvery === undefined ? 'unscheduled' : 'unclear', due: undefined };
   const due = written + interval * 1000;

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type ErrorCode, isQuorateError, QuorateError } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import { isRecord } from '../vault/fields.ts';
-import { amendVersioned, type Asker, type VersionedEntry, type VersionedPlace } from '../vault/versioned.ts';
+import { updateKvV2Entry, type VaultRequester, type KvV2Entry, type KvV2Location } from '../vault/versioned.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -11,7 +11,7 @@ type Fields = Readonly<Record<string, unknown>>;
  * nothing in it, a field that is null or empty (what `jq` makes of an answer without that field), or a number that
  * JavaScript would change.
  */
-export function parseFields(printed: Uint8Array): Fields | undefined {
+export function parseSecretFields(printed: Uint8Array): Fields | undefined {
   const check = (_: string, value: unknown): unknown => {
     if (typeof value === 'number' && Number.isInteger(value) && !Number.isSafeInteger(value)) throw new RangeError();
     return value;
@@ -27,7 +27,7 @@ export function parseFields(printed: Uint8Array): Fields | undefined {
 }
 
 /** Whether a secret has these fields, with these values. */
-export const hasFields = (data: unknown, fields: Fields): boolean =>
+export const secretHasFields = (data: unknown, fields: Fields): boolean =>
   isRecord(data) &&
   Object.entries(fields).every(([name, value]) => Object.hasOwn(data, name) && isDeepStrictEqual(data[name], value));
 
@@ -51,7 +51,7 @@ export function assertReplacesSecret(path: string, data: unknown, fields: Fields
 }
 
 /** What may be over in a moment. */
-const PASSING: ReadonlySet<ErrorCode> = new Set([
+const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   ...(['server-unreachable', 'server-timeout', 'server-error', 'rate-limited'] as const),
   ...(['sealed', 'not-ready', 'leader-changed', 'outcome-unknown'] as const),
 ]);
@@ -62,18 +62,18 @@ const STORE_TIMEOUT_MS = 60_000;
  * looking. @param timeoutMs the time for which a server that does not answer is retried.
  * @returns the version that has them.
  * @throws QuorateError `outcome-unknown` when they may be stored now or later. With every other code they are not:
- *   `secret-conflict` when somebody else wrote, and as `amendVersioned`.
+ *   `secret-conflict` when somebody else wrote, and as `updateKvV2Entry`.
  */
-export async function storeFields(
-  asker: Asker,
-  place: VersionedPlace,
-  read: VersionedEntry,
+export async function storeSecretFields(
+  asker: VaultRequester,
+  place: KvV2Location,
+  read: KvV2Entry,
   fields: Fields,
   timeoutMs = STORE_TIMEOUT_MS,
 ): Promise<number> {
   /** Whether a write has left of which nobody knows what came of it, and whether the last request was a refused write. */
   const writes = { isOpen: false, isRefused: false };
-  const watched: Asker = {
+  const watched: VaultRequester = {
     async request(method, ...call) {
       writes.isRefused = false;
       if (method !== 'POST') return asker.request(method, ...call);
@@ -87,7 +87,7 @@ export async function storeFields(
   };
   let stored = 0;
   const change = (data: unknown, version: number): object | undefined => {
-    if (hasFields(data, fields)) {
+    if (secretHasFields(data, fields)) {
       stored = version;
       return undefined;
     }
@@ -99,11 +99,11 @@ export async function storeFields(
     );
   };
   try {
-    await retry(() => amendVersioned(watched, place, change), {
+    await retry(() => updateKvV2Entry(watched, place, change), {
       timeoutMs,
       firstDelayMs: 1_000,
       maxDelayMs: 2_000,
-      retryError: ({ code }) => PASSING.has(code) && !writes.isRefused,
+      retryError: ({ code }) => TRANSIENT_ERROR_CODES.has(code) && !writes.isRefused,
     });
     return stored;
   } catch (error) {

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 
-const FIRST_SIZE = 512;
+const INITIAL_BUFFER_BYTES = 512;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const HEX = new TextEncoder().encode('0123456789abcdef');
@@ -13,7 +13,7 @@ const HEX = new TextEncoder().encode('0123456789abcdef');
  * The caller wipes what is returned.
  * @throws QuorateError `bug` for what JSON has no form for (bytes, functions, NaN, a secret that is not UTF-8).
  */
-export function encodeJson(value: unknown): Uint8Array {
+export function encodeJsonBody(value: unknown): Uint8Array {
   const writer = new JsonWriter();
   try {
     writer.value(value);
@@ -24,16 +24,16 @@ export function encodeJson(value: unknown): Uint8Array {
 }
 
 /** Every `Secret` in a request body, for striking them out of what comes back. */
-export function secretsIn(value: unknown): readonly Secret[] {
+export function collectBodySecrets(value: unknown): readonly Secret[] {
   if (value instanceof Secret) return [value];
-  if (Array.isArray(value)) return value.flatMap(secretsIn);
-  if (isPlainObject(value)) return Object.values(value).flatMap(secretsIn);
+  if (Array.isArray(value)) return value.flatMap(collectBodySecrets);
+  if (isPlainObject(value)) return Object.values(value).flatMap(collectBodySecrets);
   return [];
 }
 
 /** Grows by copying, and wipes each buffer that it leaves behind. */
 class JsonWriter {
-  #buffer = new Uint8Array(FIRST_SIZE);
+  #buffer = new Uint8Array(INITIAL_BUFFER_BYTES);
   #length = 0;
 
   take(): Uint8Array {

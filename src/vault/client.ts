@@ -1,21 +1,21 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import nodeVault from 'node-vault';
-import { defined } from '../core/defined.ts';
-import { encodeJson, secretsIn } from './body.ts';
+import { omitUndefined } from '../core/defined.ts';
+import { encodeJsonBody, collectBodySecrets } from './body.ts';
 import { QuorateError } from '../core/errors.ts';
 import { findEdgeRefusal } from './edge-refusal.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
-import { encodePath, encodeQuery } from './paths.ts';
-import type { CallOptions, Method, Reply, UploadSource } from './peer.ts';
-import { noteToken } from './server-cli.ts';
+import { encodeApiPath, encodeQueryString } from './paths.ts';
+import type { VaultRequestOptions, HttpMethod, VaultResponse, UploadSource } from './peer.ts';
+import { detectProductFromToken } from './server-cli.ts';
 import type { Secret } from '../core/secret.ts';
 import type { PeerSettings } from './settings.ts';
-import { Transport, type TransportReply, type TransportRequest } from './transport.ts';
-import { cleanLines, strikeBytes } from './wording.ts';
+import { HttpTransport, type TransportResponse, type TransportRequest } from './transport.ts';
+import { sanitiseServerLines, maskSecretBytes } from './wording.ts';
 
-export interface Call extends CallOptions {
-  readonly method: Method;
+export interface VaultRequest extends VaultRequestOptions {
+  readonly method: HttpMethod;
   /** An API path without `/v1/`, not encoded. */
   readonly path: string;
   /** JSON with `Secret` values anywhere. */
@@ -27,7 +27,7 @@ export interface Call extends CallOptions {
   readonly source?: UploadSource;
 }
 
-export interface ServerReply extends Reply {
+export interface TimedVaultResponse extends VaultResponse {
   /** Local clock, milliseconds. */
   readonly sentAt: number;
   readonly receivedAt: number;
@@ -38,16 +38,16 @@ interface Options {
   readonly path: string;
   readonly method: string;
   readonly headers: Record<string, string>;
-  readonly call: Call;
+  readonly call: VaultRequest;
   /** Set by node-vault. */
   readonly uri?: string;
 }
 
 /** How long a rate limit is waited for, in milliseconds, by a call that names no time. */
-const PATIENCE = 60_000;
+const RATE_LIMIT_RETRY_TIMEOUT_MS = 60_000;
 /** How long a standby may take to follow the leader, and how soon it is asked again. */
-const FOLLOWING = 10_000;
-const FIRST_LOOK = 50;
+const STANDBY_LAG_TIMEOUT_MS = 10_000;
+const FIRST_RETRY_DELAY_MS = 50;
 
 /**
  * Calls to one peer through node-vault 0.12.0, of which only the composing of the request is left: whatever it
@@ -55,14 +55,14 @@ const FIRST_LOOK = 50;
  * The contract tests name each point. Only this file and api/commands.ts import node-vault.
  */
 export class VaultClient {
-  readonly transport: Transport;
+  readonly transport: HttpTransport;
   readonly #name: string;
   readonly #node: nodeVault.client;
 
   /** @throws QuorateError `usage` for a bad address. */
   constructor(settings: PeerSettings) {
     this.#name = settings.name;
-    this.transport = new Transport(settings);
+    this.transport = new HttpTransport(settings);
     const { origin, base } = this.transport.address;
     const options = {
       'endpoint': `${origin}${base}`,
@@ -81,17 +81,17 @@ export class VaultClient {
 
   /**
    * One request. Resolves for every HTTP status.
-   * @throws QuorateError as `Transport`; `server-response` for a success that is no JSON; `usage` for a bad path;
+   * @throws QuorateError as `HttpTransport`; `server-response` for a success that is no JSON; `usage` for a bad path;
    *   `edge-refused`.
    */
-  async call(call: Call): Promise<ServerReply> {
+  async call(call: VaultRequest): Promise<TimedVaultResponse> {
     const options: Options = {
-      path: `/${encodePath(call.path)}${encodeQuery(call.query)}`,
+      path: `/${encodeApiPath(call.path)}${encodeQueryString(call.query)}`,
       method: call.method,
-      headers: headersOf(call),
+      headers: buildRequestHeaders(call),
       call,
     };
-    let reply: TransportReply;
+    let reply: TransportResponse;
     try {
       reply = await this.#patiently(options);
     } catch (error) {
@@ -104,7 +104,7 @@ export class VaultClient {
       call.onRaw?.(reply.body);
       const understood = this.#understand(call, reply);
       // Callers would read this 403 as the server's verdict on their token or its policies.
-      const refused = findEdgeRefusal(call.method, encodePath(call.path), understood);
+      const refused = findEdgeRefusal(call.method, encodeApiPath(call.path), understood);
       if (refused !== undefined) throw refused;
       return understood;
     } finally {
@@ -116,16 +116,17 @@ export class VaultClient {
    * What a rate limit refuses, or a standby that lags behind, was not begun: it is asked again when the server says, or in
    * a second where it does not (OpenBao 2.7.2, unless it was told to), until the call's time is up.
    */
-  async #patiently(options: Options): Promise<TransportReply> {
-    const { path, source, timeout = PATIENCE, impatient = false, signal } = options.call;
+  async #patiently(options: Options): Promise<TransportResponse> {
+    const { path, source, timeout = RATE_LIMIT_RETRY_TIMEOUT_MS, impatient = false, signal } = options.call;
     for (let [waited, looks] = [0, 0]; ; looks += 1) {
-      const reply = lagging(options.call, (await this.#node.request({ ...options })) as TransportReply);
+      const reply = normaliseLagStatus(options.call, (await this.#node.request({ ...options })) as TransportResponse);
       const lags = reply.status === 412;
       // A standby says of its health by the same status.
       const mayPass = lags || (reply.status === 429 && path !== 'sys/health' && !impatient);
-      const wait = (lags ? Math.min(FIRST_LOOK * 2 ** looks, 1000) : retryAfter(reply)) * (1 + Math.random() / 4);
+      const wait =
+        (lags ? Math.min(FIRST_RETRY_DELAY_MS * 2 ** looks, 1000) : retryAfter(reply)) * (1 + Math.random() / 4);
       // What was streamed is gone.
-      const isOver = waited + wait > (lags ? Math.min(timeout, FOLLOWING) : timeout);
+      const isOver = waited + wait > (lags ? Math.min(timeout, STANDBY_LAG_TIMEOUT_MS) : timeout);
       if (!mayPass || source !== undefined || isOver) return reply;
       reply.body.fill(0);
       await pause(wait, undefined, { signal }).catch(() => undefined);
@@ -140,14 +141,14 @@ export class VaultClient {
     if (uri?.startsWith(`${origin}${base}/v1/`) !== true) {
       throw new QuorateError('bug', 'the node-vault client library built an unexpected URL');
     }
-    const body = call.body === undefined ? undefined : encodeJson(call.body);
+    const body = call.body === undefined ? undefined : encodeJsonBody(call.body);
     try {
       const request: TransportRequest = {
         method: call.method,
         target: uri.slice(origin.length),
         headers: options.headers,
         repeatable: call.repeatable ?? (call.method === 'GET' || call.method === 'LIST'),
-        ...defined({
+        ...omitUndefined({
           body,
           timeout: call.timeout,
           signal: call.signal,
@@ -163,13 +164,13 @@ export class VaultClient {
     }
   }
 
-  #understand(call: Call, reply: TransportReply): ServerReply {
+  #understand(call: VaultRequest, reply: TransportResponse): TimedVaultResponse {
     const { status, body: bytes, sentAt, receivedAt } = reply;
     const failed = status >= 400;
     if (failed) {
-      for (const secret of [...secretsIn(call.body), ...(call.token === undefined ? [] : [call.token])]) {
+      for (const secret of [...collectBodySecrets(call.body), ...(call.token === undefined ? [] : [call.token])]) {
         secret.expose((value) => {
-          strikeBytes(bytes, value);
+          maskSecretBytes(bytes, value);
         });
       }
     }
@@ -180,12 +181,12 @@ export class VaultClient {
       });
     }
     const { errors } = (body ?? {}) as { errors?: unknown };
-    return { status, body: body ?? null, errors: cleanLines(errors), sentAt, receivedAt };
+    return { status, body: body ?? null, errors: sanitiseServerLines(errors), sentAt, receivedAt };
   }
 }
 
 /** A GET that makes something is told by that it may not be repeated. */
-function isWrite({ method, repeatable }: Call): boolean {
+function isWrite({ method, repeatable }: VaultRequest): boolean {
   return repeatable === false || (method !== 'GET' && method !== 'LIST');
 }
 
@@ -193,26 +194,27 @@ function isWrite({ method, repeatable }: Call): boolean {
  * A standby that has not followed so far says 412 (Vault Enterprise, for a new token too), or as OpenBao 2.7.2 does 429
  * without a word, where a rate limit has some: 412 for both.
  */
-function lagging({ progress }: Call, reply: TransportReply): TransportReply {
-  const isWordless = reply.status === 429 && progress?.index !== undefined && reply.body.length <= WORDLESS;
+function normaliseLagStatus({ progress }: VaultRequest, reply: TransportResponse): TransportResponse {
+  const isWordless =
+    reply.status === 429 && progress?.index !== undefined && reply.body.length <= EMPTY_ERROR_BODY_BYTES;
   return isWordless ? { ...reply, status: 412 } : reply;
 }
 
 /** `{"errors":[]}` and the end of the line. */
-const WORDLESS = 14;
+const EMPTY_ERROR_BODY_BYTES = 14;
 
 /** Milliseconds, at least a second. */
-function retryAfter({ headers }: TransportReply): number {
+function retryAfter({ headers }: TransportResponse): number {
   const text = headers['retry-after'];
   return typeof text === 'string' && /^\d{1,6}$/.test(text) ? Math.max(1, Number(text)) * 1000 : 1000;
 }
 
-function headersOf(call: Call): Record<string, string> {
+function buildRequestHeaders(call: VaultRequest): Record<string, string> {
   const headers: Record<string, string> = { 'X-Vault-Request': 'true', 'User-Agent': 'quorate' };
   if (isWrite(call)) headers[IDEMPOTENCY_HEADER] = call.idempotencyKey ?? randomUUID();
   if (call.token !== undefined) {
     headers['X-Vault-Token'] = call.token.exposeText();
-    noteToken(headers['X-Vault-Token']);
+    detectProductFromToken(headers['X-Vault-Token']);
   }
   if (call.namespace !== undefined && call.namespace !== '') headers['X-Vault-Namespace'] = call.namespace;
   if (call.progress?.index !== undefined) headers['X-Vault-Index'] = call.progress.index;

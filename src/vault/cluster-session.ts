@@ -2,21 +2,29 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { findLeader } from './leader.ts';
-import type { CallOptions, ClusterSession, Method, Peer, Progress, Reply, Session } from './peer.ts';
-import { callsOf } from './session.ts';
-import { knowsNoLeader } from './refusal.ts';
-import { retryTransient } from './transient.ts';
+import type {
+  VaultRequestOptions,
+  ClusterSession,
+  HttpMethod,
+  Peer,
+  ReplicationIndex,
+  VaultResponse,
+  PeerSession,
+} from './peer.ts';
+import { createRequestMethods } from './session.ts';
+import { isNoActiveNodeResponse } from './refusal.ts';
+import { retryTransientErrors } from './transient.ts';
 
 /** An election takes a second or two, and some more where a machine was lost. */
-const ELECTION = 15_000;
-const BETWEEN = 250;
+const ELECTION_TIMEOUT_MS = 15_000;
+const ELECTION_POLL_INTERVAL_MS = 250;
 /** So long a look at who leads is good for, in milliseconds. */
-const FRESH = 1000;
+const LEADER_CACHE_TTL_MS = 1000;
 
 /** Where the requests of a cluster go, for all logins and namespaces of a command. */
-interface Place {
+interface ClusterRouting {
   readonly peers: readonly Peer[];
-  readonly progress: Progress;
+  readonly progress: ReplicationIndex;
   peer: Peer;
   /** When somebody last looked who leads; local clock. */
   looked: number;
@@ -27,30 +35,35 @@ interface Place {
  * @param login is the session's to close from now on.
  * @param peers of the cluster, `login.peer` among them, which leads as far as anybody knows.
  */
-export function clusterSession(login: Session, peers: readonly Peer[]): ClusterSession {
+export function openClusterSession(login: PeerSession, peers: readonly Peer[]): ClusterSession {
   return openAt({ peers, progress: {}, peer: login.peer, looked: Date.now() }, login);
 }
 
-function openAt(place: Place, login: Session): ClusterSession {
+function openAt(place: ClusterRouting, login: PeerSession): ClusterSession {
   const logins = new Map([[login.peer, login]]);
-  const at = (peer: Peer): Session => {
+  const at = (peer: Peer): PeerSession => {
     const there = logins.get(peer) ?? login.at(peer);
     logins.set(peer, there);
     return there;
   };
-  const within = (enter: (session: Session) => Session): ClusterSession => {
-    const here = (): Session => enter(at(place.peer));
-    const request = (method: Method, path: string, body?: unknown, options: CallOptions = {}): Promise<Reply> => {
+  const within = (enter: (session: PeerSession) => PeerSession): ClusterSession => {
+    const here = (): PeerSession => enter(at(place.peer));
+    const request = (
+      method: HttpMethod,
+      path: string,
+      body?: unknown,
+      options: VaultRequestOptions = {},
+    ): Promise<VaultResponse> => {
       const keyed = { ...options, idempotencyKey: options.idempotencyKey ?? randomUUID() };
-      const send = (): Promise<Reply> =>
-        follow(place, method, keyed, (sent) => here().request(method, path, body, sent));
-      return (options.repeatable ?? isRead(method)) ? retryTransient(send, options) : send();
+      const send = (): Promise<VaultResponse> =>
+        sendToActiveNode(place, method, keyed, (sent) => here().request(method, path, body, sent));
+      return (options.repeatable ?? isRead(method)) ? retryTransientErrors(send, options) : send();
     };
     return {
       get peer() {
         return place.peer;
       },
-      ...callsOf(() => place.peer.name, request),
+      ...createRequestMethods(() => place.peer.name, request),
       download: (path, sink, options) => here().download(path, sink, options),
       upload: (path, source, options) => here().upload(path, source, options),
       inNamespace: (namespace) => within((session) => session.inNamespace(namespace)),
@@ -73,15 +86,15 @@ function openAt(place: Place, login: Session): ClusterSession {
   return within((session) => session);
 }
 
-const isRead = (method: Method): boolean => method === 'GET' || method === 'LIST';
+const isRead = (method: HttpMethod): boolean => method === 'GET' || method === 'LIST';
 
 /** Sends a request to the peer that leads, also when that is another one by now. */
-async function follow(
-  place: Place,
-  method: Method,
-  options: CallOptions,
-  send: (options: CallOptions) => Promise<Reply>,
-): Promise<Reply> {
+async function sendToActiveNode(
+  place: ClusterRouting,
+  method: HttpMethod,
+  options: VaultRequestOptions,
+  send: (options: VaultRequestOptions) => Promise<VaultResponse>,
+): Promise<VaultResponse> {
   const { peers } = place;
   const { signal } = options;
   const repeatable = options.repeatable ?? isRead(method);
@@ -92,37 +105,38 @@ async function follow(
     if (moved) place.peer = leader;
     return { moved, elects: leader === undefined && hopeful };
   };
-  if (peers.length > 1 && !(isRead(method) && repeatable) && Date.now() - place.looked > FRESH) await look();
+  if (peers.length > 1 && !(isRead(method) && repeatable) && Date.now() - place.looked > LEADER_CACHE_TTL_MS)
+    await look();
   let waited = 0;
   for (let moves = 0; ;) {
     const outcome = await attempt({ ...options, progress: place.progress }, repeatable, peers.length > 1, send);
-    if ('reply' in outcome && !isAway(outcome.reply)) return outcome.reply;
-    const isLeaderless = 'reply' in outcome && knowsNoLeader(outcome.reply);
+    if ('reply' in outcome && !isUnavailableResponse(outcome.reply)) return outcome.reply;
+    const isLeaderless = 'reply' in outcome && isNoActiveNodeResponse(outcome.reply);
     const { moved, elects } = isLeaderless || peers.length > 1 ? await look() : { moved: false, elects: false };
     if (moved && moves < 2 * peers.length) {
       moves += 1;
       continue;
     }
     // What the leader itself says is so.
-    if (!(elects || isLeaderless) || waited >= Math.min(ELECTION, options.timeout ?? ELECTION)) {
+    if (!(elects || isLeaderless) || waited >= Math.min(ELECTION_TIMEOUT_MS, options.timeout ?? ELECTION_TIMEOUT_MS)) {
       if ('reply' in outcome) return outcome.reply;
       throw outcome.fault;
     }
-    await pause(BETWEEN, undefined, { signal }).catch(() => {
+    await pause(ELECTION_POLL_INTERVAL_MS, undefined, { signal }).catch(() => {
       throw new QuorateError('cancelled', 'cancelled while the cluster elects a leader');
     });
-    waited += BETWEEN;
+    waited += ELECTION_POLL_INTERVAL_MS;
   }
 }
 
 /** A reply, or the fault of a request that did nothing, or may be sent again. */
-type Outcome = { readonly reply: Reply } | { readonly fault: QuorateError };
+type Outcome = { readonly reply: VaultResponse } | { readonly fault: QuorateError };
 
 async function attempt(
-  options: CallOptions,
+  options: VaultRequestOptions,
   repeatable: boolean,
   isCluster: boolean,
-  send: (options: CallOptions) => Promise<Reply>,
+  send: (options: VaultRequestOptions) => Promise<VaultResponse>,
 ): Promise<Outcome> {
   const seen = { sent: false };
   const onSent = (): void => {
@@ -142,6 +156,6 @@ async function attempt(
 }
 
 /** Sealed, behind the leader, or a standby that knows nobody to pass a request on to: nothing was done. */
-function isAway(reply: Reply): boolean {
-  return reply.status === 503 || reply.status === 412 || knowsNoLeader(reply);
+function isUnavailableResponse(reply: VaultResponse): boolean {
+  return reply.status === 503 || reply.status === 412 || isNoActiveNodeResponse(reply);
 }

@@ -1,19 +1,25 @@
 import { apiCall, type ApiCall, endpointPath } from './api/commands.ts';
-import { type Call, type ServerReply, VaultClient } from './client.ts';
-import { endpointFor, identifyServer, type Server } from './flavour.ts';
+import { type VaultRequest, type TimedVaultResponse, VaultClient } from './client.ts';
+import { resolveEndpointPath, identifyServer, type ServerInfo } from './flavour.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { CallOptions, InitReply, InitRequest, Peer, SealStatus } from './peer.ts';
-import { payloadOf, readHealth, readInit, readLeader, readSealStatus } from './responses.ts';
+import type { VaultRequestOptions, InitResponse, InitRequest, Peer, SealStatus } from './peer.ts';
+import {
+  getResponseData,
+  parseHealthStatus,
+  parseInitResponse,
+  parseLeaderStatus,
+  parseSealStatus,
+} from './responses.ts';
 import { Secret } from '../core/secret.ts';
-import { refusal } from './refusal.ts';
-import { findSealFailure } from './seal-failure.ts';
-import { noteFlavour } from './server-cli.ts';
-import { openSession, success } from './session.ts';
+import { toResponseError } from './refusal.ts';
+import { findAutoUnsealError } from './seal-failure.ts';
+import { rememberServerProduct } from './server-cli.ts';
+import { openPeerSession, requireSuccessStatus } from './session.ts';
 import type { PeerSettings } from './settings.ts';
 
 const UNSEAL = endpointPath('unsealServer');
 
-const toCall = ([method, path]: ApiCall): Pick<Call, 'method' | 'path'> => ({ method, path });
+const toCall = ([method, path]: ApiCall): Pick<VaultRequest, 'method' | 'path'> => ({ method, path });
 
 /**
  * A peer to speak to. Nothing is sent and no file is read before the first call; the files' faults (`file-missing`,
@@ -24,9 +30,9 @@ export function connectPeer(settings: PeerSettings): Peer {
   const { name } = settings;
   const client = new VaultClient(settings);
   /** It does not change while a peer runs: found out once. */
-  let known: Server | undefined;
+  let known: ServerInfo | undefined;
 
-  const sealStatus = async (options?: CallOptions): Promise<SealStatus> => {
+  const sealStatus = async (options?: VaultRequestOptions): Promise<SealStatus> => {
     const reply = await client.call({ ...options, ...toCall(apiCall('status')) });
     // It takes no token, and every server has it.
     const { base, origin } = client.transport.address;
@@ -35,26 +41,29 @@ export function connectPeer(settings: PeerSettings): Peer {
         hint: `Remove the path from the address: ${origin}`,
       });
     }
-    success(name, 'GET', 'sys/seal-status', reply);
+    requireSuccessStatus(name, 'GET', 'sys/seal-status', reply);
     known ??= await identify(client, reply, options);
-    noteFlavour(known.flavour);
-    return readSealStatus(name, reply.body, known.flavour);
+    rememberServerProduct(known.flavour);
+    return parseSealStatus(name, reply.body, known.flavour);
   };
 
-  const server = async (options?: CallOptions): Promise<Server> => {
+  const server = async (options?: VaultRequestOptions): Promise<ServerInfo> => {
     if (known === undefined) await sealStatus({ signal: options?.signal });
     if (known === undefined)
       throw new QuorateError('bug', 'the server type is unknown after a successful status request');
     return known;
   };
 
-  const unsealCall = async (body: Readonly<Record<string, unknown>>, options?: CallOptions): Promise<SealStatus> => {
-    const call: Call = { ...options, ...toCall(apiCall('unsealServer')), body, repeatable: false };
+  const unsealCall = async (
+    body: Readonly<Record<string, unknown>>,
+    options?: VaultRequestOptions,
+  ): Promise<SealStatus> => {
+    const call: VaultRequest = { ...options, ...toCall(apiCall('unsealServer')), body, repeatable: false };
     const reply = await client.call(call);
-    if (reply.status !== 200) throw unsealError(name, reply);
+    if (reply.status !== 200) throw toUnsealError(name, reply);
     // A share was given: what it takes to know the server better may wait.
-    const { flavour } = known ?? identifyServer(payloadOf(reply)) ?? { flavour: 'vault' };
-    return readSealStatus(name, reply.body, flavour);
+    const { flavour } = known ?? identifyServer(getResponseData(reply)) ?? { flavour: 'vault' };
+    return parseSealStatus(name, reply.body, flavour);
   };
 
   /** Below a path that is too much nothing is there: that must not be taken for the server's answer. */
@@ -83,7 +92,7 @@ export function connectPeer(settings: PeerSettings): Peer {
     sealStatus,
     async health(options) {
       const reply = await client.call({ ...options, ...toCall(apiCall('health')) });
-      return readHealth(name, reply.status, reply.body, (reply.sentAt + reply.receivedAt) / 2);
+      return parseHealthStatus(name, reply.status, reply.body, (reply.sentAt + reply.receivedAt) / 2);
     },
     async leader(options) {
       const reply = await client.call({ ...options, ...toCall(apiCall('leader')) });
@@ -92,7 +101,7 @@ export function connectPeer(settings: PeerSettings): Peer {
           hint: 'Unseal it first.',
         });
       }
-      return readLeader(name, success(name, 'GET', 'sys/leader', reply).body);
+      return parseLeaderStatus(name, requireSuccessStatus(name, 'GET', 'sys/leader', reply).body);
     },
     initialise: (request, options) => initialise(name, client, request, options),
     unseal(share, options = {}) {
@@ -101,9 +110,9 @@ export function connectPeer(settings: PeerSettings): Peer {
     },
     resetUnseal: (options) => unsealCall({ reset: true }, options),
     async endpoint(purpose) {
-      return endpointFor(await server(), purpose);
+      return resolveEndpointPath(await server(), purpose);
     },
-    session: (token) => openSession({ peer, client: calls, proveNamespaces }, token?.clone(), settings.namespace),
+    session: (token) => openPeerSession({ peer, client: calls, proveNamespaces }, token?.clone(), settings.namespace),
     reconnect() {
       client.transport.reconnect();
     },
@@ -112,7 +121,7 @@ export function connectPeer(settings: PeerSettings): Peer {
     },
   };
 
-  const proveNamespaces = async (options?: CallOptions): Promise<void> => {
+  const proveNamespaces = async (options?: VaultRequestOptions): Promise<void> => {
     // Vault's free edition ignores the namespace header and acts in the root namespace (observed on 1.14.0).
     if (!(await server(options)).hasNamespaces) throw noNamespaces(name);
   };
@@ -120,12 +129,16 @@ export function connectPeer(settings: PeerSettings): Peer {
 }
 
 /** @throws QuorateError as the calls of a peer. */
-async function identify(client: VaultClient, sealStatus: ServerReply, options?: CallOptions): Promise<Server> {
-  const said = payloadOf(sealStatus);
+async function identify(
+  client: VaultClient,
+  sealStatus: TimedVaultResponse,
+  options?: VaultRequestOptions,
+): Promise<ServerInfo> {
+  const said = getResponseData(sealStatus);
   const server = identifyServer(said);
   if (server !== undefined) return server;
   const health = await client.call({ ...options, ...toCall(apiCall('health')) });
-  return identifyServer(said, payloadOf(health)) ?? { flavour: 'vault', version: '', hasNamespaces: false };
+  return identifyServer(said, getResponseData(health)) ?? { flavour: 'vault', version: '', hasNamespaces: false };
 }
 
 function noNamespaces(name: string): QuorateError {
@@ -142,10 +155,10 @@ async function initialise(
   name: string,
   client: VaultClient,
   request: InitRequest,
-  options?: CallOptions,
-): Promise<InitReply> {
+  options?: VaultRequestOptions,
+): Promise<InitResponse> {
   const seen: { sent: boolean; raw?: Secret } = { sent: false };
-  let reply: ServerReply | undefined;
+  let reply: TimedVaultResponse | undefined;
   try {
     reply = await client.call({
       ...options,
@@ -171,7 +184,7 @@ async function initialise(
     throw initError(name, reply);
   }
   if (raw === undefined) throw replyLost(name);
-  const parts = reply === undefined ? undefined : readInit(reply.body);
+  const parts = reply === undefined ? undefined : parseInitResponse(reply.body);
   return {
     raw,
     shares: (parts?.shares ?? []).map((share) => Secret.fromText(share)),
@@ -187,7 +200,7 @@ function initBody(request: InitRequest): Readonly<Record<string, unknown>> {
     : { ...common, secret_shares: shares, secret_threshold: threshold, pgp_keys: pgpKeys };
 }
 
-function initError(name: string, reply: ServerReply): QuorateError {
+function initError(name: string, reply: TimedVaultResponse): QuorateError {
   if (reply.errors.some((line) => line.includes('already initialized'))) {
     return new QuorateError('already-initialised', `${name} is already initialised`, {
       hint: 'Its key shares were issued when it was initialised. Run quorate status to see its state.',
@@ -215,8 +228,8 @@ function replyLost(name: string, error?: unknown): QuorateError {
 const NOT_A_SHARE = ['shorter than minimum', 'longer than maximum', 'must be a valid hex or base64 string'];
 const WRONG_SET = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
 
-/** What a refused share means: `not-initialised`, `share-invalid`, `shares-wrong`, a `SealFailure`, or as `refusal`. */
-export function unsealError(name: string, reply: Pick<ServerReply, 'status' | 'errors'>): QuorateError {
+/** What a refused share means: `not-initialised`, `share-invalid`, `shares-wrong`, a `AutoUnsealError`, or as `refusal`. */
+export function toUnsealError(name: string, reply: Pick<TimedVaultResponse, 'status' | 'errors'>): QuorateError {
   const says = (texts: readonly string[]): boolean =>
     reply.errors.some((line) => texts.some((text) => line.toLowerCase().includes(text)));
   if (says(['is not initialized'])) {
@@ -227,12 +240,12 @@ export function unsealError(name: string, reply: Pick<ServerReply, 'status' | 'e
       hint: 'A share is 33 bytes: 66 hexadecimal digits or 44 base64 characters. The input did not count towards the threshold.',
     });
   }
-  const sealFailure = findSealFailure(name, reply);
+  const sealFailure = findAutoUnsealError(name, reply);
   if (sealFailure !== undefined) return sealFailure;
   if (says(WRONG_SET)) {
     return new QuorateError('shares-wrong', `the shares submitted to ${name} do not unseal it`, {
       hint: 'At least one share is wrong, duplicated, or from another cluster or generation. Submit all shares again.',
     });
   }
-  return refusal(name, `POST ${UNSEAL}`, reply);
+  return toResponseError(name, `POST ${UNSEAL}`, reply);
 }

@@ -2,23 +2,29 @@ import { Agent, type ClientRequestArgs } from 'node:http';
 import { connect as connectPlain, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type SecureContext, TLSSocket } from 'node:tls';
-import type { Address } from './address.ts';
-import { isQuorateError, QuorateError, readSystemCode } from '../core/errors.ts';
-import { type ForwardProxy, mentionIgnoredProxy, mentionProxy } from './http/proxy.ts';
+import type { ServerAddress } from './address.ts';
+import { isQuorateError, QuorateError, readSystemErrorCode } from '../core/errors.ts';
+import { type ForwardProxy, addIgnoredProxyToError, addProxyToError } from './http/proxy.ts';
 import type { PortForwarder } from './kubernetes/port-forward.ts';
-import { findPodName, leafFingerprint, openTls, refusal, type TlsIdentity } from './tls.ts';
-import { tlsError } from './tls-faults.ts';
+import {
+  findCertifiedPodName,
+  getLeafFingerprint,
+  openTlsConnection,
+  findTlsVerificationError,
+  type PeerTlsConfig,
+} from './tls.ts';
+import { createTlsError } from './tls-faults.ts';
 
 /** An idle connection is dropped after this, so that a request seldom meets one the server has just closed. */
-const IDLE = 15_000;
+const IDLE_TIMEOUT_MS = 15_000;
 /** As many as a process that asks for many nodes or jobs at once has use for; a command has one or two. */
-const MOST_IDLE = 64;
+const MAX_IDLE_CONNECTIONS = 64;
 
 /**
  * A request option of ours: ends a connection that is still being made. Node's own `signal` does not reach an agent,
  * and its request would wait for the connection before it ends.
  */
-export interface Abandonable {
+export interface ConnectAbortOptions {
   readonly abandon?: AbortSignal;
 }
 
@@ -27,9 +33,9 @@ type Created = (error: Error | null, socket: Duplex) => void;
 interface ConnectionSettings {
   /** The peer's name, for messages. */
   readonly name: string;
-  readonly address: Address;
+  readonly address: ServerAddress;
   /** Needed for https. */
-  readonly identity: TlsIdentity | undefined;
+  readonly identity: PeerTlsConfig | undefined;
   readonly portForwarder: PortForwarder | undefined;
   readonly proxy: ForwardProxy | undefined;
   /** Needed for an https proxy. */
@@ -46,15 +52,15 @@ interface ConnectionSettings {
  * A connection is handed out only after TLS, authority and pin are settled, so that no byte of a request leaves
  * before. Only the proxy of the settings is used, never that of HTTPS_PROXY or NODE_USE_ENV_PROXY.
  */
-export class PeerAgent extends Agent {
+export class PeerHttpAgent extends Agent {
   readonly #settings: ConnectionSettings;
 
   constructor(settings: ConnectionSettings) {
-    super({ keepAlive: true, maxFreeSockets: MOST_IDLE, timeout: IDLE });
+    super({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS, timeout: IDLE_TIMEOUT_MS });
     this.#settings = settings;
   }
 
-  override createConnection(options: ClientRequestArgs & Abandonable, created?: Created): undefined {
+  override createConnection(options: ClientRequestArgs & ConnectAbortOptions, created?: Created): undefined {
     this.#open(options.abandon).then(
       (socket) => created?.(null, socket),
       // Node's own type wants a socket with an error too; its code does not look at it.
@@ -68,23 +74,30 @@ export class PeerAgent extends Agent {
       this.#settings;
     if (portForwarder !== undefined) {
       const socket = await this.#establish(await portForwarder.connect(), signal, undefined);
-      return identity === undefined ? socket : this.#establish(openTls(address, identity, socket), signal, identity);
+      return identity === undefined
+        ? socket
+        : this.#establish(openTlsConnection(address, identity, socket), signal, identity);
     }
     if (proxy !== undefined) {
-      const { openTunnel } = await import('./http/tunnel.ts');
-      const tunnel = await openTunnel({ peerName: name, address, proxy, proxyContext, timeoutMs: timeout }, signal);
-      return identity === undefined ? tunnel : this.#establish(openTls(address, identity, tunnel), signal, identity);
+      const { openProxyTunnel } = await import('./http/tunnel.ts');
+      const tunnel = await openProxyTunnel(
+        { peerName: name, address, proxy, proxyContext, timeoutMs: timeout },
+        signal,
+      );
+      return identity === undefined
+        ? tunnel
+        : this.#establish(openTlsConnection(address, identity, tunnel), signal, identity);
     }
     try {
       return await this.#establish(start(address, identity), signal, identity);
     } catch (error) {
       if (ignoredProxyVariable === undefined || !isQuorateError(error)) throw error;
-      throw mentionIgnoredProxy(error, ignoredProxyVariable);
+      throw addIgnoredProxyToError(error, ignoredProxyVariable);
     }
   }
 
   /** Waits until the socket is connected and, for TLS, the peer is verified. */
-  #establish(socket: Socket, signal: AbortSignal | undefined, identity: TlsIdentity | undefined): Promise<Socket> {
+  #establish(socket: Socket, signal: AbortSignal | undefined, identity: PeerTlsConfig | undefined): Promise<Socket> {
     const { name, proxy, timeout, onCertificate, portForwarder } = this.#settings;
     const isPod = portForwarder !== undefined;
     return new Promise((resolve, reject) => {
@@ -105,8 +118,12 @@ export class PeerAgent extends Agent {
         settle(new QuorateError('cancelled', `connecting to ${name} was cancelled`));
       };
       const onError = (error: Error): void => {
-        const code = readSystemCode(error);
-        settle(isPod && isTlsCode(code) ? tlsError(name, code, undefined, isPod) : connectionError(name, error, proxy));
+        const code = readSystemErrorCode(error);
+        settle(
+          isPod && isTlsCode(code)
+            ? createTlsError(name, code, undefined, isPod)
+            : toConnectionError(name, error, proxy),
+        );
       };
       const onClose = (): void => {
         settle(new QuorateError('server-unreachable', `${name} closed the connection`, UNREACHABLE));
@@ -126,10 +143,10 @@ export class PeerAgent extends Agent {
           settle(new QuorateError('bug', 'the connection is not TLS'));
           return;
         }
-        const refused = refusal(name, socket, identity, isPod);
-        const fingerprint = leafFingerprint(socket);
+        const refused = findTlsVerificationError(name, socket, identity, isPod);
+        const fingerprint = getLeafFingerprint(socket);
         if (refused === undefined && fingerprint !== undefined) {
-          const podName = isPod ? findPodName(identity, socket.getPeerCertificate()) : undefined;
+          const podName = isPod ? findCertifiedPodName(identity, socket.getPeerCertificate()) : undefined;
           onCertificate(fingerprint, podName ?? identity.expected);
         }
         settle(refused);
@@ -142,7 +159,7 @@ export class PeerAgent extends Agent {
 const UNREACHABLE = { hint: 'Check that the server is running and that the address is correct.' };
 
 /** What system calls say, and what to look at. */
-const NETWORK: Readonly<Record<string, readonly [said: string, hint: string]>> = {
+const NETWORK_ERROR_MESSAGES: Readonly<Record<string, readonly [said: string, hint: string]>> = {
   ECONNREFUSED: [
     'refused the connection',
     'Check that the server is running and that the port is correct. Servers listen on 8200 by default; an https address without a port uses 443.',
@@ -171,11 +188,11 @@ const NETWORK: Readonly<Record<string, readonly [said: string, hint: string]>> =
 };
 
 /** What a fault of the network or of TLS means, in a fresh error that carries nothing of the old one. */
-export function connectionError(name: string, error: unknown, proxy?: ForwardProxy): QuorateError {
+export function toConnectionError(name: string, error: unknown, proxy?: ForwardProxy): QuorateError {
   if (error instanceof QuorateError) return error;
-  if (proxy !== undefined) return mentionProxy(connectionError(name, error), proxy);
-  const code = readSystemCode(error);
-  const known = Object.hasOwn(NETWORK, code) ? NETWORK[code] : undefined;
+  if (proxy !== undefined) return addProxyToError(toConnectionError(name, error), proxy);
+  const code = readSystemErrorCode(error);
+  const known = Object.hasOwn(NETWORK_ERROR_MESSAGES, code) ? NETWORK_ERROR_MESSAGES[code] : undefined;
   if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });
   if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE);
   if (code.startsWith('HPE_')) {
@@ -184,7 +201,7 @@ export function connectionError(name: string, error: unknown, proxy?: ForwardPro
     });
   }
   return isTlsCode(code)
-    ? tlsError(name, code)
+    ? createTlsError(name, code)
     : new QuorateError('server-unreachable', `the connection to ${name} failed (${code})`, UNREACHABLE);
 }
 
@@ -194,9 +211,9 @@ function isTlsCode(code: string): boolean {
   return /CERT|^ERR_(TLS|SSL)|^EPROTO$|SIGNATURE|ISSUER|CRL|CHAIN|HOSTNAME_MISMATCH/.test(code);
 }
 
-function start(address: Address, identity: TlsIdentity | undefined): Socket {
+function start(address: ServerAddress, identity: PeerTlsConfig | undefined): Socket {
   if (address.kind === 'unix') return connectPlain({ path: address.socket });
   if (address.kind === 'http') return connectPlain({ host: address.host, port: address.port });
   if (identity === undefined) throw new QuorateError('bug', 'the TLS settings of an https connection are missing');
-  return openTls(address, identity);
+  return openTlsConnection(address, identity);
 }

@@ -1,8 +1,8 @@
 import { QuorateError } from '../core/errors.ts';
-import type { Reply } from './peer.ts';
+import type { VaultResponse } from './peer.ts';
 
 /** The errors of HAProxy's `clients` frontend. Deployed proxies send these exact texts, so they must not change. */
-export const EDGE_ERRORS = {
+export const EDGE_ERROR_TEXTS = {
   unlistedPath: 'the edge does not let this path through',
   ambiguousPath: 'this path is not written plainly',
   certificateLimit: 'too many requests with this certificate',
@@ -11,15 +11,19 @@ export const EDGE_ERRORS = {
 } as const;
 
 /** Returns the error for a request that the `clients` frontend refused, or undefined for any other reply. */
-export function findEdgeRefusal(method: string, path: string, { status, errors }: Reply): QuorateError | undefined {
+export function findEdgeRefusal(
+  method: string,
+  path: string,
+  { status, errors }: VaultResponse,
+): QuorateError | undefined {
   const [text] = errors;
   const refused = `the edge's clients frontend refused ${method} ${path}`;
-  if (status === 403 && text === EDGE_ERRORS.unlistedPath) {
+  if (status === 403 && text === EDGE_ERROR_TEXTS.unlistedPath) {
     return new QuorateError('edge-refused', `${refused}: the path is not on its allowlist`, {
       hint: 'Add the path to clients.paths of the edge in quorate.yaml (for an auth method: limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
     });
   }
-  if (status === 400 && text === EDGE_ERRORS.ambiguousPath) {
+  if (status === 400 && text === EDGE_ERROR_TEXTS.ambiguousPath) {
     return new QuorateError('edge-refused', `${refused}: the path is ambiguous`, {
       hint: "Use a name without a backslash, or connect to the active node's frontend.",
     });
@@ -28,5 +32,5 @@ export function findEdgeRefusal(method: string, path: string, { status, errors }
 }
 
 /** Whether a rate limit of the `clients` frontend refused the request, rather than a server's quota. */
-export const isEdgeLimit = ({ errors: [text] }: Pick<Reply, 'errors'>): boolean =>
-  text === EDGE_ERRORS.certificateLimit || text === EDGE_ERRORS.addressLimit;
+export const isEdgeRateLimit = ({ errors: [text] }: Pick<VaultResponse, 'errors'>): boolean =>
+  text === EDGE_ERROR_TEXTS.certificateLimit || text === EDGE_ERROR_TEXTS.addressLimit;

@@ -1,11 +1,11 @@
 import { existsSync, statSync } from 'node:fs';
-import { defined } from '../core/defined.ts';
-import { parseAddress } from './address.ts';
-import { cliVariable } from './server-cli.ts';
+import { omitUndefined } from '../core/defined.ts';
+import { parseServerAddress } from './address.ts';
+import { getVaultVariableName } from './server-cli.ts';
 import { QuorateError } from '../core/errors.ts';
-import { contentError } from '../core/files/file-faults.ts';
-import { contentGivenAsPath } from '../core/secret-shapes.ts';
-import { exposeProxyUrl, parseProxy } from './http/proxy.ts';
+import { createContentAsPathError } from '../core/files/file-faults.ts';
+import { detectContentAsPath } from '../core/secret-shapes.ts';
+import { exposeProxyUrl, parseProxyUrl } from './http/proxy.ts';
 import type { PeerSettings } from './settings.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -29,33 +29,33 @@ const NO = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
  * The value of `BAO_name`, else of `VAULT_name`. A BAO_ variable that is there wins even when it is empty
  * (as in OpenBao's own command line); an empty value counts as none.
  */
-export function readVariable(env: Environment, name: string): string | undefined {
+export function readVaultVariable(env: Environment, name: string): string | undefined {
   const value = env[`BAO_${name}`] ?? env[`VAULT_${name}`];
   return value === '' ? undefined : value;
 }
 
 /**
- * `readVariable` for one that names a file.
+ * `readVaultVariable` for one that names a file.
  * @throws QuorateError `file-missing` where it holds what belongs into the file, as a variable of a CI system may.
  */
-export function readPathVariable(env: Environment, name: string): string | undefined {
-  const value = readVariable(env, name);
-  const content = value === undefined ? undefined : contentGivenAsPath(value);
+export function readVaultPathVariable(env: Environment, name: string): string | undefined {
+  const value = readVaultVariable(env, name);
+  const content = value === undefined ? undefined : detectContentAsPath(value);
   if (value === undefined || content === undefined || existsSync(value)) return value;
-  throw contentError(content, variableOf(env, name));
+  throw createContentAsPathError(content, getEffectiveVariableName(env, name));
 }
 
 /** The one of the two variables that counts. */
-const variableOf = (env: Environment, name: string): string =>
+const getEffectiveVariableName = (env: Environment, name: string): string =>
   `${env[`BAO_${name}`] === undefined ? 'VAULT' : 'BAO'}_${name}`;
 
 /** The server that the environment names, and by which variable: an agent before the server, as for `bao`. */
-export function addressFromEnvironment(
+export function readAddressVariable(
   env: Environment,
 ): { readonly address: string; readonly variable: string } | undefined {
   for (const name of ['AGENT_ADDR', 'ADDR']) {
-    const address = readVariable(env, name);
-    if (address !== undefined) return { address, variable: variableOf(env, name) };
+    const address = readVaultVariable(env, name);
+    if (address !== undefined) return { address, variable: getEffectiveVariableName(env, name) };
   }
   return undefined;
 }
@@ -64,28 +64,28 @@ export function addressFromEnvironment(
  * How the server at `address` is reached, by the variables of the servers' own command lines: CACERT (wins over
  * CACERT_BYTES, which wins over CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT.
  * @throws QuorateError `environment-hostile` when SKIP_VERIFY asks for unverified TLS; `usage` for a value that
- * cannot be read; as `readPathVariable`.
+ * cannot be read; as `readVaultPathVariable`.
  */
-export function settingsFor(address: string, env: Environment): PeerSettings {
-  const { kind, authority, socket } = parseAddress(address);
-  const serverName = readVariable(env, 'TLS_SERVER_NAME');
-  const namespace = readVariable(env, 'NAMESPACE');
+export function readPeerSettingsFromEnv(address: string, env: Environment): PeerSettings {
+  const { kind, authority, socket } = parseServerAddress(address);
+  const serverName = readVaultVariable(env, 'TLS_SERVER_NAME');
+  const namespace = readVaultVariable(env, 'NAMESPACE');
   return {
     name: kind === 'unix' ? socket : authority,
     address,
     ...readTlsVariables(env),
-    ...defined({ serverName, namespace }),
-    ...limitsFrom(env),
+    ...omitUndefined({ serverName, namespace }),
+    ...readTimeoutSettings(env),
   };
 }
 
-/** Reads the variables that name the CAs and the client certificate. @throws QuorateError as `settingsFor`. */
+/** Reads the variables that name the CAs and the client certificate. @throws QuorateError as `readPeerSettingsFromEnv`. */
 export function readTlsVariables(
   env: Environment,
 ): Pick<PeerSettings, 'ca' | 'authorities' | 'clientCertificate' | 'clientKey'> {
-  const clientCertificate = readPathVariable(env, 'CLIENT_CERT');
-  const clientKey = readPathVariable(env, 'CLIENT_KEY');
-  return { ...authoritiesFrom(env), ...defined({ clientCertificate, clientKey }) };
+  const clientCertificate = readVaultPathVariable(env, 'CLIENT_CERT');
+  const clientKey = readVaultPathVariable(env, 'CLIENT_KEY');
+  return { ...readCaVariables(env), ...omitUndefined({ clientCertificate, clientKey }) };
 }
 
 /**
@@ -98,21 +98,23 @@ export function chooseProxy(
   configured?: string,
 ): Pick<PeerSettings, 'proxy' | 'ignoredProxyVariable'> {
   if (configured === 'none') return {};
-  const name = readVariable(env, 'PROXY_ADDR') === undefined ? 'HTTP_PROXY' : 'PROXY_ADDR';
-  const url = readVariable(env, name);
-  const inherited = url === undefined ? undefined : parseProxy(url, variableOf(env, name));
-  const own = configured === undefined ? undefined : parseProxy(configured, 'quorate.yaml');
+  const name = readVaultVariable(env, 'PROXY_ADDR') === undefined ? 'HTTP_PROXY' : 'PROXY_ADDR';
+  const url = readVaultVariable(env, name);
+  const inherited = url === undefined ? undefined : parseProxyUrl(url, getEffectiveVariableName(env, name));
+  const own = configured === undefined ? undefined : parseProxyUrl(configured, 'quorate.yaml');
   const proxy = own === undefined || own.url === inherited?.url ? inherited : own;
   if (proxy !== undefined) return { proxy };
-  return defined({ ignoredProxyVariable: GENERAL_PROXY_VARIABLES.find((variable) => (env[variable] ?? '') !== '') });
+  return omitUndefined({
+    ignoredProxyVariable: GENERAL_PROXY_VARIABLES.find((variable) => (env[variable] ?? '') !== ''),
+  });
 }
 
 /**
- * The variables by which `bao`, `vault` and their libraries reach the same server, as `settingsFor` reads them.
+ * The variables by which `bao`, `vault` and their libraries reach the same server, as `readPeerSettingsFromEnv` reads them.
  * @param address in place of that of the settings, which may have no scheme.
  * @throws QuorateError `usage` where only a pinned certificate says which server is the right one, and for a pod.
  */
-export function variablesFor(settings: PeerSettings, address: string): ReadonlyMap<string, string> {
+export function buildVaultClientEnv(settings: PeerSettings, address: string): ReadonlyMap<string, string> {
   const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace, proxy } = settings;
   if (settings.pod !== undefined) {
     throw new QuorateError('usage', `other programs cannot use quorate's connection to the pod ${settings.name}`, {
@@ -121,7 +123,7 @@ export function variablesFor(settings: PeerSettings, address: string): ReadonlyM
   }
   if (pin !== undefined && ca === undefined && authorities === undefined) {
     throw new QuorateError('usage', "other programs cannot verify the server with quorate's certificate pin", {
-      hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
+      hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
     });
   }
   const isFolder = ca !== undefined && existsSync(ca) && statSync(ca).isDirectory();
@@ -142,25 +144,26 @@ export function variablesFor(settings: PeerSettings, address: string): ReadonlyM
   return variables;
 }
 
-/** What counts for every server, whoever describes it. @throws QuorateError as `settingsFor`. */
-export function limitsFrom(env: Environment): Pick<PeerSettings, 'timeout'> {
-  refuseUnverified(env);
-  const timeout = readVariable(env, 'CLIENT_TIMEOUT');
+/** What counts for every server, whoever describes it. @throws QuorateError as `readPeerSettingsFromEnv`. */
+export function readTimeoutSettings(env: Environment): Pick<PeerSettings, 'timeout'> {
+  assertTlsVerificationEnabled(env);
+  const timeout = readVaultVariable(env, 'CLIENT_TIMEOUT');
   // As for `bao`, none means the usual one.
   return timeout === undefined || /^0+s?$/.test(timeout) ? {} : { timeout: parseDuration(timeout) };
 }
 
-function authoritiesFrom(env: Environment): Pick<PeerSettings, 'ca' | 'authorities'> {
-  const file = readPathVariable(env, 'CACERT');
+function readCaVariables(env: Environment): Pick<PeerSettings, 'ca' | 'authorities'> {
+  const file = readVaultPathVariable(env, 'CACERT');
   if (file !== undefined) return { ca: file };
-  const given = readVariable(env, 'CACERT_BYTES');
-  if (given !== undefined) return { authorities: certificatesIn(given, variableOf(env, 'CACERT_BYTES')) };
-  const folder = readPathVariable(env, 'CAPATH');
-  return defined({ ca: folder });
+  const given = readVaultVariable(env, 'CACERT_BYTES');
+  if (given !== undefined)
+    return { authorities: decodePemVariable(given, getEffectiveVariableName(env, 'CACERT_BYTES')) };
+  const folder = readVaultPathVariable(env, 'CAPATH');
+  return omitUndefined({ ca: folder });
 }
 
 /** Certificates in PEM, or that in base64, as Kubernetes has them; CI systems may write newlines as `\n`. */
-function certificatesIn(given: string, variable: string): string {
+function decodePemVariable(given: string, variable: string): string {
   const text = given.includes('-----BEGIN') ? given : Buffer.from(given, 'base64').toString('latin1');
   if (text.includes('-----BEGIN CERTIFICATE-----')) return text.replaceAll('\\n', '\n');
   throw new QuorateError('usage', `${variable} contains no PEM certificate`, {
@@ -168,12 +171,12 @@ function certificatesIn(given: string, variable: string): string {
   });
 }
 
-function refuseUnverified(env: Environment): void {
-  const text = readVariable(env, 'SKIP_VERIFY') ?? '';
+function assertTlsVerificationEnabled(env: Environment): void {
+  const text = readVaultVariable(env, 'SKIP_VERIFY') ?? '';
   if (NO.has(text)) return;
   if (YES.has(text)) {
     throw new QuorateError('environment-hostile', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY turns TLS verification off', {
-      hint: `Unset it, and specify the CA (${cliVariable('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
+      hint: `Unset it, and specify the CA (${getVaultVariableName('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
     });
   }
   throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY must be true or false');

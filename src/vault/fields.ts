@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import { looksSecret } from '../core/secret-shapes.ts';
+import { mayContainSecret } from '../core/secret-shapes.ts';
 
 const LABEL = /^[^\p{C}\p{Zl}\p{Zp}]{1,200}$/u;
 
@@ -10,7 +10,7 @@ const LABEL = /^[^\p{C}\p{Zl}\p{Zp}]{1,200}$/u;
  * A member that is wrong is noted by its name, never by its value, and a stand-in is returned: call `settle` before
  * anything is used.
  */
-export class Fields {
+export class ResponseFieldReader {
   readonly #record: Readonly<Record<string, unknown>>;
   readonly #wrong: string[] = [];
 
@@ -37,7 +37,7 @@ export class Fields {
   /** A short text that can be shown and recorded. */
   label(key: string, shape = LABEL): string | undefined {
     const value = this.#record[key];
-    return isText(value) && shape.test(value) && !looksSecret(value) ? value : undefined;
+    return isText(value) && shape.test(value) && !mayContainSecret(value) ? value : undefined;
   }
 
   /** An RFC 3339 time, as the server wrote it. */

@@ -1,14 +1,14 @@
 import { QuorateError } from '../core/errors.ts';
-import { Fields, isRecord } from './fields.ts';
+import { ResponseFieldReader, isRecord } from './fields.ts';
 
 /** The two servers that share Vault's API. */
-export type Flavour = 'openbao' | 'vault';
+export type ServerProduct = 'openbao' | 'vault';
 
-export const FLAVOUR_NAMES: Record<Flavour, string> = { openbao: 'OpenBao', vault: 'HashiCorp Vault' };
+export const SERVER_PRODUCT_NAMES: Record<ServerProduct, string> = { openbao: 'OpenBao', vault: 'HashiCorp Vault' };
 
 /** Which server a peer runs. */
-export interface Server {
-  readonly flavour: Flavour;
+export interface ServerInfo {
+  readonly flavour: ServerProduct;
   /** Empty where the listener hides it (Vault from 1.16 on, `redact_version`). */
   readonly version: string;
   /** Whether requests in a namespace are carried out there, and not in the root. */
@@ -28,31 +28,34 @@ const ENDPOINTS = {
   'namespaces': { openbao: 'sys/namespaces', since: 6, vault: undefined },
 } as const satisfies Record<string, { openbao: string; since: number; vault: string | undefined }>;
 
-export type Purpose = keyof typeof ENDPOINTS;
+export type EndpointPurpose = keyof typeof ENDPOINTS;
 
 /** OpenBao's first release with namespaces; with a seal of their own they came later. */
-const NAMESPACES = '2.3';
+const FIRST_NAMESPACE_VERSION = '2.3';
 
 /**
  * The path that serves `purpose` on that server, without `/v1/`.
  * @throws QuorateError `server-unsupported` when it has none: namespaces with a seal of their own.
  */
-export function endpointFor({ flavour, version }: Pick<Server, 'flavour' | 'version'>, purpose: Purpose): string {
+export function resolveEndpointPath(
+  { flavour, version }: Pick<ServerInfo, 'flavour' | 'version'>,
+  purpose: EndpointPurpose,
+): string {
   const { openbao, since, vault } = ENDPOINTS[purpose];
-  const path = flavour === 'openbao' && !isOlderThan(version, `2.${since}`) ? openbao : vault;
+  const path = flavour === 'openbao' && !isVersionOlderThan(version, `2.${since}`) ? openbao : vault;
   if (path !== undefined) return path;
-  const server = `${FLAVOUR_NAMES[flavour]} ${version}`.trimEnd();
+  const server = `${SERVER_PRODUCT_NAMES[flavour]} ${version}`.trimEnd();
   throw new QuorateError('server-unsupported', `${server} does not support sealable namespaces`, {
     hint: `They require OpenBao 2.${since} or later. Omit the namespace.`,
   });
 }
 
-/** Whether a result of `endpointFor` is one of Vault's paths for operations that take shares. */
+/** Whether a result of `resolveEndpointPath` is one of Vault's paths for operations that take shares. */
 export const isLegacyEndpoint = (path: string): boolean =>
   /^sys\/(?:rekey|rekey-recovery-key|generate-root)$/.test(path);
 
 /** Whether `version` is before `release`, such as `1.21`. A version that is hidden or not understood counts as current. */
-export function isOlderThan(version: string, release: string): boolean {
+export function isVersionOlderThan(version: string, release: string): boolean {
   const parts = (text: string): number[] => text.split('.', 2).map((part) => Number.parseInt(part, 10));
   const [[major = NaN, minor = NaN], [releaseMajor = 0, releaseMinor = 0]] = [parts(version), parts(release)];
   return major < releaseMajor || (major === releaseMajor && minor < releaseMinor);
@@ -73,10 +76,10 @@ type Answer = Readonly<Record<string, unknown>>;
  * @param health undefined where nobody has asked yet.
  * @returns undefined where it takes the health to tell.
  */
-export function identifyServer(sealStatus: Answer, health?: Answer): Server | undefined {
-  const version = new Fields(sealStatus).label('version') ?? '';
+export function identifyServer(sealStatus: Answer, health?: Answer): ServerInfo | undefined {
+  const version = new ResponseFieldReader(sealStatus).label('version') ?? '';
   if ('commit_date' in sealStatus) return openbao(version);
-  const vault: Server = { flavour: 'vault', version, hasNamespaces: /\+(?:ent|prem)/.test(version) };
+  const vault: ServerInfo = { flavour: 'vault', version, hasNamespaces: /\+(?:ent|prem)/.test(version) };
   if (version.startsWith('1.') || version.startsWith('0.')) return vault;
   if (!isRecord(health)) return undefined;
   if (VAULT_HEALTH_FIELDS.some((field) => field in health)) {
@@ -87,6 +90,6 @@ export function identifyServer(sealStatus: Answer, health?: Answer): Server | un
 
 const VAULT_HEALTH_FIELDS = ['enterprise', 'echo_duration_ms', 'clock_skew_ms'];
 
-function openbao(version: string): Server {
-  return { flavour: 'openbao', version, hasNamespaces: !isOlderThan(version, NAMESPACES) };
+function openbao(version: string): ServerInfo {
+  return { flavour: 'openbao', version, hasNamespaces: !isVersionOlderThan(version, FIRST_NAMESPACE_VERSION) };
 }

@@ -1,14 +1,14 @@
 import { QuorateError } from '../core/errors.ts';
 import { apiCall } from './api/commands.ts';
 import { isRecord } from './fields.ts';
-import type { CallOptions } from './peer.ts';
-import { refusal } from './refusal.ts';
-import { dataOf } from './responses.ts';
-import { serverCli } from './server-cli.ts';
-import type { Asker } from './versioned.ts';
+import type { VaultRequestOptions } from './peer.ts';
+import { toResponseError } from './refusal.ts';
+import { unwrapResponseData } from './responses.ts';
+import { getVaultCliName } from './server-cli.ts';
+import type { VaultRequester } from './versioned.ts';
 
 /** A KV store: the mount of a secrets engine. */
-export interface KvStore {
+export interface KvMount {
   /** Its path, without a slash at the end. */
   readonly mount: string;
   /** Whether it is of version 2, which keeps versions and metadata. */
@@ -22,23 +22,23 @@ const PREFLIGHT = /preflight capability check/;
  * The store that has this path, as `bao kv get` takes it. A slash at its end changes nothing.
  * @throws QuorateError `denied` (also where nothing is), `server-error`, `sealed`.
  */
-export async function findStore(asker: Asker, path: string, options: CallOptions): Promise<KvStore> {
+export async function findKvMount(asker: VaultRequester, path: string, options: VaultRequestOptions): Promise<KvMount> {
   const [method, asked] = apiCall('readMountOfPath', { path });
   const reply = await asker.request(method, asked, undefined, options);
-  const data = dataOf(reply.body);
+  const data = unwrapResponseData(reply.body);
   if (reply.errors.some((line) => PREFLIGHT.test(line))) {
     throw new QuorateError(
       'denied',
       `the token's policies do not allow reading ${path}, or no KV secrets engine is mounted there`,
       {
-        hint: `Start the path with the mount, as for ${serverCli()} kv get. To list the mounts, run ${serverCli()} secrets list.`,
+        hint: `Start the path with the mount, as for ${getVaultCliName()} kv get. To list the mounts, run ${getVaultCliName()} secrets list.`,
       },
     );
   }
   if (reply.status !== 200 || !isRecord(data) || typeof data['path'] !== 'string') {
-    throw refusal('the server', `GET ${asked}`, reply);
+    throw toResponseError('the server', `GET ${asked}`, reply);
   }
-  const store = storeOf(data['path'], data);
+  const store = parseKvMount(data['path'], data);
   if (store !== undefined) return store;
   throw new QuorateError(
     'server-error',
@@ -50,17 +50,17 @@ export async function findStore(asker: Asker, path: string, options: CallOptions
 }
 
 /** All that this login may see something of. @throws QuorateError `denied`, `server-error`, `sealed`. */
-export async function listStores(asker: Asker, options: CallOptions): Promise<readonly KvStore[]> {
+export async function listKvMounts(asker: VaultRequester, options: VaultRequestOptions): Promise<readonly KvMount[]> {
   const [method, asked] = apiCall('readVisibleMounts');
   const reply = await asker.request(method, asked, undefined, options);
-  const data = dataOf(reply.body);
+  const data = unwrapResponseData(reply.body);
   const mounts = isRecord(data) ? data['secret'] : undefined;
-  if (reply.status !== 200 || !isRecord(mounts)) throw refusal('the server', `GET ${asked}`, reply);
-  return Object.entries(mounts).flatMap(([path, mount]) => storeOf(path, mount) ?? []);
+  if (reply.status !== 200 || !isRecord(mounts)) throw toResponseError('the server', `GET ${asked}`, reply);
+  return Object.entries(mounts).flatMap(([path, mount]) => parseKvMount(path, mount) ?? []);
 }
 
 /** Undefined for another engine. */
-function storeOf(path: string, mount: unknown): KvStore | undefined {
+function parseKvMount(path: string, mount: unknown): KvMount | undefined {
   if (!isRecord(mount) || (mount['type'] !== 'kv' && mount['type'] !== 'generic')) return undefined;
   const { options } = mount;
   return { mount: path.replace(/\/$/, ''), isVersioned: isRecord(options) && options['version'] === '2' };

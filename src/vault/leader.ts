@@ -3,11 +3,11 @@ import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer } from './peer.ts';
 
 /** A peer that does not say so by then does not lead. */
-const LOOK = 3000;
+const HEALTH_TIMEOUT_MS = 3000;
 /** So long the first peer is asked alone: it mostly leads, and the others need not hear of it. */
-const HEAD_START = 250;
+const FIRST_PEER_HEAD_START_MS = 250;
 
-interface Leading {
+interface LeaderSearchResult {
   /** Undefined while nobody leads. */
   readonly leader: Peer | undefined;
   /** Whether a peer is unsealed, so that one leads or may soon. */
@@ -20,9 +20,12 @@ interface Leading {
  * @param peers the likeliest first.
  * @throws QuorateError `cancelled`.
  */
-export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): Promise<Leading> {
+export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): Promise<LeaderSearchResult> {
   const found = new AbortController();
-  const options = { timeout: LOOK, signal: AbortSignal.any([found.signal, ...(signal === undefined ? [] : [signal])]) };
+  const options = {
+    timeout: HEALTH_TIMEOUT_MS,
+    signal: AbortSignal.any([found.signal, ...(signal === undefined ? [] : [signal])]),
+  };
   let hopeful = false;
   const ask = async (peer: Peer): Promise<Peer> => {
     const { status, standby, initialised, sealed } = await peer.health(options);
@@ -33,7 +36,7 @@ export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): 
   try {
     const [first, ...others] = peers;
     const asked = first === undefined ? [] : [ask(first)];
-    const waited = pause(HEAD_START, undefined, { signal: found.signal });
+    const waited = pause(FIRST_PEER_HEAD_START_MS, undefined, { signal: found.signal });
     const early = await Promise.race([...asked, waited].map((one) => one.catch(() => undefined)));
     const leader = early ?? (await Promise.any([...asked, ...others.map(ask)]));
     return { leader, hopeful };

@@ -1,9 +1,9 @@
 import { QuorateError } from '../core/errors.ts';
 import { isRecord } from './fields.ts';
-import { encodePath } from './paths.ts';
-import type { CallOptions, Method, Reply } from './peer.ts';
-import { isUnknownToken } from './refusal.ts';
-import { keysIn, payloadOf } from './responses.ts';
+import { encodeApiPath } from './paths.ts';
+import type { VaultRequestOptions, HttpMethod, VaultResponse } from './peer.ts';
+import { isInvalidTokenResponse } from './refusal.ts';
+import { getListKeys, getResponseData } from './responses.ts';
 
 /*
  * A policy's `pagination_limit` makes OpenBao return the first page of a list, with no sign that more pages exist.
@@ -23,7 +23,7 @@ const SECRET_ID_LIST = /^auth\/.+\/role\/[^/]+\/secret-id\/?$/;
 const CERTIFICATE_LIST = /^(?!auth\/|.*\/metadata\/).+\/certs(?:\/revoked|\/detailed)?\/?$/;
 
 /** Checks that a request asks for a whole list, not for a page that its caller chose. */
-export function isWholeListRequest(method: Method, { query = {} }: CallOptions = {}): boolean {
+export function isWholeListRequest(method: HttpMethod, { query = {} }: VaultRequestOptions = {}): boolean {
   const isList = method === 'LIST' || (method === 'GET' && query['list'] === 'true');
   return isList && !('after' in query) && !('limit' in query);
 }
@@ -34,21 +34,21 @@ export function isWholeListRequest(method: Method, { query = {} }: CallOptions =
  * @returns one reply with all `keys` and `key_info`, or the reply that refused a page; never a part of the list.
  * @throws QuorateError `denied` if a policy cuts a list that cannot be continued; `server-response`.
  */
-export async function readAllPages<R extends Reply>(
+export async function readAllListPages<R extends VaultResponse>(
   peerName: string,
   path: string,
   send: (query: Readonly<Record<string, string>>) => Promise<R>,
 ): Promise<R> {
   const first = await send(LARGEST_PAGE);
-  const firstKeys = keysIn(first);
+  const firstKeys = getListKeys(first);
   if (first.status !== 200) return first;
   // A warning about `limit` turns the 404 of an empty list into a 200 without data.
-  const hasNoData = isRecord(first.body) && 'data' in first.body && Object.keys(payloadOf(first)).length === 0;
+  const hasNoData = isRecord(first.body) && 'data' in first.body && Object.keys(getResponseData(first)).length === 0;
   if (hasNoData) return { ...first, status: 404, body: { errors: [] } };
   if (firstKeys.length === 0 || ignoresLimit(first) || isVaultKvVersion1(path, first)) return first;
 
   const incomplete = (reason: string): string =>
-    `the list of ${encodePath(path)} on ${peerName} is incomplete: ${reason}`;
+    `the list of ${encodeApiPath(path)} on ${peerName} is incomplete: ${reason}`;
   const passOnRefusal = (reply: R): R => {
     if (reply.status === 403 || reply.status === 412 || reply.status === 429 || reply.status >= 500) return reply;
     // Callers take some other statuses, such as 404 and 405, for an empty list.
@@ -60,7 +60,7 @@ export async function readAllPages<R extends Reply>(
   const confirmFirstPage = async (): Promise<R> => {
     const larger = await send({ limit: String(firstKeys.length + 1) });
     if (larger.status === 200 || isEmptyPage(larger)) return first;
-    if (larger.status !== 403 || isUnknownToken(larger)) return passOnRefusal(larger);
+    if (larger.status !== 403 || isInvalidTokenResponse(larger)) return passOnRefusal(larger);
     const reason = `a policy limits it to ${firstKeys.length} entries, and the server cannot return the next page`;
     throw new QuorateError('denied', incomplete(reason), {
       hint: "Raise or remove pagination_limit for this path in the token's policies.",
@@ -74,7 +74,7 @@ export async function readAllPages<R extends Reply>(
     const last = keys.at(-1) ?? '';
     const page = await send({ ...LARGEST_PAGE, after: CERTIFICATE_LIST.test(path) ? last.replaceAll(':', '-') : last });
     if (isEmptyPage(page)) return mergePages(first, pages);
-    keys = keysIn(page);
+    keys = getListKeys(page);
     if (page.status !== 200 || keys.length === 0) return passOnRefusal(page);
     // The endpoint ignores `after` without a warning, as a plugin may.
     if (keys.some((key) => seen.has(key))) return confirmFirstPage();
@@ -87,34 +87,34 @@ export async function readAllPages<R extends Reply>(
 }
 
 /** An endpoint without pagination, on either server, warns of `limit` and returns the whole list. */
-function ignoresLimit({ body }: Reply): boolean {
+function ignoresLimit({ body }: VaultResponse): boolean {
   const warnings: unknown = isRecord(body) ? body['warnings'] : undefined;
   const isAboutLimit = (warning: unknown): boolean => /unrecognized parameters: \[.*\blimit\b/.test(String(warning));
   return Array.isArray(warnings) && warnings.some(isAboutLimit);
 }
 
 /** Vault's KV version 1 has no pagination, but accepts any parameter without a warning. */
-function isVaultKvVersion1(path: string, { body }: Reply): boolean {
+function isVaultKvVersion1(path: string, { body }: VaultResponse): boolean {
   return isRecord(body) && body['mount_type'] === 'kv' && !path.includes('metadata');
 }
 
 /** The 404 of a mount that was removed has an error text, and that of a proxy has neither `errors` nor `warnings`. */
-function isEmptyPage(reply: Reply): boolean {
+function isEmptyPage(reply: VaultResponse): boolean {
   const { status, body, errors } = reply;
   if (status === 404) return isRecord(body) && ('errors' in body || 'warnings' in body) && errors.length === 0;
-  const { keys } = payloadOf(reply);
+  const { keys } = getResponseData(reply);
   return status === 200 && Array.isArray(keys) && keys.length === 0;
 }
 
-function mergePages<R extends Reply>(first: R, pages: readonly R[]): R {
+function mergePages<R extends VaultResponse>(first: R, pages: readonly R[]): R {
   if (pages.length === 1 || !isRecord(first.body)) return first;
   const keyInfo = pages.flatMap((page) => {
-    const info = payloadOf(page)['key_info'];
+    const info = getResponseData(page)['key_info'];
     return isRecord(info) ? Object.entries(info) : [];
   });
   const data = {
-    ...payloadOf(first),
-    keys: pages.flatMap(keysIn),
+    ...getResponseData(first),
+    keys: pages.flatMap(getListKeys),
     ...(keyInfo.length > 0 ? { key_info: Object.fromEntries(keyInfo) } : {}),
   };
   return { ...first, body: { ...first.body, data } };

@@ -1,23 +1,32 @@
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { apiCall, endpointPath } from './api/commands.ts';
-import { unsealError } from './connect.ts';
+import { toUnsealError } from './connect.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import { Fields } from './fields.ts';
-import { reauthenticatingSession } from './login/reauthenticating.ts';
-import type { Login } from './login/outcome.ts';
-import type { CallOptions, InitReply, InitRequest, Method, Peer, Reply, SealStatus, Session } from './peer.ts';
-import { dataOf, payloadOf } from './responses.ts';
+import { ResponseFieldReader } from './fields.ts';
+import { createReauthenticatingSession } from './login/reauthenticating.ts';
+import type { LoginResult } from './login/outcome.ts';
+import type {
+  VaultRequestOptions,
+  InitResponse,
+  InitRequest,
+  HttpMethod,
+  Peer,
+  VaultResponse,
+  SealStatus,
+  PeerSession,
+} from './peer.ts';
+import { unwrapResponseData, getResponseData } from './responses.ts';
 import { Secret } from '../core/secret.ts';
-import { refusal } from './refusal.ts';
+import { toResponseError } from './refusal.ts';
 
 /** Logs in on a server; the caller closes the session. */
-export type LogIn = (server: Peer) => Promise<Login>;
+export type PeerAuthenticator = (server: Peer) => Promise<LoginResult>;
 
 /** A cluster's peers as seen from one namespace. */
-export interface Entered {
+export interface NamespacePeers {
   readonly peers: readonly Peer[];
   /** A login on one of these peers, whose requests go to the namespace. */
-  login(peer: Peer): Promise<Session>;
+  login(peer: Peer): Promise<PeerSession>;
 }
 
 /**
@@ -28,13 +37,13 @@ export interface Entered {
  * Status and unsealing of a namespace need a token in its parent (OpenBao 2.7.2: 403 without one), and nobody can log in
  * inside one that is sealed: logins are made in the namespace `home`, and kept for as long as the peer is open.
  */
-export function enterNamespace(
+export function scopePeersToNamespace(
   servers: readonly Peer[],
   namespace: string,
-  { home, logIn }: { readonly home: string; readonly logIn: LogIn },
-): Entered {
+  { home, logIn }: { readonly home: string; readonly logIn: PeerAuthenticator },
+): NamespacePeers {
   const inner = trimSlashes(namespace);
-  const atHome: LogIn = (server) => logIn(startingIn(server, home));
+  const atHome: PeerAuthenticator = (server) => logIn(startingIn(server, home));
   const entries = servers.map((server) => {
     const peer = inner === '' ? server : namespacePeer(server, inner, async () => (await atHome(server)).session);
     return { server, peer };
@@ -70,7 +79,7 @@ function startingIn(server: Peer, namespace: string): Peer {
   };
 }
 
-function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Session>): Peer {
+function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<PeerSession>): Peer {
   const { name } = server;
   const segments = namespace.split('/');
   const child = segments.pop() ?? '';
@@ -81,9 +90,9 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
   let known: SealStatus | undefined;
 
   /** Logged in when it is first needed, and again when the server no longer knows the token. */
-  let atHome: Promise<Session> | undefined;
-  const open = async (): Promise<Session> => {
-    atHome ??= logIn().then((session) => reauthenticatingSession(session, logIn));
+  let atHome: Promise<PeerSession> | undefined;
+  const open = async (): Promise<PeerSession> => {
+    atHome ??= logIn().then((session) => createReauthenticatingSession(session, logIn));
     try {
       return await atHome;
     } catch (error) {
@@ -93,26 +102,31 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
   };
 
   /** A request in the parent. */
-  const ask = async (method: Method, path: string, body?: unknown, options?: CallOptions): Promise<Reply> => {
+  const ask = async (
+    method: HttpMethod,
+    path: string,
+    body?: unknown,
+    options?: VaultRequestOptions,
+  ): Promise<VaultResponse> => {
     // Where there are none, nothing is sent: the free edition of Vault would act in the root namespace.
     await server.endpoint('namespaces');
     return (await open()).inNamespace(parent).request(method, path, body, options);
   };
 
   /** The namespace's id, which a sealed one tells too; another one of the same name has another. */
-  const identity = async (options?: CallOptions): Promise<string> => {
+  const identity = async (options?: VaultRequestOptions): Promise<string> => {
     if (uuid !== undefined) return uuid;
     const reply = await ask(...apiCall('readNamespace', { name: child }), undefined, options);
     if (reply.status !== 200) throw namespaceRefusal(name, 'GET', fromRoot, namespace, reply);
-    const it = new Fields(dataOf(reply.body));
+    const it = new ResponseFieldReader(unwrapResponseData(reply.body));
     const found = it.text('uuid');
     it.settle(name, fromRoot);
     uuid = found;
     return found;
   };
 
-  const read = async (status: SealStatus, body: unknown, options?: CallOptions): Promise<SealStatus> => {
-    const it = new Fields(dataOf(body));
+  const read = async (status: SealStatus, body: unknown, options?: VaultRequestOptions): Promise<SealStatus> => {
+    const it = new ResponseFieldReader(unwrapResponseData(body));
     const seal = {
       type: it.text('type'),
       initialised: it.flag('initialized'),
@@ -127,7 +141,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
     return known;
   };
 
-  const sealStatus = async (options?: CallOptions): Promise<SealStatus> => {
+  const sealStatus = async (options?: VaultRequestOptions): Promise<SealStatus> => {
     const status = await server.sealStatus(options);
     if (status.sealed || !status.initialised) {
       throw new QuorateError(
@@ -139,16 +153,19 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
       );
     }
     const reply = await ask(...apiCall('readNamespaceSealStatus', { name: child }), undefined, options);
-    if (isMissing(reply)) return { ...status, ...NOT_THERE };
+    if (isMissing(reply)) return { ...status, ...MISSING_NAMESPACE_STATUS };
     if (reply.status !== 200) throw namespaceRefusal(name, 'GET', `${fromRoot}/seal-status`, namespace, reply);
     return read(status, reply.body, options);
   };
 
-  const unsealCall = async (body: Readonly<Record<string, unknown>>, options?: CallOptions): Promise<SealStatus> => {
+  const unsealCall = async (
+    body: Readonly<Record<string, unknown>>,
+    options?: VaultRequestOptions,
+  ): Promise<SealStatus> => {
     const status = known ?? (await sealStatus(options));
     const reply = await ask(...apiCall('unsealNamespace', { name: child }), body, options);
     if (says(reply, 'post-unseal')) throw notLoaded(name, namespace);
-    if (reply.status === 400) throw unsealError(name, reply);
+    if (reply.status === 400) throw toUnsealError(name, reply);
     if (reply.status !== 200) throw namespaceRefusal(name, 'PUT', `${fromRoot}/unseal`, namespace, reply);
     return read(status, reply.body, options);
   };
@@ -180,7 +197,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
 }
 
 /** A namespace that does not exist, as an uninitialised peer. */
-const NOT_THERE = {
+const MISSING_NAMESPACE_STATUS = {
   type: 'shamir',
   initialised: false,
   sealed: true,
@@ -197,19 +214,24 @@ interface Creation {
   readonly namespace: string;
   readonly child: string;
   readonly fromRoot: string;
-  readonly ask: (method: Method, path: string, body?: unknown, options?: CallOptions) => Promise<Reply>;
+  readonly ask: (
+    method: HttpMethod,
+    path: string,
+    body?: unknown,
+    options?: VaultRequestOptions,
+  ) => Promise<VaultResponse>;
 }
 
 /** Creates the namespace, which is sealed then. Its shares are told once: hexadecimal, with keys of OpenPGP messages. */
 async function create(
   { name, namespace, child, fromRoot, ask }: Creation,
   { shares, threshold, pgpKeys }: InitRequest,
-  options?: CallOptions,
-): Promise<InitReply> {
+  options?: VaultRequestOptions,
+): Promise<InitResponse> {
   const seal = `seal "shamir" {\n  shares = ${shares}\n  threshold = ${threshold}\n}`;
-  const body = { seal, ...defined({ pgp_keys: pgpKeys }) };
+  const body = { seal, ...omitUndefined({ pgp_keys: pgpKeys }) };
   const seen = { sent: false };
-  let reply: Reply;
+  let reply: VaultResponse;
   try {
     reply = await ask(...apiCall('createNamespace', { name: child }), body, {
       ...options,
@@ -233,7 +255,7 @@ async function create(
     });
   }
   if (reply.status !== 200) throw namespaceRefusal(name, 'POST', fromRoot, namespace, reply);
-  const { key_shares: list } = payloadOf(reply);
+  const { key_shares: list } = getResponseData(reply);
   const keys = Array.isArray(list) ? list.map(String) : [];
   return {
     raw: Secret.fromText(JSON.stringify(reply.body)),
@@ -243,11 +265,17 @@ async function create(
 }
 
 /** `namespace "x/" doesn't exist` comes with 500, `namespace not found` (its parent) with 404 (OpenBao 2.7.2). */
-function isMissing(reply: Reply): boolean {
+function isMissing(reply: VaultResponse): boolean {
   return reply.status !== 200 && (says(reply, "doesn't exist") || says(reply, 'namespace not found'));
 }
 
-function namespaceRefusal(name: string, method: Method, path: string, namespace: string, reply: Reply): QuorateError {
+function namespaceRefusal(
+  name: string,
+  method: HttpMethod,
+  path: string,
+  namespace: string,
+  reply: VaultResponse,
+): QuorateError {
   if (says(reply, 'not sealable')) {
     return new QuorateError('server-unsupported', `the namespace ${namespace} is not sealable`, {
       hint: 'It is sealed and unsealed with the cluster. Only a namespace that was created with a seal has shares.',
@@ -264,7 +292,7 @@ function namespaceRefusal(name: string, method: Method, path: string, namespace:
     });
   }
   const hint = `Use a token from the parent namespace whose policy allows this operation on ${path}.`;
-  return refusal(name, `${method} ${path}`, reply, reply.status === 403 ? hint : undefined);
+  return toResponseError(name, `${method} ${path}`, reply, reply.status === 403 ? hint : undefined);
 }
 
 /**
@@ -281,6 +309,6 @@ function notLoaded(name: string, namespace: string): QuorateError {
   );
 }
 
-function says(reply: Reply, text: string): boolean {
+function says(reply: VaultResponse, text: string): boolean {
   return reply.errors.some((line) => line.includes(text));
 }

@@ -6,34 +6,34 @@ import { QuorateError } from '../core/errors.ts';
  * start are refused: servers resolve them, encoded or not, and would call something else.
  * @throws QuorateError `usage`.
  */
-export function encodePath(path: string): string {
+export function encodeApiPath(path: string): string {
   const segments = path.split('/');
   const last = segments.length - 1;
   return segments
     .map((segment, index) => {
-      if (segment === '.' || segment === '..') throw bad('must not contain a . or .. segment');
-      if (segment === '' && (index !== last || last === 0)) throw bad('must not contain an empty segment');
-      return encodeSegment(segment);
+      if (segment === '.' || segment === '..') throw invalidPathError('must not contain a . or .. segment');
+      if (segment === '' && (index !== last || last === 0)) throw invalidPathError('must not contain an empty segment');
+      return encodePathSegment(segment);
     })
     .join('/');
 }
 
 /** One name as a path segment: a slash in it is encoded too. */
-export function encodeSegment(segment: string): string {
+export function encodePathSegment(segment: string): string {
   try {
     return encodeURIComponent(segment);
   } catch {
-    throw bad('is not well-formed Unicode');
+    throw invalidPathError('is not well-formed Unicode');
   }
 }
 
 /** `?a=b&c=d`, or nothing for no parameters. */
-export function encodeQuery(query: Readonly<Record<string, string>> = {}): string {
-  const pairs = Object.entries(query).map(([key, value]) => `${encodeSegment(key)}=${encodeSegment(value)}`);
+export function encodeQueryString(query: Readonly<Record<string, string>> = {}): string {
+  const pairs = Object.entries(query).map(([key, value]) => `${encodePathSegment(key)}=${encodePathSegment(value)}`);
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
 }
 
-function bad(what: string): QuorateError {
+function invalidPathError(what: string): QuorateError {
   return new QuorateError('usage', `an API path ${what}`, {
     hint: 'Names of mounts, policies and roles must not be . or .., and must not start or end with a slash.',
   });

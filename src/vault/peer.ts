@@ -1,9 +1,9 @@
 import type { Secret } from '../core/secret.ts';
-import type { Flavour, Purpose } from './flavour.ts';
+import type { ServerProduct, EndpointPurpose } from './flavour.ts';
 import type { PeerSettings } from './settings.ts';
 
 /** What a call may be told beside its arguments. */
-export interface CallOptions {
+export interface VaultRequestOptions {
   /** Milliseconds until the call is given up (default: the client's). The server may still act on it. */
   readonly timeout?: number;
   /** Cancels the call; it then throws QuorateError `cancelled`. */
@@ -29,17 +29,17 @@ export interface CallOptions {
   /** Whether a rate limit's refusal is the answer, in place of asking again until the time is up. */
   readonly impatient?: boolean;
   /** What was written before: a peer that has not followed so far is asked again for a while. This write is added. */
-  readonly progress?: Progress;
+  readonly progress?: ReplicationIndex;
 }
 
 /** How far a cluster has come with somebody's last write, in the servers' own words (`X-Vault-Index`). */
-export interface Progress {
+export interface ReplicationIndex {
   index?: string;
 }
 
 /** `sys/seal-status`, which an unsealed, a sealed and an uninitialised server all answer without a token. */
 export interface SealStatus {
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   /** Empty where the listener hides it. */
   readonly version: string;
   /** `shamir`, or the name of the auto-unseal seal. */
@@ -62,7 +62,7 @@ export interface SealStatus {
   readonly clusterId?: string;
 }
 
-export interface Health {
+export interface HealthStatus {
   /** The HTTP status: 200 active, 429 standby, 501 not initialised, 503 sealed, others as the server documents. */
   readonly status: number;
   readonly initialised: boolean;
@@ -76,7 +76,7 @@ export interface Health {
   readonly reachesLeader?: boolean;
 }
 
-export interface Leader {
+export interface LeaderStatus {
   readonly haEnabled: boolean;
   /** It leads, and serves as the leader. A single server without high availability does whenever it is unsealed. */
   readonly isSelf: boolean;
@@ -99,7 +99,7 @@ export interface InitRequest {
 }
 
 /** The reply to init, as the server sent it. It is the only copy there will ever be. */
-export interface InitReply {
+export interface InitResponse {
   /**
    * The body's bytes, to be put on disk before anything else happens. With PGP keys it holds ciphertext only.
    * Should the server answer in an unknown shape, this is still what it sent, `shares` is empty and `rootToken` too.
@@ -115,7 +115,7 @@ export interface InitReply {
  * A reply to a request that needs no type of its own. Any HTTP status; `body` is parsed JSON or null.
  * Whole numbers beyond 2^53 in it are strings of their digits.
  */
-export interface Reply {
+export interface VaultResponse {
   readonly status: number;
   readonly body: unknown;
   /** The server's own error lines, shortened, with what looks like a token or share redacted. */
@@ -129,14 +129,14 @@ export interface UploadSource {
 }
 
 /** What came of a download, or was sent by an upload. */
-export interface Download {
+export interface TransferDigest {
   /** 64 lower-case hexadecimal digits. */
   readonly sha256: string;
   /** Bytes. */
   readonly size: number;
 }
 
-export type Method = 'GET' | 'LIST' | 'POST' | 'PUT' | 'DELETE' | 'PATCH';
+export type HttpMethod = 'GET' | 'LIST' | 'POST' | 'PUT' | 'DELETE' | 'PATCH';
 
 /**
  * A login on one server. Paths are API paths without `/v1/` and without a leading slash; each segment is
@@ -144,26 +144,30 @@ export type Method = 'GET' | 'LIST' | 'POST' | 'PUT' | 'DELETE' | 'PATCH';
  * changes what is called. A body may hold a `Secret` anywhere: it is sent as a JSON string.
  * A sealed server or namespace throws `sealed`.
  */
-export interface Session {
+export interface PeerSession {
   readonly peer: Peer;
   /**
    * Sends one request with the session's token. Resolves for every HTTP status; throws when there was no reply.
-   * A list is read to its last page and returned as one reply, or throws as `readAllPages` does.
+   * A list is read to its last page and returned as one reply, or throws as `readAllListPages` does.
    */
-  request(method: Method, path: string, body?: unknown, options?: CallOptions): Promise<Reply>;
+  request(method: HttpMethod, path: string, body?: unknown, options?: VaultRequestOptions): Promise<VaultResponse>;
   /** `.data` of a GET; throws `denied` (403), `server-error` otherwise. `null` for 404. */
-  read(path: string, options?: CallOptions): Promise<unknown>;
+  read(path: string, options?: VaultRequestOptions): Promise<unknown>;
   /** The keys below a path (GET with `list=true`), empty for 404. */
-  list(path: string, options?: CallOptions): Promise<readonly string[]>;
+  list(path: string, options?: VaultRequestOptions): Promise<readonly string[]>;
   /** POST: `.data` of the reply or null (204); throws `denied` or `server-error`. */
-  write(path: string, body: unknown, options?: CallOptions): Promise<unknown>;
-  delete(path: string, options?: CallOptions): Promise<void>;
+  write(path: string, body: unknown, options?: VaultRequestOptions): Promise<unknown>;
+  delete(path: string, options?: VaultRequestOptions): Promise<void>;
   /**
    * GET of something that is no JSON and may be large (a snapshot), piece by piece into `sink`, which must keep no
    * piece. Sent once, with an hour's time where `options` name none. Whatever `sink` throws ends it.
    * @throws `denied`, `server-error`; `server-unreachable` when the reply was cut off.
    */
-  download(path: string, sink: (chunk: Uint8Array) => Promise<void>, options?: CallOptions): Promise<Download>;
+  download(
+    path: string,
+    sink: (chunk: Uint8Array) => Promise<void>,
+    options?: VaultRequestOptions,
+  ): Promise<TransferDigest>;
   /**
    * POST of something that is no JSON and may be large (a snapshot), piece by piece. Sent once, with an hour's time
    * where `options` name none. Whatever `source` throws ends it.
@@ -171,15 +175,15 @@ export interface Session {
    * @throws `denied`, `server-error`; `file-invalid` when `source` has not `size` bytes. Without a reply nobody knows
    *   whether it was taken.
    */
-  upload(path: string, source: UploadSource, options?: CallOptions): Promise<Download>;
+  upload(path: string, source: UploadSource, options?: VaultRequestOptions): Promise<TransferDigest>;
   /**
    * The same login in another namespace, named from the root; `''` is the root itself, where Raft, health, audit and the
    * ceremony lock are (OpenBao, or Vault Enterprise; elsewhere its requests
    * throw `server-unsupported`). It shares the token: closing one session closes the other.
    */
-  inNamespace(namespace: string): Session;
+  inNamespace(namespace: string): PeerSession;
   /** The same login on another server of the same cluster. It has a copy of the token: close both. */
-  at(peer: Peer): Session;
+  at(peer: Peer): PeerSession;
   /** Wipes the token held here; it does not revoke it on the server. */
   close(): void;
 }
@@ -192,7 +196,7 @@ export interface Session {
  * Where only one address is known, a standby's or a load balancer's, the servers pass writes on, and whichever answers a
  * read is asked until it has followed the last write, as far as it can tell (OpenBao from 2.7 on, Vault Enterprise).
  */
-export interface ClusterSession extends Session {
+export interface ClusterSession extends PeerSession {
   /** That leads, as far as is known. */
   readonly peer: Peer;
   readonly inNamespace: (namespace: string) => ClusterSession;
@@ -200,11 +204,11 @@ export interface ClusterSession extends Session {
   withToken(token: Secret): ClusterSession;
   /** The same request to each peer that does not lead. Without a reply where none came. */
   atOthers(
-    method: Method,
+    method: HttpMethod,
     path: string,
     body?: unknown,
-    options?: CallOptions,
-  ): Promise<readonly { readonly peer: Peer; readonly reply: Reply | undefined }[]>;
+    options?: VaultRequestOptions,
+  ): Promise<readonly { readonly peer: Peer; readonly reply: VaultResponse | undefined }[]>;
 }
 
 /**
@@ -218,7 +222,7 @@ export interface Peer {
   readonly address: string;
   /** How it is reached. */
   readonly settings: PeerSettings;
-  /** Whose seal it speaks of: empty for the server's own, else a namespace from the root on (`enterNamespace`). */
+  /** Whose seal it speaks of: empty for the server's own, else a namespace from the root on (`scopePeersToNamespace`). */
   readonly namespace: string;
   /** Where that seal is made, is closed, and takes shares: API paths from the root. */
   readonly initPath: string;
@@ -228,27 +232,27 @@ export interface Peer {
   readonly certificate: string | undefined;
   /** The name for which that certificate was verified. */
   readonly certificateName?: string | undefined;
-  sealStatus(options?: CallOptions): Promise<SealStatus>;
-  health(options?: CallOptions): Promise<Health>;
+  sealStatus(options?: VaultRequestOptions): Promise<SealStatus>;
+  health(options?: VaultRequestOptions): Promise<HealthStatus>;
   /** @throws `sealed` while sealed. */
-  leader(options?: CallOptions): Promise<Leader>;
+  leader(options?: VaultRequestOptions): Promise<LeaderStatus>;
   /**
    * `sys/init`. Sent once. @throws `already-initialised`; `server-error` when the server refused;
    * `init-reply-lost` when the request left and no whole reply came: the server may be initialised.
    */
-  initialise(request: InitRequest, options?: CallOptions): Promise<InitReply>;
+  initialise(request: InitRequest, options?: VaultRequestOptions): Promise<InitResponse>;
   /**
    * Gives one share (its hexadecimal or base64 text's bytes). Sent once, never retried: after a fault read `sealStatus`.
    * @throws `shares-wrong` when the share completed the threshold and the set did not open the seal (progress is 0 again);
    * `share-invalid` when the server refused it as no share (nothing counted); `not-initialised`; `server-error`.
    */
-  unseal(share: Secret, options?: CallOptions & { readonly migrate?: boolean }): Promise<SealStatus>;
+  unseal(share: Secret, options?: VaultRequestOptions & { readonly migrate?: boolean }): Promise<SealStatus>;
   /** Drops the shares given so far. */
-  resetUnseal(options?: CallOptions): Promise<SealStatus>;
+  resetUnseal(options?: VaultRequestOptions): Promise<SealStatus>;
   /** The path that serves `purpose` on this flavour. @throws `server-unsupported` when none does. */
-  endpoint(purpose: Purpose): Promise<string>;
+  endpoint(purpose: EndpointPurpose): Promise<string>;
   /** A session with a token that the caller has; the token is copied. Without one, requests go without. */
-  session(token?: Secret): Session;
+  session(token?: Secret): PeerSession;
   /** Has the next request make a connection of its own. */
   reconnect(): void;
   /** Closes idle connections, and stops a pod's kubectl. The peer can be used again. */

@@ -1,10 +1,10 @@
 import { isIPv6 } from 'node:net';
-import { defined } from '../core/defined.ts';
+import { omitUndefined } from '../core/defined.ts';
 import { QuorateError } from '../core/errors.ts';
 import { apiCall } from './api/commands.ts';
-import { parseAddress } from './address.ts';
-import type { CallOptions, Peer } from './peer.ts';
-import { payloadOf } from './responses.ts';
+import { parseServerAddress } from './address.ts';
+import type { VaultRequestOptions, Peer } from './peer.ts';
+import { getResponseData } from './responses.ts';
 import { readTrustedCas } from './tls.ts';
 
 /**
@@ -19,7 +19,7 @@ import { readTrustedCas } from './tls.ts';
 export async function joinRaftCluster(
   peer: Peer,
   active: Peer,
-  { signal }: Pick<CallOptions, 'signal'> = {},
+  { signal }: Pick<VaultRequestOptions, 'signal'> = {},
 ): Promise<boolean> {
   const { initialised, storageType } = await peer.sealStatus({ signal });
   if (initialised) return false;
@@ -35,7 +35,7 @@ export async function joinRaftCluster(
     for (const address of addresses) {
       const body = { leader_api_addr: address, ...(address.startsWith('https:') ? await describeTrust(active) : {}) };
       const reply = await session.inNamespace('').request(...apiCall('raftJoin'), body, { signal });
-      if (reply.status === 200 && payloadOf(reply)['joined'] === true) return true;
+      if (reply.status === 200 && getResponseData(reply)['joined'] === true) return true;
       reason = reply.errors.join('; ') || `status ${reply.status}`;
     }
   } finally {
@@ -56,7 +56,7 @@ async function listLeaderAddresses(active: Peer, signal: AbortSignal | undefined
       hint: 'Wait until the election is over, and try again.',
     });
   }
-  const { kind, port, origin, base } = parseAddress(active.address);
+  const { kind, port, origin, base } = parseServerAddress(active.address);
   const { pod } = active.settings;
   if (pod !== undefined) {
     // Unlike api_addr, the pod's IP address is never hidden or a load balancer's, and it needs no DNS record.
@@ -72,5 +72,5 @@ async function listLeaderAddresses(active: Peer, signal: AbortSignal | undefined
 async function describeTrust(active: Peer): Promise<Readonly<Record<string, string>>> {
   const cas = await readTrustedCas(active.settings);
   if (cas.length === 0) return {};
-  return { leader_ca_cert: cas.join('\n'), ...defined({ leader_tls_servername: active.certificateName }) };
+  return { leader_ca_cert: cas.join('\n'), ...omitUndefined({ leader_tls_servername: active.certificateName }) };
 }

@@ -3,7 +3,7 @@ import { createGunzip } from 'node:zlib';
 import { QuorateError } from '../core/errors.ts';
 
 /** A piece of a file in a snapshot. */
-export interface SnapshotPiece {
+export interface SnapshotFileChunk {
   /** `state.bin` is the storage; `meta.json` comes before it, and two files with checksums after it. */
   readonly file: string;
   readonly bytes: Uint8Array;
@@ -13,14 +13,14 @@ export interface SnapshotPiece {
 
 /** The checksums as the server's seal has encrypted them, whichever seal that is. */
 const LAST_FILE = 'SHA256SUMS.sealed';
-const BLOCK = 512;
+const TAR_BLOCK_BYTES = 512;
 
 /**
  * The files in a Raft snapshot of either server (a tar archive under gzip), piece by piece.
  * @throws QuorateError `file-invalid` at the end, when that is not the end of a whole snapshot; whatever `compressed`
  *   throws.
  */
-export async function* readSnapshot(compressed: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotPiece> {
+export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotFileChunk> {
   const archive = pipeline(compressed, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
   let header = Buffer.alloc(0);
   let [file, left, padding, modified] = ['', 0, 0, 0];
@@ -40,26 +40,26 @@ export async function* readSnapshot(compressed: AsyncIterable<Uint8Array>): Asyn
           padding -= skipped;
           chunk = chunk.subarray(skipped);
         } else {
-          if (header.length === BLOCK) header = Buffer.alloc(0);
-          const missing = BLOCK - header.length;
+          if (header.length === TAR_BLOCK_BYTES) header = Buffer.alloc(0);
+          const missing = TAR_BLOCK_BYTES - header.length;
           header = Buffer.concat([header, chunk.subarray(0, missing)]);
           chunk = chunk.subarray(missing);
           // The archive ends with blocks of zeros.
-          if (header.length < BLOCK || header[0] === 0) continue;
-          if (header.toString('latin1', 257, 262) !== 'ustar') throw notWhole();
+          if (header.length < TAR_BLOCK_BYTES || header[0] === 0) continue;
+          if (header.toString('latin1', 257, 262) !== 'ustar') throw incompleteSnapshotError();
           file = textAt(header, 0, 100);
           left = Number(/ size=(\d+)\n/.exec(extension)?.[1] ?? parseInt(textAt(header, 124, 12), 8));
-          if (Number.isNaN(left) || left < 0) throw notWhole();
+          if (Number.isNaN(left) || left < 0) throw incompleteSnapshotError();
           modified = (parseInt(textAt(header, 136, 12), 8) || 0) * 1000;
-          padding = (BLOCK - (left % BLOCK)) % BLOCK;
+          padding = (TAR_BLOCK_BYTES - (left % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES;
           extension = '';
         }
       }
     }
   } catch (error) {
-    throw (error as NodeJS.ErrnoException).code?.startsWith('Z_') === true ? notWhole() : error;
+    throw (error as NodeJS.ErrnoException).code?.startsWith('Z_') === true ? incompleteSnapshotError() : error;
   }
-  if (file !== LAST_FILE || left > 0) throw notWhole();
+  if (file !== LAST_FILE || left > 0) throw incompleteSnapshotError();
 }
 
 const isExtension = (header: Uint8Array): boolean => header[156] === 0x78;
@@ -67,6 +67,6 @@ const isExtension = (header: Uint8Array): boolean => header[156] === 0x78;
 const textAt = (header: Buffer, start: number, length: number): string =>
   header.toString('latin1', start, start + length).replace(/\0[^]*$/, '');
 
-function notWhole(): QuorateError {
+function incompleteSnapshotError(): QuorateError {
   return new QuorateError('file-invalid', 'the file is not a Raft snapshot, or is incomplete');
 }

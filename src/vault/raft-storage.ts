@@ -12,9 +12,9 @@ const MAGIC = 0xed0cdaed;
 const [HEADER, ELEMENT] = [16, 16];
 const LEAF = 2;
 /** How often a file is read that changes meanwhile. */
-const TRIES = 50;
+const MAX_READ_ATTEMPTS = 50;
 /** No page is longer than what the servers let one entry have. */
-const LONGEST = 64 << 20;
+const MAX_PAGE_BYTES = 64 << 20;
 
 interface Meta {
   readonly pageSize: number;
@@ -40,9 +40,9 @@ export async function readRaftStorage(
   });
   if (file === undefined) return new Map();
   try {
-    for (let left = TRIES; left > 0; left -= 1) {
+    for (let left = MAX_READ_ATTEMPTS; left > 0; left -= 1) {
       const before = await newestMeta(file);
-      const values = await valuesOf(file, before, keys).catch((error: unknown) => {
+      const values = await readValues(file, before, keys).catch((error: unknown) => {
         if (error instanceof RangeError) return undefined;
         throw error;
       });
@@ -76,32 +76,32 @@ async function metaAt(file: FileHandle, position: number): Promise<Meta | undefi
   };
 }
 
-async function valuesOf(
+async function readValues(
   file: FileHandle,
   { pageSize, root }: Meta,
   keys: readonly string[],
 ): Promise<ReadonlyMap<string, Uint8Array>> {
   const values = new Map<string, Uint8Array>();
-  const bucket = await valueOf(file, pageSize, root, 'data');
+  const bucket = await findValue(file, pageSize, root, 'data');
   const top = bucket === undefined ? 0 : Number(bucket.readBigUInt64LE(0));
   // A bucket without a page of its own is too small for what a server stores.
   if (top === 0) return values;
   for (const key of keys) {
-    const value = await valueOf(file, pageSize, top, key);
+    const value = await findValue(file, pageSize, top, key);
     if (value !== undefined) values.set(key, Uint8Array.from(value));
   }
   return values;
 }
 
 /** Goes down the tree from a page. @throws RangeError where there is no tree. */
-async function valueOf(file: FileHandle, pageSize: number, top: number, key: string): Promise<Buffer | undefined> {
+async function findValue(file: FileHandle, pageSize: number, top: number, key: string): Promise<Buffer | undefined> {
   const wanted = Buffer.from(key);
   let id = top;
   for (let depth = 0; depth < 32; depth += 1) {
     const header = await bytesAt(file, id * pageSize, HEADER);
     const [flags, count, more] = [header.readUInt16LE(8), header.readUInt16LE(10), header.readUInt32LE(12)];
     const length = (more + 1) * pageSize;
-    if (length > LONGEST) throw new RangeError('a bbolt page exceeds the size limit');
+    if (length > MAX_PAGE_BYTES) throw new RangeError('a bbolt page exceeds the size limit');
     const page = await bytesAt(file, id * pageSize, length);
     let next: number | undefined;
     for (let index = 0; index < count; index += 1) {

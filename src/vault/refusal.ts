@@ -1,15 +1,15 @@
 import { QuorateError } from '../core/errors.ts';
-import { EDGE_ERRORS, isEdgeLimit } from './edge-refusal.ts';
-import type { Reply } from './peer.ts';
+import { EDGE_ERROR_TEXTS, isEdgeRateLimit } from './edge-refusal.ts';
+import type { VaultResponse } from './peer.ts';
 
-type Refusal = Pick<Reply, 'status' | 'errors'>;
+type ErrorResponse = Pick<VaultResponse, 'status' | 'errors'>;
 
 /**
  * Whether a denial means that the server does not know the token, so that it has ended. OpenBao and Vault 1.14 then say
  * `permission denied` alone; Vault 1.21 and 2.0 add `invalid token`. A live token without a policy for the call gets
  * `1 error occurred`, or from the lookup of a mount a failed `preflight capability check`.
  */
-export const isUnknownToken = ({ status, errors }: Refusal): boolean =>
+export const isInvalidTokenResponse = ({ status, errors }: ErrorResponse): boolean =>
   status === 403 &&
   (errors.some((line) => line.includes('invalid token')) ||
     !errors.some((line) => /errors? occurred|preflight/.test(line)));
@@ -18,7 +18,7 @@ export const isUnknownToken = ({ status, errors }: Refusal): boolean =>
  * A standby that knows nobody to pass a request on to, as in an election: nothing was done. OpenBao 2.7.2 and Vault 1.14.0
  * say `local node not active but active cluster node not found`.
  */
-export const knowsNoLeader = ({ status, errors }: Refusal): boolean =>
+export const isNoActiveNodeResponse = ({ status, errors }: ErrorResponse): boolean =>
   status === 500 && errors.some((line) => /not active|no active|standby/i.test(line));
 
 /**
@@ -28,11 +28,11 @@ export const knowsNoLeader = ({ status, errors }: Refusal): boolean =>
  * @param asked such as `GET sys/mounts`.
  * @param hint what to do about a `denied` of a token that lives, or a `server-error`, in place of the general advice.
  */
-export function refusal(who: string, asked: string, reply: Refusal, hint?: string): QuorateError {
+export function toResponseError(who: string, asked: string, reply: ErrorResponse, hint?: string): QuorateError {
   const { status, errors } = reply;
   const said = errors.length === 0 ? '' : `: ${errors.join('; ')}`;
   // A proxy's own denial has no words.
-  if (errors.length > 0 && isUnknownToken(reply)) {
+  if (errors.length > 0 && isInvalidTokenResponse(reply)) {
     return new QuorateError('denied', `${who} denied ${asked}: the token is not valid${said}`, {
       hint: 'The token has expired, was revoked, belongs to another cluster, or is bound to other addresses (token_bound_cidrs). Log in again.',
     });
@@ -43,7 +43,7 @@ export function refusal(who: string, asked: string, reply: Refusal, hint?: strin
     });
   }
   if (status === 429) {
-    const limit = isEdgeLimit(reply) ? "edge's limits (quorate.yaml)" : 'quota (sys/quotas/rate-limit)';
+    const limit = isEdgeRateLimit(reply) ? "edge's limits (quorate.yaml)" : 'quota (sys/quotas/rate-limit)';
     return new QuorateError('rate-limited', `${who} rate-limited the request ${asked}${said}`, {
       hint: `quorate has already retried. Wait, or raise the ${limit}, and run the command again.`,
     });
@@ -53,7 +53,7 @@ export function refusal(who: string, asked: string, reply: Refusal, hint?: strin
       hint: 'quorate has already retried. Run quorate status, and check that this peer can reach the active node.',
     });
   }
-  if (status === 503 && errors.includes(EDGE_ERRORS.noActiveNode)) {
+  if (status === 503 && errors.includes(EDGE_ERROR_TEXTS.noActiveNode)) {
     return new QuorateError('not-ready', `${who} cannot serve ${asked}${said}`, {
       hint: "The peers are sealed, offline or in an election. Run quorate status with the peers' own frontends.",
     });
@@ -71,6 +71,6 @@ export function refusal(who: string, asked: string, reply: Refusal, hint?: strin
 }
 
 /** Whether no engine or auth method is mounted at the request's path. */
-export function isUnrouted({ status, errors }: Refusal): boolean {
+export function isNoRouteResponse({ status, errors }: ErrorResponse): boolean {
   return status === 404 && errors.some((line) => line.includes('no handler for route'));
 }

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import type { Flavour } from './flavour.ts';
+import type { ServerProduct } from './flavour.ts';
 
 /*
  * Hints name the user's own command-line client: `vault` or `bao`. Hints are written deep inside calls that never ask which
@@ -10,24 +10,24 @@ import type { Flavour } from './flavour.ts';
 type Environment = Readonly<Record<string, string | undefined>>;
 
 let environment: Environment = {};
-let identified: Flavour | undefined;
+let identified: ServerProduct | undefined;
 let usedVaultToken = false;
 
 /** Called at the start of a command. */
-export function resetServerCli(env: Environment): void {
+export function resetCliDetection(env: Environment): void {
   [environment, identified, usedVaultToken] = [env, undefined, false];
 }
 
-export function noteFlavour(flavour: Flavour): void {
+export function rememberServerProduct(flavour: ServerProduct): void {
   identified = flavour;
 }
 
 /** Only Vault issues tokens with the prefixes `hvs.` and `hvb.`. */
-export function noteToken(token: string): void {
+export function detectProductFromToken(token: string): void {
   usedVaultToken ||= token.startsWith('hv');
 }
 
-function likelyFlavour(): Flavour {
+function likelyFlavour(): ServerProduct {
   if (identified !== undefined) return identified;
   if (usedVaultToken) return 'vault';
   const folders = (environment['PATH'] ?? '').split(delimiter);
@@ -37,7 +37,7 @@ function likelyFlavour(): Flavour {
 }
 
 /** The name of the command-line client, for a hint. */
-export const serverCli = (flavour = likelyFlavour()): 'bao' | 'vault' => (flavour === 'vault' ? 'vault' : 'bao');
+export const getVaultCliName = (flavour = likelyFlavour()): 'bao' | 'vault' => (flavour === 'vault' ? 'vault' : 'bao');
 
 /** The name of one of that client's variables, such as `VAULT_CACERT`; quorate reads both spellings. */
-export const cliVariable = (suffix: string): string => `${serverCli().toUpperCase()}_${suffix}`;
+export const getVaultVariableName = (suffix: string): string => `${getVaultCliName().toUpperCase()}_${suffix}`;

@@ -6,7 +6,7 @@ import type { Kubectl } from './kubernetes/kubectl.ts';
 export interface PodSettings {
   readonly kubectl: Kubectl;
   readonly name: string;
-  /** The pod's names inside Kubernetes. Without `serverName`, its certificate must have one of them. */
+  /** The pod's names inside Kubernetes. Without `tlsServerNameSchema`, its certificate must have one of them. */
   readonly dnsNames: readonly string[];
 }
 

@@ -1,17 +1,17 @@
 import type { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
-import { POD_HINTS } from './kubernetes/hints.ts';
-import { cliVariable } from './server-cli.ts';
+import { POD_ERROR_HINTS } from './kubernetes/hints.ts';
+import { getVaultVariableName } from './server-cli.ts';
 
 /** As a certificate has them: they come from a server that is not proved, and go onto a screen. */
 const NAME = /(?:DNS|IP Address):([\w.*:-]{1,100})/g;
-const MOST_NAMES = 5;
+const MAX_SHOWN_NAMES = 5;
 
-const authorityHint = (): string =>
-  `Specify its CA (ca in quorate.yaml, --ca or ${cliVariable('CACERT')}), or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
+const formatCaHint = (): string =>
+  `Specify its CA (ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}), or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
 
 /** What a code of Node's or OpenSSL's means: the first whose pattern fits. The reason goes on after the server's name. */
-const FAULTS: readonly (readonly [
+const TLS_ERROR_MESSAGES: readonly (readonly [
   code: RegExp,
   fault: (shown: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
   podHint?: string,
@@ -19,10 +19,10 @@ const FAULTS: readonly (readonly [
   [
     /ALTNAME_INVALID|HOSTNAME_MISMATCH/,
     (shown) => ({
-      reason: `has a certificate that is valid only for other names${namesOf(shown)}`,
-      hint: `Use one of these names in the address, or set the expected name: server-name in quorate.yaml, or ${cliVariable('TLS_SERVER_NAME')}.`,
+      reason: `has a certificate that is valid only for other names${formatCertificateNames(shown)}`,
+      hint: `Use one of these names in the address, or set the expected name: server-name in quorate.yaml, or ${getVaultVariableName('TLS_SERVER_NAME')}.`,
     }),
-    POD_HINTS.wrongName,
+    POD_ERROR_HINTS.wrongName,
   ],
   [
     /^CERT_HAS_EXPIRED$/,
@@ -30,11 +30,11 @@ const FAULTS: readonly (readonly [
       shown !== undefined && Date.parse(shown.validTo) < Date.now()
         ? {
             reason: `has a certificate that expired on ${day(shown.validTo)}`,
-            hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${cliVariable('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
+            hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${getVaultVariableName('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
           }
         : {
             reason: 'has a certificate whose CA has expired',
-            hint: `Specify the new CA certificate: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
+            hint: `Specify the new CA certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
           },
   ],
   [
@@ -50,41 +50,41 @@ const FAULTS: readonly (readonly [
       reason: 'does not use TLS',
       hint: 'If the listener has TLS disabled, start the address with http:// (the default is https). Tokens and shares then travel in plaintext, so do this only on localhost.',
     }),
-    POD_HINTS.noTls,
+    POD_ERROR_HINTS.noTls,
   ],
   [
     /ALERT_(?:CERTIFICATE_REQUIRED|BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_(?:UNKNOWN|EXPIRED|REVOKED))/,
     () => ({
       reason: 'requires a client certificate from a CA that it trusts',
-      hint: `Specify the certificate and its key: client-certificate and client-key in quorate.yaml, or ${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')}.`,
+      hint: `Specify the certificate and its key: client-certificate and client-key in quorate.yaml, or ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')}.`,
     }),
   ],
   [
     /^DEPTH_ZERO_SELF_SIGNED_CERT$/,
     () => ({
       reason: 'has an untrusted self-signed certificate',
-      hint: authorityHint(),
+      hint: formatCaHint(),
     }),
   ],
   [
     /ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY/,
-    () => ({ reason: 'has a certificate signed by an untrusted CA', hint: authorityHint() }),
+    () => ({ reason: 'has a certificate signed by an untrusted CA', hint: formatCaHint() }),
   ],
 ];
 
 /** An error for a connection that TLS refused. @param shown the certificate of the other side, where it came to that. */
-export function tlsError(name: string, code: string, shown?: X509Certificate, isPod = false): QuorateError {
-  const [, describe, podHint] = FAULTS.find(([pattern]) => pattern.test(code)) ?? [];
+export function createTlsError(name: string, code: string, shown?: X509Certificate, isPod = false): QuorateError {
+  const [, describe, podHint] = TLS_ERROR_MESSAGES.find(([pattern]) => pattern.test(code)) ?? [];
   const known = describe?.(shown);
-  const { reason, hint } = known ?? { reason: `failed TLS verification (${code})`, hint: authorityHint() };
+  const { reason, hint } = known ?? { reason: `failed TLS verification (${code})`, hint: formatCaHint() };
   return new QuorateError('server-identity', `${name} ${reason}`, { hint: isPod ? (podHint ?? hint) : hint });
 }
 
 /** `: a.example, 10.0.0.1`, or nothing where it has none. */
-function namesOf(shown: X509Certificate | undefined): string {
+function formatCertificateNames(shown: X509Certificate | undefined): string {
   const names = [...(shown?.subjectAltName ?? '').matchAll(NAME)].map(([, name]) => name ?? '');
   if (names.length === 0) return '';
-  return `: ${names.slice(0, MOST_NAMES).join(', ')}${names.length > MOST_NAMES ? ' and more' : ''}`;
+  return `: ${names.slice(0, MAX_SHOWN_NAMES).join(', ')}${names.length > MAX_SHOWN_NAMES ? ' and more' : ''}`;
 }
 
 const day = (date: string): string => new Date(date).toISOString().slice(0, 10);

@@ -11,19 +11,19 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls';
-import { type Address, isAddressLiteral } from './address.ts';
-import { cliVariable } from './server-cli.ts';
-import { defaultAuthorities, leaveOutDefaultAuthorities } from '../core/authorities.ts';
+import { type ServerAddress, isIpAddress } from './address.ts';
+import { getVaultVariableName } from './server-cli.ts';
+import { loadDefaultCaCertificates, clearNodeDefaultCas } from '../core/authorities.ts';
 import { QuorateError } from '../core/errors.ts';
-import { fileError } from '../core/files/file-faults.ts';
-import { certificatesIn, readCertificates } from '../core/certificates.ts';
-import { readBounded, readSecretFile } from '../core/files/files.ts';
-import { utf8OrBytes } from '../core/text.ts';
+import { toFileError } from '../core/files/file-faults.ts';
+import { extractCertificates, readCertificates } from '../core/certificates.ts';
+import { readFileWithLimit, readSecretFile } from '../core/files/files.ts';
+import { tryConvertToUtf8 } from '../core/text.ts';
 import type { PeerSettings } from './settings.ts';
-import { tlsError } from './tls-faults.ts';
+import { createTlsError } from './tls-faults.ts';
 
 /** What a TLS connection to one peer is made with. */
-export interface TlsIdentity {
+export interface PeerTlsConfig {
   readonly context: SecureContext;
   /** The name or address that the certificate must be for. */
   readonly expected: string;
@@ -35,15 +35,15 @@ export interface TlsIdentity {
   readonly checkAuthority: boolean;
 }
 
-const LARGEST_PEM = 4 << 20;
+const MAX_PEM_BYTES = 4 << 20;
 
 /**
  * Reads the files that `settings` names.
  * @throws QuorateError `file-missing`, `file-mode` (the client's key), `file-invalid` (no certificate, no usable
  * key), `usage` (a pin that is none, a certificate without its key).
  */
-export async function loadIdentity(settings: PeerSettings, address: Address): Promise<TlsIdentity> {
-  const pin = settings.pin === undefined ? undefined : parsePin(settings.pin);
+export async function loadPeerTlsConfig(settings: PeerSettings, address: ServerAddress): Promise<PeerTlsConfig> {
+  const pin = settings.pin === undefined ? undefined : parseCertificatePin(settings.pin);
   const ca = await readConfiguredCas(settings);
   return {
     // A pin alone needs no authority at all.
@@ -56,19 +56,24 @@ export async function loadIdentity(settings: PeerSettings, address: Address): Pr
 }
 
 /** Trusts the machine's CAs for an https proxy, and the peer's, as `vault` does. The proxy gets no client certificate. */
-export async function loadProxyContext(settings: PeerSettings): Promise<SecureContext> {
+export async function loadProxyTlsContext(settings: PeerSettings): Promise<SecureContext> {
   const { name, address } = settings;
-  return secureContext({ name, address }, [...defaultAuthorities(), ...((await readConfiguredCas(settings)) ?? [])]);
+  return secureContext({ name, address }, [
+    ...loadDefaultCaCertificates(),
+    ...((await readConfiguredCas(settings)) ?? []),
+  ]);
 }
 
 /** Returns the CAs against which a peer is verified, in PEM: none where a pin stands in for them. */
 export async function readTrustedCas(settings: PeerSettings): Promise<readonly string[]> {
-  return (await readConfiguredCas(settings)) ?? (settings.pin === undefined ? defaultAuthorities() : []);
+  return (await readConfiguredCas(settings)) ?? (settings.pin === undefined ? loadDefaultCaCertificates() : []);
 }
 
 async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<readonly string[] | undefined> {
   if (ca !== undefined) return readAuthorities(ca);
-  return authorities === undefined ? undefined : unbroken(Buffer.from(authorities), 'the supplied CA bundle');
+  return authorities === undefined
+    ? undefined
+    : parseValidCertificates(Buffer.from(authorities), 'the supplied CA bundle');
 }
 
 /**
@@ -77,7 +82,7 @@ async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<rea
  * NODE_TLS_REJECT_UNAUTHORIZED means nothing here.
  * @param tunnel a connection to the peer through a proxy or kubectl.
  */
-export function openTls(address: Address, identity: TlsIdentity, tunnel?: Socket): TLSSocket {
+export function openTlsConnection(address: ServerAddress, identity: PeerTlsConfig, tunnel?: Socket): TLSSocket {
   const { expected } = identity;
   return connect({
     host: address.host,
@@ -86,14 +91,16 @@ export function openTls(address: Address, identity: TlsIdentity, tunnel?: Socket
     secureContext: identity.context,
     rejectUnauthorized: false,
     checkServerIdentity: (_host: string, certificate: PeerCertificate) =>
-      findPodName(identity, certificate) === undefined ? checkServerIdentity(expected, certificate) : undefined,
+      findCertifiedPodName(identity, certificate) === undefined
+        ? checkServerIdentity(expected, certificate)
+        : undefined,
     ALPNProtocols: ['http/1.1'],
-    ...(isAddressLiteral(expected) ? {} : { servername: expected }),
+    ...(isIpAddress(expected) ? {} : { servername: expected }),
   });
 }
 
 /** Returns the first of a pod's DNS names for which a certificate is valid. */
-export function findPodName({ podNames }: TlsIdentity, certificate: PeerCertificate): string | undefined {
+export function findCertifiedPodName({ podNames }: PeerTlsConfig, certificate: PeerCertificate): string | undefined {
   // Node rejects a wildcard before a single label. Go accepts it, and the charts' guides use *.vault-internal.
   const listed = (certificate.subjectaltname ?? '').split(', ');
   return podNames.find(
@@ -103,29 +110,29 @@ export function findPodName({ podNames }: TlsIdentity, certificate: PeerCertific
 }
 
 /** SHA-256 of the leaf certificate that the other side of `socket` showed, in hexadecimal. */
-export function leafFingerprint(socket: TLSSocket): string | undefined {
+export function getLeafFingerprint(socket: TLSSocket): string | undefined {
   const certificate = socket.getPeerX509Certificate();
   return certificate?.fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
 /** Why a connection that was made must not be used, or undefined when it may. */
-export function refusal(
+export function findTlsVerificationError(
   name: string,
   socket: TLSSocket,
-  identity: TlsIdentity,
+  identity: PeerTlsConfig,
   isPod = false,
 ): QuorateError | undefined {
   // Node's code for it, which its types take for an error.
   if (identity.checkAuthority && !socket.authorized)
-    return tlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate(), isPod);
-  if (identity.pin === undefined || leafFingerprint(socket) === identity.pin) return undefined;
+    return createTlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate(), isPod);
+  if (identity.pin === undefined || getLeafFingerprint(socket) === identity.pin) return undefined;
   return new QuorateError('server-identity', `${name} has a certificate that does not match the pin`, {
     hint: "If the certificate was renewed, confirm the new fingerprint with the server's operator, and pin it. Otherwise suspect a man-in-the-middle.",
   });
 }
 
 /** A pin as 64 lower-case hexadecimal digits. @throws QuorateError `usage`. */
-export function parsePin(text: string): string {
+export function parseCertificatePin(text: string): string {
   const digits = text
     .trim()
     .replace(/^sha256:/i, '')
@@ -143,15 +150,15 @@ export function parsePin(text: string): string {
 async function readAuthorities(path: string): Promise<readonly string[]> {
   const certificates: string[] = [];
   for (const file of filesAt(path)) {
-    const bytes = await readBounded(file, LARGEST_PEM);
-    certificates.push(...unbroken(bytes, file));
+    const bytes = await readFileWithLimit(file, MAX_PEM_BYTES);
+    certificates.push(...parseValidCertificates(bytes, file));
   }
   if (certificates.length === 0) throw new QuorateError('file-invalid', `${path} contains no certificate`);
   return certificates;
 }
 
-function unbroken(bytes: Uint8Array, place: string): readonly string[] {
-  const found = certificatesIn(bytes);
+function parseValidCertificates(bytes: Uint8Array, place: string): readonly string[] {
+  const found = extractCertificates(bytes);
   if (found.every(isCertificate)) return found;
   throw new QuorateError('file-invalid', `${place} contains an invalid certificate`);
 }
@@ -165,7 +172,7 @@ function filesAt(path: string): readonly string[] {
       .map((name) => join(path, name))
       .filter(isFile);
   } catch (error) {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
 }
 
@@ -193,14 +200,14 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
   const { clientCertificate, clientKey, clientIdentity } = settings;
   if ((clientCertificate === undefined) !== (clientKey === undefined)) {
     throw new QuorateError('usage', 'a client certificate and its key must be specified together', {
-      hint: `Give both client-certificate and client-key (${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')}), or neither.`,
+      hint: `Give both client-certificate and client-key (${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')}), or neither.`,
     });
   }
-  leaveOutDefaultAuthorities();
+  clearNodeDefaultCas();
   const make = (own: SecureContextOptions = {}): SecureContext =>
     createSecureContext({
       minVersion: 'TLSv1.2',
-      ca: [...(ca ?? defaultAuthorities())],
+      ca: [...(ca ?? loadDefaultCaCertificates())],
       // What is named is trusted, be it the authority that issued the certificate and not the root above it.
       allowPartialTrustChain: true,
       ...own,
@@ -218,7 +225,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
   const key = await readSecretFile(clientKey, { form: 'bytes' });
   try {
     return key.expose((bytes) => {
-      const pem = utf8OrBytes(bytes);
+      const pem = tryConvertToUtf8(bytes);
       try {
         return make({ cert: certificate, key: Buffer.from(pem.buffer) });
       } finally {

@@ -1,6 +1,6 @@
 import { retry } from '../core/retry.ts';
-import type { CallOptions, Reply } from './peer.ts';
-import { isUnrouted } from './refusal.ts';
+import type { VaultRequestOptions, VaultResponse } from './peer.ts';
+import { isNoRouteResponse } from './refusal.ts';
 
 /** Covers an election and a load balancer's health checks after it. */
 const GATEWAY_TIMEOUT_MS = 15_000;
@@ -11,14 +11,14 @@ export const CONNECT_TIMEOUT_MS = 2_000;
 const NAMESPACE_LOAD_TIMEOUT_MS = 10_000;
 
 /** Whether a load balancer, proxy or agent answered in the server's place. The server may have handled the request. */
-export const isGatewayError = ({ status, errors }: Pick<Reply, 'status' | 'errors'>): boolean =>
+export const isGatewayError = ({ status, errors }: Pick<VaultResponse, 'status' | 'errors'>): boolean =>
   status === 502 ||
   status === 504 ||
   (status === 503 && !errors.some((line) => line.includes('sealed'))) ||
   (status === 500 && errors.some((line) => /failed to get the response|error during api proxy/i.test(line)));
 
 /** Whether the active node lost its leadership while it handled the request. */
-const isInterrupted = ({ status, errors }: Reply): boolean =>
+const isInterrupted = ({ status, errors }: VaultResponse): boolean =>
   status === 500 && errors.some((line) => /leadership (?:lost|transfer)|node is not the leader/i.test(line));
 
 /**
@@ -26,11 +26,11 @@ const isInterrupted = ({ status, errors }: Reply): boolean =>
  * @param connectTimeoutMs the time for which an unreachable server is retried; 0 if the caller tries other peers.
  * @returns the last reply. @throws QuorateError as `send`.
  */
-export function retryTransient(
-  send: () => Promise<Reply>,
-  { timeout, signal }: CallOptions,
+export function retryTransientErrors(
+  send: () => Promise<VaultResponse>,
+  { timeout, signal }: VaultRequestOptions,
   connectTimeoutMs = CONNECT_TIMEOUT_MS,
-): Promise<Reply> {
+): Promise<VaultResponse> {
   return retry(send, {
     timeoutMs: Math.min(GATEWAY_TIMEOUT_MS, timeout ?? Infinity),
     firstDelayMs: 200,
@@ -42,19 +42,22 @@ export function retryTransient(
 }
 
 /** Whether a path is below a mount that every namespace has. */
-export const isBuiltInPath = (path: string): boolean => /^(?:sys|auth\/token|identity|cubbyhole)\//.test(path);
+export const isBuiltInMountPath = (path: string): boolean => /^(?:sys|auth\/token|identity|cubbyhole)\//.test(path);
 
 /**
  * Sends a request to a built-in path of a namespace. A standby knows a new namespace before it has loaded the mounts,
  * and routes nothing in between (OpenBao 2.7.2). A request that was not routed had no effect, so writes are retried too.
  * @returns the last reply. @throws QuorateError as `send`.
  */
-export function retryUntilMounted<R extends Reply>(send: () => Promise<R>, options: CallOptions = {}): Promise<R> {
+export function retryUntilMounted<R extends VaultResponse>(
+  send: () => Promise<R>,
+  options: VaultRequestOptions = {},
+): Promise<R> {
   return retry(send, {
     timeoutMs: Math.min(NAMESPACE_LOAD_TIMEOUT_MS, options.timeout ?? Infinity),
     firstDelayMs: 50,
     maxDelayMs: 500,
-    retryResult: isUnrouted,
+    retryResult: isNoRouteResponse,
     signal: options.signal,
   });
 }

@@ -1,16 +1,16 @@
 import { type ClientRequest, type IncomingMessage, request as httpRequest, type RequestOptions } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Address, parseAddress } from './address.ts';
-import { type Abandonable, connectionError, PeerAgent } from './connection.ts';
-import { joined } from '../core/bytes.ts';
+import { type ServerAddress, parseServerAddress } from './address.ts';
+import { type ConnectAbortOptions, toConnectionError, PeerHttpAgent } from './connection.ts';
+import { concatBytes } from '../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import { POD_HINTS } from './kubernetes/hints.ts';
+import { POD_ERROR_HINTS } from './kubernetes/hints.ts';
 import type { PortForwarder } from './kubernetes/port-forward.ts';
 import type { UploadSource } from './peer.ts';
 import type { PeerSettings } from './settings.ts';
-import { refuseStranger } from './strangers.ts';
-import { loadIdentity, loadProxyContext } from './tls.ts';
-import { sendSource } from './upload.ts';
+import { assertVaultResponse } from './strangers.ts';
+import { loadPeerTlsConfig, loadProxyTlsContext } from './tls.ts';
+import { streamUploadBody } from './upload.ts';
 
 export interface TransportRequest {
   readonly method: string;
@@ -32,7 +32,7 @@ export interface TransportRequest {
   readonly sink?: (chunk: Uint8Array) => Promise<void>;
 }
 
-export interface TransportReply {
+export interface TransportResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   /** The caller wipes it. */
@@ -42,33 +42,33 @@ export interface TransportReply {
   readonly receivedAt: number;
 }
 
-const TIMEOUT = 60_000;
-const CONNECT_TIMEOUT = 10_000;
-const LARGEST_REPLY = 32 << 20;
-const TRIES = 2;
+const DEFAULT_REQUEST_TIMEOUT_MS = 60_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
+const MAX_RESPONSE_BYTES = 32 << 20;
+const MAX_ATTEMPTS = 2;
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
 
 /**
  * HTTP to one peer. Every fault is a fresh QuorateError: `server-unreachable`, `server-timeout`, `server-identity`,
  * `server-redirect`, `server-response` (too large, no HTTP), `cancelled`; before the first connection also what
- * `loadIdentity` throws. Any HTTP status but a redirect is a reply.
+ * `loadPeerTlsConfig` throws. Any HTTP status but a redirect is a reply.
  *
  * A redirect is followed once, only for a repeatable request, and only within the peer's own origin: a token never
  * goes to another server, nor from https to http.
  *
  * NODE_DEBUG=http prints headers from inside Node, which no code can prevent: the launcher clears that variable.
  */
-export class Transport {
-  readonly address: Address;
+export class HttpTransport {
+  readonly address: ServerAddress;
   readonly #settings: PeerSettings;
-  #agent: Promise<PeerAgent> | undefined;
+  #agent: Promise<PeerHttpAgent> | undefined;
   #portForwarder: PortForwarder | undefined;
   #certificate: string | undefined;
   #certificateName: string | undefined;
 
   /** @throws QuorateError `usage` for a bad address. Files are read at the first request. */
   constructor(settings: PeerSettings) {
-    this.address = parseAddress(settings.address);
+    this.address = parseServerAddress(settings.address);
     const { proxy: _proxy, ignoredProxyVariable: _variable, ...direct } = settings;
     this.#settings = this.address.kind === 'unix' || settings.pod !== undefined ? direct : settings;
   }
@@ -83,7 +83,7 @@ export class Transport {
     return this.#certificateName;
   }
 
-  async request(request: TransportRequest): Promise<TransportReply> {
+  async request(request: TransportRequest): Promise<TransportResponse> {
     const { name } = this.#settings;
     const controller = new AbortController();
     const stop = (error: QuorateError): void => {
@@ -100,7 +100,7 @@ export class Transport {
           }),
         );
       },
-      request.timeout ?? this.#settings.timeout ?? TIMEOUT,
+      request.timeout ?? this.#settings.timeout ?? DEFAULT_REQUEST_TIMEOUT_MS,
     );
     request.signal?.addEventListener('abort', onAbort);
     try {
@@ -130,14 +130,14 @@ export class Transport {
     );
   }
 
-  async #tries(request: TransportRequest, signal: AbortSignal): Promise<TransportReply> {
+  async #tries(request: TransportRequest, signal: AbortSignal): Promise<TransportResponse> {
     for (let attempt = 1; ; attempt += 1) {
       try {
         return await this.#following(request, signal);
       } catch (cause) {
         const error = this.#portForwarder === undefined ? cause : await this.#portForwarder.diagnose(cause);
         throwIfStopped(signal);
-        const again = request.repeatable && attempt < TRIES && isQuorateError(error, 'server-unreachable');
+        const again = request.repeatable && attempt < MAX_ATTEMPTS && isQuorateError(error, 'server-unreachable');
         if (!again) throw error;
         await pause(100 + Math.random() * 200, undefined, { signal }).catch(() => undefined);
         throwIfStopped(signal);
@@ -145,10 +145,10 @@ export class Transport {
     }
   }
 
-  async #following(request: TransportRequest, signal: AbortSignal): Promise<TransportReply> {
+  async #following(request: TransportRequest, signal: AbortSignal): Promise<TransportResponse> {
     const reply = await this.#exchange(request, request.target, signal);
     const isPod = this.#settings.pod !== undefined;
-    refuseStranger(this.#settings.name, this.address, reply, isPod);
+    assertVaultResponse(this.#settings.name, this.address, reply, isPod);
     if (!REDIRECTS.has(reply.status)) return reply;
     const target = request.repeatable ? this.#redirectTarget(reply) : undefined;
     reply.body.fill(0);
@@ -159,14 +159,14 @@ export class Transport {
       `${this.#settings.name} responded with a redirect that quorate does not follow`,
       {
         hint: isPod
-          ? POD_HINTS.redirect
+          ? POD_ERROR_HINTS.redirect
           : "quorate connects to each peer directly. Use the peer's address, not a load balancer's.",
       },
     );
   }
 
   /** The new target within the same origin and API, or undefined for any other. */
-  #redirectTarget(reply: TransportReply): string | undefined {
+  #redirectTarget(reply: TransportResponse): string | undefined {
     const location = reply.headers['location'];
     if (typeof location !== 'string') return undefined;
     const { origin, base } = this.address;
@@ -175,16 +175,16 @@ export class Transport {
     return url.pathname.startsWith(`${base}/v1/`) ? url.pathname + url.search : undefined;
   }
 
-  async #exchange(request: TransportRequest, target: string, signal: AbortSignal): Promise<TransportReply> {
+  async #exchange(request: TransportRequest, target: string, signal: AbortSignal): Promise<TransportResponse> {
     throwIfStopped(signal);
     const { name, proxy } = this.#settings;
     const agent = await this.#connections();
     throwIfStopped(signal);
-    return new Promise<TransportReply>((resolve, reject) => {
+    return new Promise<TransportResponse>((resolve, reject) => {
       let sentAt = 0;
       const outgoing = this.#start(agent, request, target, signal);
       const fail = (error: unknown): void => {
-        reject(signal.aborted ? (signal.reason as QuorateError) : connectionError(name, error, proxy));
+        reject(signal.aborted ? (signal.reason as QuorateError) : toConnectionError(name, error, proxy));
         outgoing.destroy();
       };
       outgoing.on('error', fail);
@@ -197,7 +197,9 @@ export class Transport {
         const receivedAt = Date.now();
         const { sink } = request;
         const taken =
-          sink === undefined || incoming.statusCode !== 200 ? collect(incoming, name) : pour(incoming, name, sink);
+          sink === undefined || incoming.statusCode !== 200
+            ? readResponseBody(incoming, name)
+            : streamResponseBody(incoming, name, sink);
         taken.then((body) => {
           // Answered before it had read everything: the rest is not wanted.
           if (!outgoing.writableEnded) outgoing.destroy();
@@ -205,16 +207,16 @@ export class Transport {
         }, fail);
       });
       if (request.source === undefined) outgoing.end(request.body);
-      else sendSource(outgoing, request.source, name).catch(fail);
+      else streamUploadBody(outgoing, request.source, name).catch(fail);
     });
   }
 
-  #start(agent: PeerAgent, request: TransportRequest, target: string, signal: AbortSignal): ClientRequest {
+  #start(agent: PeerHttpAgent, request: TransportRequest, target: string, signal: AbortSignal): ClientRequest {
     const { authority } = this.address;
     const headers: Record<string, string> = { Host: authority, Accept: 'application/json', ...request.headers };
     const length = request.source?.size ?? request.body?.length;
     if (length !== undefined) headers['Content-Length'] = length.toString();
-    const options: RequestOptions & Abandonable = {
+    const options: RequestOptions & ConnectAbortOptions = {
       agent,
       method: request.method,
       path: target,
@@ -230,7 +232,7 @@ export class Transport {
     }
   }
 
-  #connections(): Promise<PeerAgent> {
+  #connections(): Promise<PeerHttpAgent> {
     const started = (this.#agent ??= this.#makeAgent());
     started.catch(() => {
       if (this.#agent === started) this.#agent = undefined;
@@ -238,7 +240,7 @@ export class Transport {
     return started;
   }
 
-  async #makeAgent(): Promise<PeerAgent> {
+  async #makeAgent(): Promise<PeerHttpAgent> {
     const { address } = this;
     const settings = this.#settings;
     if (address.kind !== 'https' && settings.pin !== undefined) {
@@ -249,15 +251,15 @@ export class Transport {
       const { PortForwarder } = await import('./kubernetes/port-forward.ts');
       this.#portForwarder ??= new PortForwarder({ kubectl: pod.kubectl, pod: pod.name, port: address.port });
     }
-    return new PeerAgent({
+    return new PeerHttpAgent({
       name: settings.name,
       address,
-      identity: address.kind === 'https' ? await loadIdentity(settings, address) : undefined,
+      identity: address.kind === 'https' ? await loadPeerTlsConfig(settings, address) : undefined,
       portForwarder: this.#portForwarder,
       proxy,
-      proxyContext: proxy?.protocol === 'https' ? await loadProxyContext(settings) : undefined,
+      proxyContext: proxy?.protocol === 'https' ? await loadProxyTlsContext(settings) : undefined,
       ignoredProxyVariable,
-      timeout: CONNECT_TIMEOUT,
+      timeout: HANDSHAKE_TIMEOUT_MS,
       onCertificate: (fingerprint, name) => {
         this.#certificateName = name;
         this.#certificate = fingerprint;
@@ -271,14 +273,14 @@ function throwIfStopped(signal: AbortSignal): void {
 }
 
 /** The whole body. A reply that is cut off, or longer than 32 MiB, is an error. */
-function collect(incoming: IncomingMessage, name: string): Promise<Uint8Array> {
+function readResponseBody(incoming: IncomingMessage, name: string): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   const body = new Promise<Uint8Array>((resolve, reject) => {
     incoming.on('data', (chunk: Uint8Array) => {
       chunks.push(chunk);
       size += chunk.length;
-      if (size > LARGEST_REPLY)
+      if (size > MAX_RESPONSE_BYTES)
         reject(new QuorateError('server-response', `${name} sent a response larger than 32 MiB`));
     });
     incoming.once('error', reject);
@@ -288,7 +290,7 @@ function collect(incoming: IncomingMessage, name: string): Promise<Uint8Array> {
       reject(new QuorateError('server-unreachable', `${name} closed the connection before its response was complete`));
     });
     incoming.once('end', () => {
-      resolve(joined(chunks));
+      resolve(concatBytes(chunks));
     });
   });
   return body.finally(() => {
@@ -297,7 +299,7 @@ function collect(incoming: IncomingMessage, name: string): Promise<Uint8Array> {
 }
 
 /** The whole body into `sink`, one piece after the other. A body that is cut off is an error, whatever was taken. */
-async function pour(
+async function streamResponseBody(
   incoming: IncomingMessage,
   name: string,
   sink: (chunk: Uint8Array) => Promise<void>,

@@ -1,7 +1,7 @@
 import { apiCall } from './api/commands.ts';
-import { isLegacyEndpoint, type Purpose } from './flavour.ts';
+import { isLegacyEndpoint, type EndpointPurpose } from './flavour.ts';
 import type { Peer } from './peer.ts';
-import { refusal } from './refusal.ts';
+import { toResponseError } from './refusal.ts';
 
 /**
  * Whether the server takes shares for an operation without a token. HashiCorp Vault does before 2.0, and later where its
@@ -9,7 +9,11 @@ import { refusal } from './refusal.ts';
  * and `sys/generate-root-token`. In a namespace nobody does anything without one.
  * @throws QuorateError as a request does; `server-error`.
  */
-export async function isOpenToAnybody(peer: Peer, purpose: Purpose, signal?: AbortSignal): Promise<boolean> {
+export async function allowsUnauthenticatedAccess(
+  peer: Peer,
+  purpose: EndpointPurpose,
+  signal?: AbortSignal,
+): Promise<boolean> {
   if (peer.namespace !== '') return false;
   const endpoint = await peer.endpoint(purpose);
   if (!isLegacyEndpoint(endpoint)) return false;
@@ -21,5 +25,5 @@ export async function isOpenToAnybody(peer: Peer, purpose: Purpose, signal?: Abo
   if (reply.status === 403 || reply.errors.some((line) => line.includes('missing client token'))) return false;
   // A seal without recovery keys says so to anybody (400).
   if (reply.status === 200 || reply.status === 400) return true;
-  throw refusal(peer.name, `GET ${path}`, reply);
+  throw toResponseError(peer.name, `GET ${path}`, reply);
 }

@@ -7,15 +7,15 @@ import type { UploadSource } from './peer.ts';
  * over before (refused, broken): whoever listens to the request learns why.
  * @throws QuorateError `file-invalid` when the source has other than `size` bytes; whatever the source throws.
  */
-export async function sendSource(outgoing: ClientRequest, source: UploadSource, name: string): Promise<void> {
+export async function streamUploadBody(outgoing: ClientRequest, source: UploadSource, name: string): Promise<void> {
   let sent = 0;
   for await (const chunk of source.chunks()) {
     sent += chunk.length;
-    if (sent > source.size) throw changed(name);
+    if (sent > source.size) throw fileChangedError(name);
     if (outgoing.destroyed || outgoing.writableEnded) return;
     if (!outgoing.write(chunk)) await drained(outgoing);
   }
-  if (sent !== source.size) throw changed(name);
+  if (sent !== source.size) throw fileChangedError(name);
   outgoing.end();
 }
 
@@ -31,7 +31,7 @@ function drained(outgoing: ClientRequest): Promise<void> {
   });
 }
 
-function changed(name: string): QuorateError {
+function fileChangedError(name: string): QuorateError {
   return new QuorateError('file-invalid', `the file changed size during the upload to ${name}`, {
     hint: 'The server did not receive a complete file. Find the process that is writing to it.',
   });

@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
-import { isUnanswered, QuorateError } from '../core/errors.ts';
-import { refusal } from './refusal.ts';
-import type { Reply, Session } from './peer.ts';
+import { isNoResponseError, QuorateError } from '../core/errors.ts';
+import { toResponseError } from './refusal.ts';
+import type { VaultResponse, PeerSession } from './peer.ts';
 
 /** An entry of a KV store, version 2, that several write: only ever with check-and-set, so that no write hides another. */
-export interface VersionedPlace {
+export interface KvV2Location {
   readonly mount: string;
   readonly path: string;
   /** What to do where the store is missing, or closed to this login; by default the mount or the rule that is needed. */
@@ -12,27 +12,27 @@ export interface VersionedPlace {
 }
 
 /** Whoever asks: a login at one server, or at those of a cluster. */
-export type Asker = Pick<Session, 'request'>;
+export type VaultRequester = Pick<PeerSession, 'request'>;
 
 /** `version` counts on when an entry was deleted; 0 where there never was one. `data` is undefined where there is none. */
-export interface VersionedEntry {
+export interface KvV2Entry {
   readonly version: number;
   readonly data: unknown;
 }
 
 /** Others may come between reading and writing; so many of them in a row are no accident. */
-const TRIES = 24;
+const MAX_CAS_ATTEMPTS = 24;
 
 /**
  * The entry as it is now.
  * @throws QuorateError `server-unsupported` (no KV store of version 2 there), `denied`, `sealed`, `server-error`, and as a
  * session does.
  */
-export async function readVersioned(
-  session: Asker,
-  place: VersionedPlace,
+export async function readKvV2Entry(
+  session: VaultRequester,
+  place: KvV2Location,
   signal?: AbortSignal,
-): Promise<VersionedEntry> {
+): Promise<KvV2Entry> {
   const path = dataPath(place);
   const reply = await session.request('GET', path, undefined, { signal });
   const data = field(reply.body, 'data');
@@ -42,27 +42,27 @@ export async function readVersioned(
     // there is told in words: `no handler for route` (both servers).
     if (typeof version === 'number') return { version, data: undefined };
     if (reply.errors.length === 0) return { version: 0, data: undefined };
-    throw noStore(place);
+    throw missingKvMountError(place);
   }
   if (reply.status !== 200) throw refused('GET', place, reply);
   // A store of version 1 has no versions, and no check-and-set.
-  if (typeof version !== 'number') throw noStore(place);
+  if (typeof version !== 'number') throw missingKvMountError(place);
   return { version, data: field(data, 'data') ?? undefined };
 }
 
 /**
  * Brings the entry to what `change` makes of it, which is asked again when somebody else wrote meanwhile, and when a
  * reply was lost: it must find its own change there and return undefined, which ends this.
- * @throws QuorateError `outcome-unknown` when it could not be settled; whatever `change` throws; as `readVersioned`.
+ * @throws QuorateError `outcome-unknown` when it could not be settled; whatever `change` throws; as `readKvV2Entry`.
  */
-export async function amendVersioned(
-  session: Asker,
-  place: VersionedPlace,
+export async function updateKvV2Entry(
+  session: VaultRequester,
+  place: KvV2Location,
   change: (data: unknown, version: number) => object | undefined | Promise<object | undefined>,
   signal?: AbortSignal,
 ): Promise<void> {
-  for (let tries = 0; tries < TRIES; tries += 1) {
-    const { version, data } = await readVersioned(session, place, signal);
+  for (let tries = 0; tries < MAX_CAS_ATTEMPTS; tries += 1) {
+    const { version, data } = await readKvV2Entry(session, place, signal);
     const changed = await change(data, version);
     if (changed === undefined) return;
     await writeOnce(session, place, version, changed, signal);
@@ -77,34 +77,34 @@ export async function amendVersioned(
 /**
  * Replaces version `version`, where that is still the last. A lost reply is settled by reading, so `data` must have
  * something in it that no other writer's has.
- * @returns whether it did: false when somebody else was faster. @throws as `readVersioned`.
+ * @returns whether it did: false when somebody else was faster. @throws as `readKvV2Entry`.
  */
-export async function replaceVersioned(
-  session: Asker,
-  place: VersionedPlace,
+export async function checkAndSetKvV2Entry(
+  session: VaultRequester,
+  place: KvV2Location,
   version: number,
   data: object,
   signal?: AbortSignal,
 ): Promise<boolean> {
   if (await writeOnce(session, place, version, data, signal)) return true;
-  return isDeepStrictEqual((await readVersioned(session, place, signal)).data, data);
+  return isDeepStrictEqual((await readKvV2Entry(session, place, signal)).data, data);
 }
 
 /** Whether the server said that it is written; otherwise nobody knows before it is read. */
 async function writeOnce(
-  session: Asker,
-  place: VersionedPlace,
+  session: VaultRequester,
+  place: KvV2Location,
   version: number,
   data: object,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   const path = dataPath(place);
-  let reply: Reply;
+  let reply: VaultResponse;
   try {
     const body = { data, options: { cas: version } };
     reply = await session.request('POST', path, body, { signal });
   } catch (error) {
-    if (isUnanswered(error)) return false;
+    if (isNoResponseError(error)) return false;
     throw error;
   }
   if (reply.status === 200) return true;
@@ -114,20 +114,20 @@ async function writeOnce(
   return false;
 }
 
-function dataPath({ mount, path }: VersionedPlace): string {
+function dataPath({ mount, path }: KvV2Location): string {
   return `${mount}/data/${path}`;
 }
 
-function noStore({ mount, hint }: VersionedPlace): QuorateError {
+function missingKvMountError({ mount, hint }: KvV2Location): QuorateError {
   return new QuorateError('server-unsupported', `no KV version 2 secrets engine is mounted at ${mount}/`, {
     hint: hint ?? `Enable it: POST sys/mounts/${mount} with {"type": "kv", "options": {"version": "2"}}.`,
   });
 }
 
-function refused(asked: 'GET' | 'POST', place: VersionedPlace, reply: Reply): QuorateError {
+function refused(asked: 'GET' | 'POST', place: KvV2Location, reply: VaultResponse): QuorateError {
   const path = dataPath(place);
   const hint = place.hint ?? `The token's policy needs create, read and update on ${path}.`;
-  return refusal('the server', `${asked} ${path}`, reply, reply.status === 403 ? hint : undefined);
+  return toResponseError('the server', `${asked} ${path}`, reply, reply.status === 403 ? hint : undefined);
 }
 
 function field(body: unknown, name: string): unknown {

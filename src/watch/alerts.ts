@@ -1,27 +1,27 @@
-import type { Alert, Finding } from './finding.ts';
-import { printable } from './printable.ts';
+import type { Alert, WatchFinding } from './finding.ts';
+import { sanitiseLogText } from './printable.ts';
 
 /** Of one rule. Whoever logs in under a thousand names gets no thousand alerts, nor fills the memory. */
-const MOST_OPEN = 200;
+const MAX_OPEN_ALERTS_PER_RULE = 200;
 const OTHERS = 'others';
 
 /** Makes alerts of findings: one for each rule and subject, from its first finding until it is over. */
-export class Alerts {
+export class AlertTracker {
   readonly #open = new Map<string, Alert>();
   readonly #counts = new Map<string, number>();
 
   /** @param open what went on when `open` was last asked. */
   constructor(open: readonly Alert[] = []) {
-    for (const alert of open) this.#begin(keyOf(alert.finding), alert);
+    for (const alert of open) this.#begin(getAlertKey(alert.finding), alert);
   }
 
   /** @returns what somebody has to be told: that something began, perhaps after the same was over. */
-  report(found: Finding): readonly Alert[] {
-    const finding = this.#bounded(safe(found));
-    const key = keyOf(finding);
+  report(found: WatchFinding): readonly Alert[] {
+    const finding = this.#bounded(sanitiseFinding(found));
+    const key = getAlertKey(finding);
     const open = this.#open.get(key);
     const { at } = finding;
-    if (open !== undefined && !isOver(open, at)) {
+    if (open !== undefined && !hasAlertExpired(open, at)) {
       const isLater = at >= open.last;
       this.#open.set(key, {
         ...open,
@@ -39,14 +39,16 @@ export class Alerts {
 
   /** What a rule says is over; undefined where nothing was open. */
   resolve(rule: string, subject: string, at: number): Alert | undefined {
-    const key = keyOf({ rule, subject });
+    const key = getAlertKey({ rule, subject });
     const open = this.#open.get(key);
     return open === undefined ? undefined : { ...this.#end(key, open), last: Math.max(open.last, at) };
   }
 
   /** What was not seen for so long that it is over. */
   pass(now: number): readonly Alert[] {
-    return [...this.#open].filter(([, alert]) => isOver(alert, now)).map(([key, alert]) => this.#end(key, alert));
+    return [...this.#open]
+      .filter(([, alert]) => hasAlertExpired(alert, now))
+      .map(([key, alert]) => this.#end(key, alert));
   }
 
   /** What goes on, as it was last seen. */
@@ -67,29 +69,30 @@ export class Alerts {
     return { ...alert, state: 'resolved' };
   }
 
-  #bounded(finding: Finding): Finding {
-    const isFull = (this.#counts.get(finding.rule) ?? 0) >= MOST_OPEN && !this.#open.has(keyOf(finding));
+  #bounded(finding: WatchFinding): WatchFinding {
+    const isFull =
+      (this.#counts.get(finding.rule) ?? 0) >= MAX_OPEN_ALERTS_PER_RULE && !this.#open.has(getAlertKey(finding));
     // A flood of warnings must not hide a critical finding.
     return isFull ? { ...finding, subject: `${OTHERS} ${finding.severity}` } : finding;
   }
 }
 
-const keyOf = ({ rule, subject }: Pick<Finding, 'rule' | 'subject'>): string => `${rule}\n${subject}`;
+const getAlertKey = ({ rule, subject }: Pick<WatchFinding, 'rule' | 'subject'>): string => `${rule}\n${subject}`;
 
-const isOver = ({ finding, last }: Alert, now: number): boolean =>
+const hasAlertExpired = ({ finding, last }: Alert, now: number): boolean =>
   finding.quiet !== undefined && now - last > finding.quiet * 1000;
 
 /** The subject stays as it is: it is compared, and never shown. Only exceptions need `releasedWhat`. */
-function safe({ releasedWhat: _, ...finding }: Finding): Finding {
+function sanitiseFinding({ releasedWhat: _, ...finding }: WatchFinding): WatchFinding {
   const { who, from, what, labels, request } = finding;
   return {
     ...finding,
-    what: printable(what),
-    ...(who === undefined ? {} : { who: printable(who) }),
-    ...(from === undefined ? {} : { from: printable(from) }),
-    ...(request === undefined ? {} : { request: { ...request, path: printable(request.path) } }),
+    what: sanitiseLogText(what),
+    ...(who === undefined ? {} : { who: sanitiseLogText(who) }),
+    ...(from === undefined ? {} : { from: sanitiseLogText(from) }),
+    ...(request === undefined ? {} : { request: { ...request, path: sanitiseLogText(request.path) } }),
     ...(labels === undefined
       ? {}
-      : { labels: Object.fromEntries(Object.entries(labels).map(([name, value]) => [name, printable(value)])) }),
+      : { labels: Object.fromEntries(Object.entries(labels).map(([name, value]) => [name, sanitiseLogText(value)])) }),
   };
 }

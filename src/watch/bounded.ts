@@ -1,8 +1,8 @@
 import * as v from 'valibot';
-import type { Rule } from './rule.ts';
+import type { WatchRule } from './rule.ts';
 
 /** A map that forgets what was not used for longest, once it is full: its memory does not grow with the logs. */
-export class Bounded<T> {
+export class LruMap<T> {
   readonly #most: number;
   readonly #schema: v.GenericSchema<unknown, [string, T][]>;
   readonly #values = new Map<string, T>();
@@ -14,7 +14,7 @@ export class Bounded<T> {
   }
 
   /** What a rule remembers from one start to the next, if that is all. */
-  readonly memory: Required<Pick<Rule, 'save' | 'restore'>> = {
+  readonly memory: Required<Pick<WatchRule, 'save' | 'restore'>> = {
     save: () => this.entries,
     restore: (saved) => {
       const read = v.safeParse(this.#schema, saved);

@@ -3,17 +3,17 @@ import * as v from 'valibot';
 import { isQuorateError } from '../core/errors.ts';
 import type { AuditEntry } from '../vault/audit/entry.ts';
 import type { Peer } from '../vault/peer.ts';
-import { CANARY } from './watcher.ts';
-import type { Beside } from './follow/follow.ts';
-import type { Advice, Rule } from './rule.ts';
+import { CANARY_PATH_PREFIX } from './watcher.ts';
+import type { WatchBackgroundTask } from './follow/follow.ts';
+import type { RuleAdvice, WatchRule } from './rule.ts';
 
 /** Between two requests, in milliseconds. */
-const PACE = 60_000;
+const CANARY_INTERVAL_MS = 60_000;
 /** Within this time a request has to be in a log. */
-const PATIENCE = 20_000;
-const TIMEOUT = 5000;
+const LOG_ARRIVAL_TIMEOUT_MS = 20_000;
+const REQUEST_TIMEOUT_MS = 5000;
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'audit-silent',
   severity: 'critical',
   why: 'The server responds, but its requests reach none of the watched audit logs. With auditing disabled, an attacker can act undetected.',
@@ -24,7 +24,7 @@ const ADVICE: Advice = {
  * Makes a request to each peer now and then that has to appear in a log: a server that lost its audit device tells nobody.
  * A peer whose requests never appeared has its log elsewhere, and is only told of by `sayUnwatched`.
  */
-export class Canary implements Rule {
+export class AuditLogCanary implements WatchRule {
   readonly hearsCanaries = true;
   readonly #peers: readonly Peer[];
   readonly #signal: AbortSignal;
@@ -60,11 +60,11 @@ export class Canary implements Rule {
     if (read.success) for (const peer of read.output) this.#watched.add(peer);
   }
 
-  readonly beside: Beside = async (watcher, now) => {
+  readonly beside: WatchBackgroundTask = async (watcher, now) => {
     for (const peer of this.#heard) watcher.resolve(ADVICE.rule, peer, now);
     this.#heard.clear();
     for (const [path, { peer, sent }] of this.#pending) {
-      if (now - sent < PATIENCE) continue;
+      if (now - sent < LOG_ARRIVAL_TIMEOUT_MS) continue;
       this.#pending.delete(path);
       if (this.#watched.has(peer)) {
         watcher.report({
@@ -80,17 +80,17 @@ export class Canary implements Rule {
       }
     }
     if (now < this.#due || this.#signal.aborted) return;
-    this.#due = now + PACE;
+    this.#due = now + CANARY_INTERVAL_MS;
     await Promise.all(this.#peers.map((peer) => this.#send(peer)));
   };
 
   async #send(peer: Peer): Promise<void> {
-    const path = `${CANARY}${randomBytes(8).toString('hex')}`;
+    const path = `${CANARY_PATH_PREFIX}${randomBytes(8).toString('hex')}`;
     const session = peer.session();
     try {
       // Known before it is sent, as the log may be faster than the answer.
       this.#pending.set(path, { peer: peer.name, sent: Date.now() });
-      const options = { timeout: TIMEOUT, signal: this.#signal, impatient: true };
+      const options = { timeout: REQUEST_TIMEOUT_MS, signal: this.#signal, impatient: true };
       const { status } = await session.request('GET', path, undefined, options);
       // A server that is sealed or away logs nothing: others tell of that.
       if (status === 503) this.#pending.delete(path);

@@ -1,25 +1,25 @@
 import { RecordedCeremonies } from '../ceremony/record/audit/ceremonies.ts';
 import { RecordedSetups } from '../ceremony/record/audit/setups.ts';
-import { type AuditEntry, isEntry, redactEntry } from '../vault/audit/entry.ts';
-import type { Finding } from './finding.ts';
-import type { Beside } from './follow/follow.ts';
-import type { Rule } from './rule.ts';
+import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
+import type { WatchFinding } from './finding.ts';
+import type { WatchBackgroundTask } from './follow/follow.ts';
+import type { WatchRule } from './rule.ts';
 
 /** What ceremonies do too. */
 const RULES = new Set(['root-token', 'quorum-operation', 'configuration', 'privileged-path', 'key-material']);
 /** A call is in the log before it is in the record: for so long, in milliseconds, nobody is told of it. */
-const PATIENCE = 3000;
+const RECORD_WAIT_MS = 3000;
 /** More than this no ceremony does at once. */
-const MOST = 1000;
+const MAX_DEFERRED_FINDINGS = 1000;
 
-interface Held {
-  readonly finding: Finding;
+interface DeferredFinding {
+  readonly finding: WatchFinding;
   readonly entry: AuditEntry;
   readonly since: number;
 }
 
 /** Says which findings the record of a ceremony explains, or what a setup has left word of. */
-export class Ceremonies {
+export class CeremonyRecordMatcher {
   readonly #records: RecordedCeremonies;
   readonly #setups: RecordedSetups;
   readonly #folder: string;
@@ -42,7 +42,7 @@ export class Ceremonies {
     return this.#records.denied;
   }
 
-  explain(finding: Finding, entry: AuditEntry): boolean {
+  explain(finding: WatchFinding, entry: AuditEntry): boolean {
     if (finding.rule === 'configuration' && this.#setups.commandOf(entry) !== undefined) return true;
     return RULES.has(finding.rule) && this.#records.ceremonyOf(entry) !== undefined;
   }
@@ -61,8 +61,11 @@ export class Ceremonies {
 }
 
 /** Those of a folder, read once; `warn` hears of what this user cannot read. */
-export async function openCeremonies(folder: string, warn: (text: string) => void): Promise<Ceremonies> {
-  const ceremonies = new Ceremonies(folder);
+export async function loadCeremonyRecordMatcher(
+  folder: string,
+  warn: (text: string) => void,
+): Promise<CeremonyRecordMatcher> {
+  const ceremonies = new CeremonyRecordMatcher(folder);
   const unread = await ceremonies.refresh();
   if (unread !== undefined) {
     warn(`cannot read ${unread}: that ceremony's requests will raise alerts as if it had no record`);
@@ -71,18 +74,18 @@ export async function openCeremonies(folder: string, warn: (text: string) => voi
 }
 
 /** While logs are followed: keeps back what a ceremony may explain until its record had the time to. */
-export class CeremoniesUnderWay implements Rule {
-  readonly #ceremonies: Ceremonies;
-  #held: readonly Held[] = [];
+export class DeferredCeremonyFindings implements WatchRule {
+  readonly #ceremonies: CeremonyRecordMatcher;
+  #held: readonly DeferredFinding[] = [];
 
-  constructor(ceremonies: Ceremonies) {
+  constructor(ceremonies: CeremonyRecordMatcher) {
     this.#ceremonies = ceremonies;
   }
 
   /** Whether nobody is to be told of this finding, at least not yet. */
-  readonly takes = (finding: Finding, entry: AuditEntry): boolean => {
+  readonly takes = (finding: WatchFinding, entry: AuditEntry): boolean => {
     if (this.#ceremonies.explain(finding, entry)) return true;
-    if (!RULES.has(finding.rule) || this.#held.length >= MOST) return false;
+    if (!RULES.has(finding.rule) || this.#held.length >= MAX_DEFERRED_FINDINGS) return false;
     this.#held = [...this.#held, { finding, entry, since: Date.now() }];
     return true;
   };
@@ -93,18 +96,18 @@ export class CeremoniesUnderWay implements Rule {
   }
 
   save(): unknown {
-    return this.#held.map((held) => ({ ...held, entry: redactEntry(held.entry) }));
+    return this.#held.map((held) => ({ ...held, entry: redactAuditEntry(held.entry) }));
   }
 
   restore(saved: unknown): void {
-    const read = Array.isArray(saved) ? (saved as readonly Held[]) : [];
-    this.#held = read.filter(({ entry }) => isEntry(entry));
+    const read = Array.isArray(saved) ? (saved as readonly DeferredFinding[]) : [];
+    this.#held = read.filter(({ entry }) => isAuditEntry(entry));
   }
 
-  readonly beside: Beside = async (watcher, now) => {
+  readonly beside: WatchBackgroundTask = async (watcher, now) => {
     if (this.#held.length === 0) return;
     await this.#ceremonies.refresh();
-    const due = this.#held.filter(({ since }) => now - since >= PATIENCE);
+    const due = this.#held.filter(({ since }) => now - since >= RECORD_WAIT_MS);
     this.#held = this.#held.filter((one) => !due.includes(one));
     for (const { finding, entry } of due) if (!this.#ceremonies.explain(finding, entry)) watcher.report(finding);
   };

@@ -1,11 +1,11 @@
-import type { OwnRule, WatchConfig, WatchException } from '../config/watch.ts';
+import type { CustomAlertRule, WatchConfig, WatchException } from '../config/watch.ts';
 
 /** The built-in rules whose alerts are about one request, and so have a path, an operation and a result. */
 const REQUEST_RULES = [
   ...['root-token', 'quorum-operation', 'privileged-path', 'key-material', 'configuration', 'foreign-share'],
   ...['several-shares', 'new-network', 'outside-network', 'guessing'],
 ];
-export const BUILT_IN_RULES: readonly string[] = [
+export const BUILT_IN_WATCH_RULES: readonly string[] = [
   ...REQUEST_RULES,
   ...['spike', 'expiring-key', 'sealed', 'unsealed', 'unreachable', 'no-leader'],
   ...['audit-log-missing', 'audit-silent', 'audit-gap'],
@@ -37,13 +37,13 @@ const findPathProblems = (paths: readonly string[] = [], operations?: readonly s
   });
 
 /** Describes the paths in users' rules that no request can match. These are warnings, because such files were accepted. */
-export const findDeadRules = (rules: readonly OwnRule[]): string[] =>
+export const findUnmatchableRules = (rules: readonly CustomAlertRule[]): string[] =>
   rules.flatMap(({ name, paths, operations }) =>
     findPathProblems(paths, operations).map((problem) => `the rule ${name} ${problem}`),
   );
 
 /** Describes the exceptions that cannot match an alert. */
-export function findDeadExceptions({ exceptions, rules }: Pick<WatchConfig, 'exceptions' | 'rules'>): string[] {
+export function findUnmatchableExceptions({ exceptions, rules }: Pick<WatchConfig, 'exceptions' | 'rules'>): string[] {
   const own = rules.map(({ name }) => name);
   return exceptions.flatMap((exception, index) =>
     findExceptionProblems(exception, own).map((problem) => `exception ${index + 1} (${exception.reason}) ${problem}`),
@@ -52,7 +52,7 @@ export function findDeadExceptions({ exceptions, rules }: Pick<WatchConfig, 'exc
 
 function findExceptionProblems(exception: WatchException, own: readonly string[]): string[] {
   const { rules, path, operation, refused, since, until } = exception;
-  const known = [...BUILT_IN_RULES, ...own];
+  const known = [...BUILT_IN_WATCH_RULES, ...own];
   const hasRequestField = [path, operation, refused].some((field) => field !== undefined);
   const ruleProblems = rules.flatMap((rule) => {
     if (!known.includes(rule)) return [`names the unknown rule ${rule}. The rules are: ${known.join(', ')}`];

@@ -1,16 +1,16 @@
 import { BlockList, isIPv6 } from 'node:net';
 import type { WatchException } from '../config/watch.ts';
-import type { Finding } from './finding.ts';
-import { compilePaths } from './path-pattern.ts';
+import type { WatchFinding } from './finding.ts';
+import { compilePathPatterns } from './path-pattern.ts';
 
 /** Returns a test for findings that an exception in `quorate.yaml` covers. */
-export function expectedBy(exceptions: readonly WatchException[]): (finding: Finding) => boolean {
+export function createExceptionMatcher(exceptions: readonly WatchException[]): (finding: WatchFinding) => boolean {
   const known = exceptions.map(({ rules, about, path, operation, refused, who, from, since, until }) => {
-    const network = from === undefined ? undefined : blockOf(from);
-    const paths = path === undefined ? undefined : compilePaths(path);
+    const network = from === undefined ? undefined : createCidrMatcher(from);
+    const paths = path === undefined ? undefined : compilePathPatterns(path);
     const start = since === undefined ? -Infinity : Date.parse(since);
     const end = Date.parse(until);
-    return ({ request, ...finding }: Finding): boolean =>
+    return ({ request, ...finding }: WatchFinding): boolean =>
       rules.includes(finding.rule) &&
       finding.at >= start &&
       finding.at < end &&
@@ -24,7 +24,7 @@ export function expectedBy(exceptions: readonly WatchException[]): (finding: Fin
   return (finding) => known.some((covers) => covers(finding));
 }
 
-function blockOf(cidr: string): (address: string) => boolean {
+function createCidrMatcher(cidr: string): (address: string) => boolean {
   const [network = '', prefix = ''] = cidr.split('/');
   const list = new BlockList();
   list.addSubnet(network, Number(prefix), isIPv6(network) ? 'ipv6' : 'ipv4');

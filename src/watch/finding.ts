@@ -6,7 +6,7 @@ const text = v.string();
  * Something in the logs, or on the servers, that a person should know of. Its texts may hold what clients sent: control
  * characters are escaped where findings become alerts, not by the rules.
  */
-export interface Finding extends Readonly<v.InferOutput<typeof findingSchema>> {
+export interface WatchFinding extends Readonly<v.InferOutput<typeof findingSchema>> {
   /** The released wording of a reworded `what`. Users' exceptions match it by `about`, so it must never change. */
   readonly releasedWhat?: string;
 }
@@ -16,7 +16,7 @@ const findingSchema = v.object({
   severity: v.picklist(['critical', 'warning', 'info']),
   /** What is one alert: findings of one rule with the same subject are the same trouble that goes on. */
   subject: text,
-  /** By `whoIs`, where a call shows it. */
+  /** By `formatClientName`, where a call shows it. */
   who: v.exactOptional(text),
   /** The address that a call came from. */
   from: v.exactOptional(text),
@@ -35,7 +35,7 @@ const findingSchema = v.object({
   labels: v.exactOptional(v.record(text, text)),
 });
 
-export type Severity = Finding['severity'];
+export type AlertSeverity = WatchFinding['severity'];
 
 /** A finding that somebody was told of, or will be. */
 export interface Alert extends OpenAlert {

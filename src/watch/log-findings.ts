@@ -1,16 +1,16 @@
 import { UNREADABLE_LOG_HINT } from '../vault/audit/read.ts';
-import type { Finding } from './finding.ts';
-import type { Advice } from './rule.ts';
+import type { WatchFinding } from './finding.ts';
+import type { RuleAdvice } from './rule.ts';
 
 /* Findings about a log itself. */
 
-export const LOG_MISSING: Advice = {
+export const MISSING_LOG_ADVICE: RuleAdvice = {
   rule: 'audit-log-missing',
   severity: 'critical',
   why: "The server's requests are not being written to a readable audit log.",
   next: 'Send SIGHUP to the server, so that it reopens the file, and find out who removed it. For a Vault standby that was never active, create the file empty.',
 };
-const GAP: Advice = {
+const GAP: RuleAdvice = {
   rule: 'audit-gap',
   severity: 'critical',
   why: 'The requests in these lines were not evaluated. An attacker may have altered the log to hide them.',
@@ -18,8 +18,8 @@ const GAP: Advice = {
   quiet: 3600,
 };
 
-export function missingLogFinding(log: string, state: 'missing' | 'deleted' | 'ended', at: number): Finding {
-  const finding = { ...LOG_MISSING, subject: log, at };
+export function createMissingLogFinding(log: string, state: 'missing' | 'deleted' | 'ended', at: number): WatchFinding {
+  const finding = { ...MISSING_LOG_ADVICE, subject: log, at };
   if (state === 'missing') return { ...finding, what: `there is no ${log}` };
   if (state === 'deleted') {
     return {
@@ -32,7 +32,7 @@ export function missingLogFinding(log: string, state: 'missing' | 'deleted' | 'e
   return { ...finding, what: `${log} has ended`, next };
 }
 
-export const lostLinesFinding = (log: string, at: number): Finding => ({
+export const createLostLinesFinding = (log: string, at: number): WatchFinding => ({
   ...GAP,
   // Each loss is a separate alert.
   subject: `${log} ${at}`,
@@ -41,7 +41,7 @@ export const lostLinesFinding = (log: string, at: number): Finding => ({
   at,
 });
 
-export const unreadableLinesFinding = (log: string, count: number, at: number): Finding => ({
+export const createUnreadableLinesFinding = (log: string, count: number, at: number): WatchFinding => ({
   ...GAP,
   subject: `${log} damaged`,
   what: `${log} has damaged lines: ${count}`,

@@ -1,7 +1,7 @@
 import { escapeRegExp } from '../core/escape-regexp.ts';
 
 /** Compiles paths as policies write them: `+` is one segment, and `*` any text. A leading slash is ignored. */
-export function compilePaths(paths: readonly string[]): RegExp {
+export function compilePathPatterns(paths: readonly string[]): RegExp {
   const sources = paths.map((path) =>
     path
       .replace(/^\//, '')

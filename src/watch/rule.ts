@@ -1,24 +1,31 @@
-import { defined } from '../core/defined.ts';
-import { type AuditEntry, identityOf, isLogin, isRefused, pathInMount, whoIs } from '../vault/audit/entry.ts';
-import type { Finding } from './finding.ts';
+import { omitUndefined } from '../core/defined.ts';
+import {
+  type AuditEntry,
+  getClientIdentity,
+  isLoginRequest,
+  isRefusedRequest,
+  getMountRelativePath,
+  formatClientName,
+} from '../vault/audit/entry.ts';
+import type { WatchFinding } from './finding.ts';
 
-export type Report = (finding: Finding) => void;
+export type FindingReporter = (finding: WatchFinding) => void;
 
 /** The log that an entry is from: a file, and the peer that writes it where that is known. */
-export interface Source {
+export interface AuditLogSource {
   readonly log: string;
   readonly peer?: string;
 }
 
 /**
- * Finds something in the logs of all peers. It gets every `response`, and each request that got none (`UnansweredRequests`),
+ * Finds something in the logs of all peers. It gets every `response`, and each request that got none (`PendingRequestBuffer`),
  * without what a standby handed on; each log in its order, the logs mixed. Its memory does not grow with the logs.
  */
-export interface Rule {
-  /** Whether it also gets the requests by which quorate itself tries the logs (`isCanary`). */
+export interface WatchRule {
+  /** Whether it also gets the requests by which quorate itself tries the logs (`isCanaryRequest`). */
   readonly hearsCanaries?: boolean;
   /** @param at the entry's time, in milliseconds since 1970. */
-  see(entry: AuditEntry, at: number, report: Report, source: Source): void;
+  see(entry: AuditEntry, at: number, report: FindingReporter, source: AuditLogSource): void;
   /** What it knows, as JSON, for the next start. */
   save?(): unknown;
   /** Takes what `save` gave, perhaps of an earlier version; what it cannot use it leaves out. */
@@ -26,16 +33,16 @@ export interface Rule {
 }
 
 /** What all findings of one rule have in common; docs/watch.md explains each under its name. */
-export type Advice = Pick<Finding, 'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'>;
+export type RuleAdvice = Pick<WatchFinding, 'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'>;
 
 /** What a call shows: who made it, from where, and when. */
-export function findingOf(
-  advice: Advice,
+export function createRequestFinding(
+  advice: RuleAdvice,
   entry: AuditEntry,
   at: number,
-  seen: Pick<Finding, 'subject' | 'what'> & Partial<Pick<Finding, 'labels' | 'severity' | 'releasedWhat'>>,
-): Finding {
-  const who = whoIs(entry);
+  seen: Pick<WatchFinding, 'subject' | 'what'> & Partial<Pick<WatchFinding, 'labels' | 'severity' | 'releasedWhat'>>,
+): WatchFinding {
+  const who = formatClientName(entry);
   const from = entry.request.remote_address;
   return {
     ...advice,
@@ -43,10 +50,10 @@ export function findingOf(
     at,
     request: {
       operation: entry.request.operation,
-      path: isLogin(entry) ? loginPath(fullPath(entry)) : fullPath(entry),
-      refused: isRefused(entry),
+      path: isLoginRequest(entry) ? stripLoginUsername(getNamespacedPath(entry)) : getNamespacedPath(entry),
+      refused: isRefusedRequest(entry),
     },
-    ...defined({ who, from }),
+    ...omitUndefined({ who, from }),
   };
 }
 
@@ -54,25 +61,25 @@ export function findingOf(
  * The subject of calls that are one alert: about the same, by the same, and refused or not. Otherwise an attempt that
  * failed, which anybody can make, would hide the one that did not.
  */
-export const alike = (entry: AuditEntry, about: string): string =>
-  [about, identityOf(entry) ?? '', ...(isRefused(entry) ? ['refused'] : [])].join(' ');
+export const buildAlertSubject = (entry: AuditEntry, about: string): string =>
+  [about, getClientIdentity(entry) ?? '', ...(isRefusedRequest(entry) ? ['refused'] : [])].join(' ');
 
 /** A path as people know it, from the root namespace on. */
-export const fullPath = ({ request }: AuditEntry): string => `${request.namespace?.path ?? ''}${request.path}`;
+export const getNamespacedPath = ({ request }: AuditEntry): string => `${request.namespace?.path ?? ''}${request.path}`;
 
 /** Returns the mount of a request, with its namespace and a final slash. */
-export function mountPath(entry: AuditEntry): string {
-  const path = fullPath(entry);
-  return path.slice(0, path.length - pathInMount(entry).length);
+export function getRequestMountPath(entry: AuditEntry): string {
+  const path = getNamespacedPath(entry);
+  return path.slice(0, path.length - getMountRelativePath(entry).length);
 }
 
 /** Removes the name from the path of a login: it may be a password that was typed into the wrong field. */
-export const loginPath = (path: string): string => path.replace(/\/login(?:\/.*)?$/s, '/login');
+export const stripLoginUsername = (path: string): string => path.replace(/\/login(?:\/.*)?$/s, '/login');
 
 /** Describes a request for an alert. Exceptions in users' files match this text by `about`. */
-export const describeRequest = (entry: AuditEntry, detail = ''): string =>
-  `${entry.request.operation} ${fullPath(entry)}${detail}${isRefused(entry) ? ', which was refused' : ''}`;
+export const describeAuditedRequest = (entry: AuditEntry, detail = ''): string =>
+  `${entry.request.operation} ${getNamespacedPath(entry)}${detail}${isRefusedRequest(entry) ? ', which was refused' : ''}`;
 
 /** Whether a call could change something. */
-export const isWrite = ({ request }: AuditEntry): boolean =>
+export const isWriteRequest = ({ request }: AuditEntry): boolean =>
   !/^(?:read|list|scan|help|header)$/.test(request.operation);

@@ -1,21 +1,21 @@
 import type { WatchConfig } from '../config/watch.ts';
-import { Spikes } from './baseline/spikes.ts';
-import type { Rule } from './rule.ts';
-import { configuration } from './rules/configuration.ts';
-import { foreignShare } from './rules/foreign-share.ts';
-import { guessing } from './rules/guessing.ts';
-import { keyMaterial } from './rules/key-material.ts';
-import { newNetwork } from './rules/network.ts';
-import { outsideNetwork } from './rules/outside-network.ts';
-import { ownRule } from './rules/own.ts';
-import { privileged } from './rules/privileged.ts';
-import { quorum } from './rules/quorum.ts';
-import { rootToken } from './rules/root-token.ts';
-import { severalShares } from './rules/several-shares.ts';
-import { SharePaths } from './rules/share-paths.ts';
+import { SpikeRule } from './baseline/spikes.ts';
+import type { WatchRule } from './rule.ts';
+import { createConfigurationChangeRule } from './rules/configuration.ts';
+import { createForeignShareAccessRule } from './rules/foreign-share.ts';
+import { createBruteForceRule } from './rules/guessing.ts';
+import { createKeyMaterialRule } from './rules/key-material.ts';
+import { createNewNetworkRule } from './rules/network.ts';
+import { createBoundCidrViolationRule } from './rules/outside-network.ts';
+import { createCustomRule } from './rules/own.ts';
+import { createPrivilegedPathRule } from './rules/privileged.ts';
+import { createQuorumOperationRule } from './rules/quorum.ts';
+import { rootTokenRule } from './rules/root-token.ts';
+import { createMultipleShareAccessRule } from './rules/several-shares.ts';
+import { WalletSharePathDetector } from './rules/share-paths.ts';
 
 /** What the rules are told of the cluster, as far as it is known. */
-export interface Known {
+export interface WatchRuleContext {
   /** What writes a path of the configuration, such as `quorate shares setup`. */
   readonly writerOf?: (path: string) => string | undefined;
   /** The names of the wallets. */
@@ -25,33 +25,33 @@ export interface Known {
 }
 
 /** By their names. */
-type Rules = Readonly<Record<string, Rule>>;
+type Rules = Readonly<Record<string, WatchRule>>;
 
 /**
  * Creates all rules, each with its own memory.
  * @param settings of `quorate.yaml`.
  * @param warn called if the log shows that a rule in `quorate.yaml` misses its target.
  */
-export function makeRules(
-  { writerOf, wallets, nodeRoles }: Known = {},
+export function createWatchRules(
+  { writerOf, wallets, nodeRoles }: WatchRuleContext = {},
   settings: Partial<Pick<WatchConfig, 'rules' | 'false-alarms-a-month'>> = {},
   warn?: (problem: string) => void,
-): Rules & { readonly spike: Spikes } {
-  const shares = new SharePaths(wallets);
+): Rules & { readonly spike: SpikeRule } {
+  const shares = new WalletSharePathDetector(wallets);
   return {
     // The space keeps a user's rule from replacing a built-in one of the same name, or being replaced by it.
-    ...Object.fromEntries((settings.rules ?? []).map((one) => [`own ${one.name}`, ownRule(one, warn)])),
-    'root-token': rootToken,
-    'quorum-operation': quorum(),
-    'privileged-path': privileged(),
-    'key-material': keyMaterial(),
-    'configuration': configuration(writerOf),
-    'foreign-share': foreignShare(shares, nodeRoles),
-    'several-shares': severalShares(shares),
+    ...Object.fromEntries((settings.rules ?? []).map((one) => [`own ${one.name}`, createCustomRule(one, warn)])),
+    'root-token': rootTokenRule,
+    'quorum-operation': createQuorumOperationRule(),
+    'privileged-path': createPrivilegedPathRule(),
+    'key-material': createKeyMaterialRule(),
+    'configuration': createConfigurationChangeRule(writerOf),
+    'foreign-share': createForeignShareAccessRule(shares, nodeRoles),
+    'several-shares': createMultipleShareAccessRule(shares),
     'share paths': shares,
-    'outside-network': outsideNetwork(),
-    'new-network': newNetwork(),
-    'guessing': guessing(),
-    'spike': new Spikes(settings['false-alarms-a-month']),
+    'outside-network': createBoundCidrViolationRule(),
+    'new-network': createNewNetworkRule(),
+    'guessing': createBruteForceRule(),
+    'spike': new SpikeRule(settings['false-alarms-a-month']),
   };
 }

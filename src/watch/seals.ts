@@ -1,40 +1,40 @@
-import { defined } from '../core/defined.ts';
-import { describeState, isLeaderless, isOpen, surveyPeers } from '../ceremony/survey.ts';
+import { omitUndefined } from '../core/defined.ts';
+import { describePeerState, isLeaderless, isPeerUnsealed, fetchPeerStatuses } from '../ceremony/survey.ts';
 import type { Peer } from '../vault/peer.ts';
-import type { Ceremonies } from './ceremonies.ts';
-import type { Beside } from './follow/follow.ts';
-import type { Rekeys } from './rekeys.ts';
-import type { Advice } from './rule.ts';
+import type { CeremonyRecordMatcher } from './ceremonies.ts';
+import type { WatchBackgroundTask } from './follow/follow.ts';
+import type { RekeyPoller } from './rekeys.ts';
+import type { RuleAdvice } from './rule.ts';
 
 /** Between two questions, in milliseconds. */
-const PACE = 5000;
-const PATIENCE = 5000;
+const POLL_INTERVAL_MS = 5000;
+const STATUS_TIMEOUT_MS = 5000;
 /** An election takes seconds, and so does the restart of a server. */
-const GRACE = 20_000;
+const OUTAGE_GRACE_MS = 20_000;
 /** Clocks differ, and a server may open slowly. */
-const RECENT = 120_000;
+const RECENT_UNSEAL_MS = 120_000;
 /** So far the clock of who held a ceremony may be behind. */
-const SKEW = 10_000;
+const MAX_CLOCK_SKEW_MS = 10_000;
 
-const SEALED: Advice = {
+const SEALED: RuleAdvice = {
   rule: 'sealed',
   severity: 'critical',
   why: 'A sealed server serves no requests. A server is sealed after a restart, or when an operator seals it.',
   next: 'If this is not planned maintenance, find the cause. Then unseal the server: quorate unseal.',
 };
-const UNSEALED: Advice = {
+const UNSEALED: RuleAdvice = {
   rule: 'unsealed',
   severity: 'warning',
   why: 'Unsealing requires a threshold of unseal key shares, and is not written to the audit log.',
   next: 'Ask the custodians whether they submitted their shares. If they did not, rotate the shares: quorate rotate-root-key.',
 };
-const UNREACHABLE: Advice = {
+const UNREACHABLE: RuleAdvice = {
   rule: 'unreachable',
   severity: 'warning',
   why: 'An unreachable server cannot be monitored, and a cluster that loses its Raft quorum stops.',
   next: 'Check the server and its network connection.',
 };
-const LEADERLESS: Advice = {
+const LEADERLESS: RuleAdvice = {
   rule: 'no-leader',
   severity: 'critical',
   releasedWhat: 'no server leads',
@@ -47,12 +47,12 @@ const LEADERLESS: Advice = {
  * @param rekeys is told who leads
  * @param ceremonies whose unseals nobody is told of
  */
-export function watchSeals(
+export function createSealStatusMonitor(
   peers: readonly Peer[],
   signal: AbortSignal,
-  rekeys: Pick<Rekeys, 'meet'>,
-  ceremonies?: Pick<Ceremonies, 'knows' | 'lastUnseal'>,
-): Beside {
+  rekeys: Pick<RekeyPoller, 'meet'>,
+  ceremonies?: Pick<CeremonyRecordMatcher, 'knows' | 'lastUnseal'>,
+): WatchBackgroundTask {
   let due = 0;
   /** Since when each trouble is there, by its rule and subject. */
   const since = new Map<string, number>();
@@ -64,13 +64,13 @@ export function watchSeals(
   const open = new Map<string, number>();
   return async (watcher, now) => {
     if (now < due || signal.aborted) return;
-    due = now + PACE;
-    const surveys = await surveyPeers(peers, { timeout: PATIENCE, signal }).catch(() => []);
-    const tell = (advice: Advice, subject: string, what: string, quiet?: number): void => {
-      watcher.report({ ...advice, subject, what, at: now, ...defined({ quiet }) });
+    due = now + POLL_INTERVAL_MS;
+    const surveys = await fetchPeerStatuses(peers, { timeout: STATUS_TIMEOUT_MS, signal }).catch(() => []);
+    const tell = (advice: RuleAdvice, subject: string, what: string, quiet?: number): void => {
+      watcher.report({ ...advice, subject, what, at: now, ...omitUndefined({ quiet }) });
     };
     /** Tells of a trouble once it lasts, and when it is over. */
-    const judge = (advice: Advice, subject: string, what: string | undefined, grace: number): void => {
+    const judge = (advice: RuleAdvice, subject: string, what: string | undefined, grace: number): void => {
       const key = `${advice.rule} ${subject}`;
       if (what === undefined) {
         since.delete(key);
@@ -86,7 +86,12 @@ export function watchSeals(
     for (const survey of surveys) {
       const { peer, state, seal } = survey;
       const { name } = peer;
-      judge(UNREACHABLE, name, state === 'unreachable' ? `${name}: ${describeState(survey)}` : undefined, GRACE);
+      judge(
+        UNREACHABLE,
+        name,
+        state === 'unreachable' ? `${name}: ${describePeerState(survey)}` : undefined,
+        OUTAGE_GRACE_MS,
+      );
       if (state === 'unreachable') continue;
       judge(SEALED, name, state === 'sealed' ? `${name} is sealed` : undefined, 0);
       if (state === 'sealed') {
@@ -96,7 +101,11 @@ export function watchSeals(
         sealed.delete(name);
         // A server with a seal of its own unseals itself.
         // Whoever gives all shares at once is done before anybody asks for the nonce.
-        const earliest = Math.max(unsealed.get(name) ?? 0, (open.get(name) ?? 0) - SKEW, now - RECENT);
+        const earliest = Math.max(
+          unsealed.get(name) ?? 0,
+          (open.get(name) ?? 0) - MAX_CLOCK_SKEW_MS,
+          now - RECENT_UNSEAL_MS,
+        );
         unsealed.set(name, now);
         const isKnown =
           ceremonies !== undefined &&
@@ -105,10 +114,15 @@ export function watchSeals(
           tell(UNSEALED, name, `${name} was unsealed`, 3600);
         }
       }
-      if (isOpen(survey)) open.set(name, now);
+      if (isPeerUnsealed(survey)) open.set(name, now);
     }
     rekeys.meet(surveys);
     if (surveys.length > 0)
-      judge(LEADERLESS, 'cluster', isLeaderless(surveys) ? 'the cluster has no active node' : undefined, GRACE);
+      judge(
+        LEADERLESS,
+        'cluster',
+        isLeaderless(surveys) ? 'the cluster has no active node' : undefined,
+        OUTAGE_GRACE_MS,
+      );
   };
 }

@@ -1,7 +1,7 @@
-import { type AuditEntry, isEntry, redactEntry } from '../vault/audit/entry.ts';
-import type { TimedEntry } from '../vault/audit/parser.ts';
+import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
+import type { TimedAuditEntry } from '../vault/audit/parser.ts';
 import { isRecord } from '../vault/fields.ts';
-import type { Source } from './rule.ts';
+import type { AuditLogSource } from './rule.ts';
 
 /** Longer than the servers' default `max_request_duration` of 90 s. */
 const RESPONSE_TIMEOUT_MS = 120_000;
@@ -9,8 +9,8 @@ const RESPONSE_TIMEOUT_MS = 120_000;
 const AUDIT_DEVICE_TIMEOUT_MS = 3000;
 const MAX_PENDING_REQUESTS = 5000;
 
-interface PendingRequest extends TimedEntry {
-  readonly source: Source;
+interface PendingRequest extends TimedAuditEntry {
+  readonly source: AuditLogSource;
   readonly deadline: number;
 }
 
@@ -18,17 +18,17 @@ interface PendingRequest extends TimedEntry {
  * Holds each request until its response arrives, which repeats it with the result. A request that gets no response is
  * evaluated by itself: the server may have executed it, and then stopped or lost its audit device.
  */
-export class UnansweredRequests {
+export class PendingRequestBuffer {
   readonly #pending = new Map<string, PendingRequest>();
-  readonly #evaluate: (timed: TimedEntry, source: Source) => void;
+  readonly #evaluate: (timed: TimedAuditEntry, source: AuditLogSource) => void;
   #nextDeadline = Infinity;
 
-  constructor(evaluate: (timed: TimedEntry, source: Source) => void) {
+  constructor(evaluate: (timed: TimedAuditEntry, source: AuditLogSource) => void) {
     this.#evaluate = evaluate;
   }
 
   /** @param now in milliseconds, by the same clock as in `expire`. */
-  add(timed: TimedEntry, source: Source, now: number): void {
+  add(timed: TimedAuditEntry, source: AuditLogSource, now: number): void {
     const { entry, at } = timed;
     const { id = '', path } = entry.request;
     if (entry.type === 'response') this.#pending.delete(id);
@@ -56,12 +56,15 @@ export class UnansweredRequests {
 
   /** The saved position in a log is behind these requests, so they are saved with it. */
   save(): unknown {
-    return [...this.#pending.values()].map(({ entry, source }) => ({ entry: redactEntry(entry), log: source.log }));
+    return [...this.#pending.values()].map(({ entry, source }) => ({
+      entry: redactAuditEntry(entry),
+      log: source.log,
+    }));
   }
 
   restore(saved: unknown, now: number): void {
     for (const one of Array.isArray(saved) ? saved : []) {
-      if (!isRecord(one) || !isEntry(one['entry']) || typeof one['log'] !== 'string') continue;
+      if (!isRecord(one) || !isAuditEntry(one['entry']) || typeof one['log'] !== 'string') continue;
       this.add({ entry: one['entry'], at: Date.parse(one['entry'].time) }, { log: one['log'] }, now);
     }
   }

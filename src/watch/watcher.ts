@@ -1,20 +1,20 @@
-import { loggedCall } from '../ceremony/record/audit/logged.ts';
-import { OperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
+import { parseAuditedRequest } from '../ceremony/record/audit/logged.ts';
+import { AuditOperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
 import { endpointPath } from '../vault/api/commands.ts';
-import { type AuditEntry, isHandedOn } from '../vault/audit/entry.ts';
-import type { TimedEntry } from '../vault/audit/parser.ts';
-import { Alerts } from './alerts.ts';
-import type { Alert, Finding } from './finding.ts';
-import type { Rule, Source } from './rule.ts';
-import { UnansweredRequests } from './unanswered.ts';
+import { type AuditEntry, isForwardedToActiveNode } from '../vault/audit/entry.ts';
+import type { TimedAuditEntry } from '../vault/audit/parser.ts';
+import { AlertTracker } from './alerts.ts';
+import type { Alert, WatchFinding } from './finding.ts';
+import type { WatchRule, AuditLogSource } from './rule.ts';
+import { PendingRequestBuffer } from './unanswered.ts';
 
 /**
  * Where `quorate watch` sends requests that have to appear in the logs: needs no login, tells nothing without one, and is
  * logged with its path in clear (OpenBao 2.7, Vault 1.14).
  */
-export const CANARY = endpointPath('readMountOfPath', { path: 'quorate-watch-' });
+export const CANARY_PATH_PREFIX = endpointPath('readMountOfPath', { path: 'quorate-watch-' });
 
-export const isCanary = ({ request }: AuditEntry): boolean => request.path.startsWith(CANARY);
+export const isCanaryRequest = ({ request }: AuditEntry): boolean => request.path.startsWith(CANARY_PATH_PREFIX);
 
 const VAULT_OPERATION = /^sys\/(?:rekey|rekey-recovery-key|generate-root)\//;
 /** Keys of further state among those of the rules; no rule's name has a space. */
@@ -22,43 +22,46 @@ const OPERATIONS = 'operation starts';
 const UNANSWERED = 'unanswered requests';
 
 /** What a watcher knows, as JSON. */
-export interface Memory {
+export interface WatcherState {
   readonly alerts: readonly Alert[];
   /** By the rule's name. */
   readonly rules: Readonly<Record<string, unknown>>;
 }
 
-export interface Judges {
-  readonly rules: Readonly<Record<string, Rule>>;
+export interface WatcherOptions {
+  readonly rules: Readonly<Record<string, WatchRule>>;
   /** What `quorate.yaml` has exceptions for. */
-  readonly isExpected?: (finding: Finding) => boolean;
+  readonly isExpected?: (finding: WatchFinding) => boolean;
   /** What a ceremony explains, or may explain still: nobody is told of it here. */
-  readonly isRecorded?: (finding: Finding, entry: AuditEntry) => boolean;
+  readonly isRecorded?: (finding: WatchFinding, entry: AuditEntry) => boolean;
   readonly tell: (alert: Alert) => void;
 }
 
 /** Has the rules look at every entry, and tells of each alert once when it begins and once when it is over. */
-export class Watcher {
-  readonly #rules: Readonly<Record<string, Rule>>;
-  readonly #all: readonly Rule[];
-  readonly #ofCanaries: readonly Rule[];
-  readonly #alerts: Alerts;
-  readonly #operations = new OperationTracker();
-  readonly #unanswered = new UnansweredRequests((timed, source) => {
+export class AuditLogWatcher {
+  readonly #rules: Readonly<Record<string, WatchRule>>;
+  readonly #all: readonly WatchRule[];
+  readonly #ofCanaries: readonly WatchRule[];
+  readonly #alerts: AlertTracker;
+  readonly #operations = new AuditOperationTracker();
+  readonly #unanswered = new PendingRequestBuffer((timed, source) => {
     this.#evaluate(timed, source);
   });
-  readonly #isExpected: (finding: Finding) => boolean;
-  readonly #isRecorded: (finding: Finding, entry: AuditEntry) => boolean;
+  readonly #isExpected: (finding: WatchFinding) => boolean;
+  readonly #isRecorded: (finding: WatchFinding, entry: AuditEntry) => boolean;
   readonly #tell: (alert: Alert) => void;
 
-  constructor({ rules, isExpected = () => false, isRecorded = () => false, tell }: Judges, memory?: Memory) {
+  constructor(
+    { rules, isExpected = () => false, isRecorded = () => false, tell }: WatcherOptions,
+    memory?: WatcherState,
+  ) {
     this.#rules = rules;
     this.#all = Object.values(rules);
     this.#ofCanaries = this.#all.filter(({ hearsCanaries = false }) => hearsCanaries);
     this.#isExpected = isExpected;
     this.#isRecorded = isRecorded;
     this.#tell = tell;
-    this.#alerts = new Alerts(memory?.alerts);
+    this.#alerts = new AlertTracker(memory?.alerts);
     this.#operations.restore(memory?.rules[OPERATIONS]);
     for (const [name, rule] of Object.entries(rules)) {
       if (memory?.rules[name] !== undefined) rule.restore?.(memory.rules[name]);
@@ -67,7 +70,7 @@ export class Watcher {
   }
 
   /** @param now the clock by which responses become overdue: that of `pass` while logs are followed. */
-  see(timed: TimedEntry, source: Source, now = timed.at): void {
+  see(timed: TimedAuditEntry, source: AuditLogSource, now = timed.at): void {
     this.#unanswered.expire(now);
     this.#unanswered.add(timed, source, now);
   }
@@ -77,24 +80,24 @@ export class Watcher {
     this.#unanswered.expire(Infinity);
   }
 
-  #evaluate({ entry: logged, at }: TimedEntry, source: Source): void {
-    if (isHandedOn(logged)) return;
+  #evaluate({ entry: logged, at }: TimedAuditEntry, source: AuditLogSource): void {
+    if (isForwardedToActiveNode(logged)) return;
     const entry = this.#withOperationStart(logged, source);
     // Quorate's own requests are nobody's refused calls.
-    const rules = isCanary(entry) ? this.#ofCanaries : this.#all;
-    const report = (finding: Finding): void => {
+    const rules = isCanaryRequest(entry) ? this.#ofCanaries : this.#all;
+    const report = (finding: WatchFinding): void => {
       if (!this.#isRecorded(finding, entry)) this.report(finding);
     };
     for (const rule of rules) rule.see(entry, at, report, source);
   }
 
-  #withOperationStart(entry: AuditEntry, { log }: Source): AuditEntry {
-    const call = VAULT_OPERATION.test(entry.request.path) ? loggedCall(entry) : undefined;
+  #withOperationStart(entry: AuditEntry, { log }: AuditLogSource): AuditEntry {
+    const call = VAULT_OPERATION.test(entry.request.path) ? parseAuditedRequest(entry) : undefined;
     const operationStart = call === undefined ? undefined : this.#operations.track(call, log);
     return operationStart === undefined ? entry : { ...entry, operationStart };
   }
 
-  readonly report = (finding: Finding): void => {
+  readonly report = (finding: WatchFinding): void => {
     if (this.#isExpected(finding)) return;
     for (const alert of this.#alerts.report(finding)) this.#tell(alert);
   };
@@ -115,8 +118,8 @@ export class Watcher {
     return this.#alerts.open;
   }
 
-  save(): Memory {
-    const remembering: Record<string, Pick<Rule, 'save'>> = {
+  save(): WatcherState {
+    const remembering: Record<string, Pick<WatchRule, 'save'>> = {
       ...this.#rules,
       [OPERATIONS]: this.#operations,
       [UNANSWERED]: this.#unanswered,

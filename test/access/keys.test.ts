@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { type AccessKey, expiringKeys, replacedKeys } from '../../src/access/keys.ts';
-import { isAbsentFromLogs, type KeyLogins, readKeyLogins } from '../../src/access/last-use.ts';
+import { type AccessKey, filterExpiringKeys, filterKeysPastOverlap } from '../../src/access/keys.ts';
+import { isKeyAbsentFromLogs, type AccessKeyUsage, readAccessKeyUsage } from '../../src/access/last-use.ts';
 
 const DAY = 86_400_000;
 const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({
@@ -12,14 +12,14 @@ const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({
 describe('keys', () => {
   it('expire soon by their time, and never without one', () => {
     const keys = [key('never'), key('soon', { expires: 3 * DAY }), key('late', { expires: 30 * DAY })];
-    expect(expiringKeys(keys, 7, 0).map(({ accessor }) => accessor)).toEqual(['soon']);
-    expect(expiringKeys(keys, 2, 0)).toEqual([]);
+    expect(filterExpiringKeys(keys, 7, 0).map(({ accessor }) => accessor)).toEqual(['soon']);
+    expect(filterExpiringKeys(keys, 2, 0)).toEqual([]);
   });
 
   it('have to go once their overlap is over, and not before', () => {
     const keys = [key('old'), key('new', { replaces: 'old', overlapEnds: DAY })];
-    expect(replacedKeys(keys, DAY - 1)).toEqual([]);
-    expect(replacedKeys(keys, DAY).map(({ accessor }) => accessor)).toEqual(['old']);
+    expect(filterKeysPastOverlap(keys, DAY - 1)).toEqual([]);
+    expect(filterKeysPastOverlap(keys, DAY).map(({ accessor }) => accessor)).toEqual(['old']);
   });
 });
 
@@ -32,8 +32,8 @@ describe('the last use of a key', () => {
       request: { operation: 'update', path: 'auth/approle/login', remote_address: from },
       ...more,
     });
-  const read = (...logs: readonly (readonly string[])[]): Promise<KeyLogins> =>
-    readKeyLogins(logs.map((lines) => ({ name: 'log', stream: Readable.from([Buffer.from(lines.join('\n'))]) })));
+  const read = (...logs: readonly (readonly string[])[]): Promise<AccessKeyUsage> =>
+    readAccessKeyUsage(logs.map((lines) => ({ name: 'log', stream: Readable.from([Buffer.from(lines.join('\n'))]) })));
   const first = login('2026-12-01T00:00:00Z', '10.0.0.1');
 
   it('is its latest successful login in any log', async () => {
@@ -43,12 +43,12 @@ describe('the last use of a key', () => {
   });
 
   it('is known to be absent only if the logs were understood and would show the key', async () => {
-    expect(isAbsentFromLogs(key('b2'), await read([first]))).toBe(true);
-    expect(isAbsentFromLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
+    expect(isKeyAbsentFromLogs(key('b2'), await read([first]))).toBe(true);
+    expect(isKeyAbsentFromLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
     const request = { id: '2', operation: 'update', path: 'auth/approle/login', mount_type: 'approle' };
     const unanswered = login('2026-12-02T00:00:00Z', '', { type: 'request', request });
     for (const logs of [[], [[]], [[first, first.slice(0, 90)]], [[first], ['garbage']], [[first, unanswered]]]) {
-      expect(isAbsentFromLogs(key('b2'), await read(...logs))).toBe(false);
+      expect(isKeyAbsentFromLogs(key('b2'), await read(...logs))).toBe(false);
     }
   });
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { missedPaths } from '../../src/access/missed-paths.ts';
+import { filterInvalidKvPaths } from '../../src/access/missed-paths.ts';
 
 const stores = [
   { mount: 'secret', isVersioned: true },
@@ -21,9 +21,9 @@ it.each([
   ['old/app', undefined],
   ['sys/health', undefined],
 ])('%s: the values are at %s', (path, values) => {
-  expect(missedPaths([path], stores)).toEqual(values === undefined ? [] : [{ path, values }]);
+  expect(filterInvalidKvPaths([path], stores)).toEqual(values === undefined ? [] : [{ path, values }]);
 });
 
 it('one that is allowed in both forms is for stores of either version', () => {
-  expect(missedPaths(['secret/app', 'secret/data/app'], stores)).toEqual([]);
+  expect(filterInvalidKvPaths(['secret/app', 'secret/data/app'], stores)).toEqual([]);
 });

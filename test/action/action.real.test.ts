@@ -4,9 +4,9 @@ import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Receipt } from '../../src/database/receipt.ts';
+import type { DatabaseReceipt } from '../../src/database/receipt.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
 import { setupOf, sharedBroker } from '../support/broker.ts';
 import { callPeer, temporaryFolder } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
@@ -102,7 +102,7 @@ describe('the action with a script', () => {
     const { status, log, raw, outputs, env } = await run({ role: 'read', prove: 'true', run: script });
     // As in a step of one's own: -eo pipefail.
     expect(status, log).toBe(1);
-    const receipt = JSON.parse(await readFile(outputs['receipt'] ?? '', 'utf8')) as Receipt;
+    const receipt = JSON.parse(await readFile(outputs['receipt'] ?? '', 'utf8')) as DatabaseReceipt;
     expect(receipt).toMatchObject({ proved: true, proof: { lease: 'gone', database: { login: 'refused' } } });
     expect((await readFile(join(folder, 'who'), 'utf8')).trim()).toBe(receipt.username);
     const [, password = 'none'] = /^PGPASSWORD=(.*)$/m.exec(await readFile(join(folder, 'env'), 'utf8')) ?? [];
@@ -252,7 +252,7 @@ describe('a job elsewhere', () => {
   });
 
   it('logs in by a certificate, which its renewals show too', async () => {
-    const { ca, peers } = await makeCertificates(['job']);
+    const { ca, peers } = await generateClusterCertificates(['job']);
     await asRoot('POST', 'sys/auth/cert', { type: 'cert' });
     const role = {
       certificate: ca,

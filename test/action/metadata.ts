@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { parseDocument } from '../../src/core/documents/document.ts';
+import { parseYamlDocument } from '../../src/core/documents/document.ts';
 import { readTracked } from '../structure/source-tree.ts';
 
 const text = v.pipe(v.string(), v.minLength(1));
@@ -16,7 +16,7 @@ const actionSchema = v.strictObject({
   runs: v.strictObject({ 'using': v.literal('node24'), 'main': text, 'post': text, 'post-if': v.literal('always()') }),
 });
 
-export const ACTION = parseDocument(readTracked('action.yml'), actionSchema, { file: 'action.yml' });
+export const ACTION = parseYamlDocument(readTracked('action.yml'), actionSchema, { file: 'action.yml' });
 
 /** The variables in which the runner passes inputs: all of action.yml's, with their defaults. */
 export function inputVariables(given: Readonly<Record<string, string>>): Record<string, string> {

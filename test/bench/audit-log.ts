@@ -1,7 +1,9 @@
-import type { Kind } from '../../src/watch/baseline/kinds.ts';
+import type { RequestKind } from '../../src/watch/baseline/kinds.ts';
 import { type Call, traffic } from '../watch/baseline/traffic.ts';
 
-const PLACES: Readonly<Record<Kind, { readonly type: string; readonly operation: string; readonly mount: string }>> = {
+const PLACES: Readonly<
+  Record<RequestKind, { readonly type: string; readonly operation: string; readonly mount: string }>
+> = {
   secrets: { type: 'kv', operation: 'read', mount: 'secret/' },
   credentials: { type: 'database', operation: 'read', mount: 'database/' },
   logins: { type: 'approle', operation: 'update', mount: 'auth/approle/' },
@@ -41,7 +43,7 @@ export function linesOf({ kind, who, item, time }: Call, serial: number): string
   return parts.map((part, index) => (index % 2 === 0 ? part : (values[part] ?? ''))).join('');
 }
 
-function sampleOf(kind: Kind, who: string): string {
+function sampleOf(kind: RequestKind, who: string): string {
   const { type, operation, mount } = PLACES[kind];
   const path = { secrets: `secret/data/${ITEM}`, credentials: 'database/creds/app', logins: 'auth/approle/login' };
   const auth = {

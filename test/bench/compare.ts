@@ -1,4 +1,4 @@
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import type { Benchmark, Measure, Row, Sample } from './case.ts';
 
 /**
@@ -39,7 +39,7 @@ function row(benchmark: Benchmark, measure: Measure, ours: readonly Sample[], re
     ours: our,
     reference: their,
     ratio,
-    ...defined({ goal: measure.goal }),
+    ...omitUndefined({ goal: measure.goal }),
     goalOf,
     met: measure.goal === undefined || (measure.better === 'higher' ? judged >= measure.goal : judged <= measure.goal),
     unit: measure.unit,

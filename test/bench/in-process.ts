@@ -1,6 +1,6 @@
 import { Agent, request } from 'node:https';
 import { readFileSync } from 'node:fs';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import type { Side } from './case.ts';
 
 /** How many tasks run at any moment. */
@@ -37,7 +37,7 @@ export function plainClient(caFile: string): PlainClient {
   return {
     call: (method, url, { token, body }) =>
       new Promise((resolve, reject) => {
-        const headers = defined({ 'X-Vault-Token': token });
+        const headers = omitUndefined({ 'X-Vault-Token': token });
         const sent = request(url, { agent, method, headers }, (reply) => {
           const chunks: Buffer[] = [];
           reply.on('data', (chunk: Buffer) => chunks.push(chunk));

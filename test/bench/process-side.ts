@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import type { Side } from './case.ts';
 
 export interface ProcessRun {
@@ -44,7 +44,7 @@ export function processSide(run: ProcessRun): Side {
   return async () => {
     await run.before?.();
     const { env = process.env, cwd } = run;
-    const measuring = promisify(execFile)('python3', ['-c', MEASURE], { env, ...defined({ cwd }) });
+    const measuring = promisify(execFile)('python3', ['-c', MEASURE], { env, ...omitUndefined({ cwd }) });
     measuring.child.stdin?.end(JSON.stringify([run.commands, run.exits ?? [0]]));
     const { stdout } = await measuring;
     return JSON.parse(stdout) as { time: number; cpu: number; memory: number };

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startCluster, type ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import { startThrowawayCluster, type ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { baoBinary } from '../support/server.ts';
 import { at, call } from '../support/http.ts';
 import { waitUntil } from '../support/wait.ts';
@@ -29,7 +29,12 @@ export async function startServers({
 }): Promise<BenchCluster> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-bench-'));
   const bao = await baoBinary();
-  const cluster = await startCluster({ flavour: 'openbao', binary: bao, peers, folder: join(folder, 'cluster') });
+  const cluster = await startThrowawayCluster({
+    flavour: 'openbao',
+    binary: bao,
+    peers,
+    folder: join(folder, 'cluster'),
+  });
   const close = async (): Promise<void> => {
     await cluster.remove();
     await rm(folder, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-import { Baseline } from '../../src/watch/baseline/baseline.ts';
+import { UsageBaseline } from '../../src/watch/baseline/baseline.ts';
 import { type Call, DAY, HOUR, START, traffic } from '../watch/baseline/traffic.ts';
 import { Chance } from '../watch/baseline/chance.ts';
 import type { Sample } from './case.ts';
@@ -65,7 +65,7 @@ export function watchYear(seed: number): Outcome {
   const planted = misuses(chance);
   const guilty = new Map(planted.flatMap((misuse, index) => misuse.calls.map((call) => [call, index] as const)));
   const calls = [...guilty.keys()].sort((one, other) => one.time - other.time);
-  const baseline = new Baseline();
+  const baseline = new UsageBaseline();
   const [ours, fixed] = [new Tally(planted, guilty), new Tally(planted, guilty)];
   const seen = new Map<string, Seen>();
   let probe = START + LEARNT * DAY;

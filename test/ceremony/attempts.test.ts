@@ -2,7 +2,11 @@ import { access, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { listAttempts, removeIfNothing, undecided } from '../../src/ceremony/attempts.ts';
+import {
+  listRecordedCeremonies,
+  removeRecordIfNoEffect,
+  findUnfinishedKeyChange,
+} from '../../src/ceremony/attempts.ts';
 import type { RecordEvent } from '../../src/ceremony/record/events.ts';
 import { createRecord } from '../../src/ceremony/record/recorder.ts';
 
@@ -77,18 +81,18 @@ describe('records', () => {
 
   it.each(Object.entries(NOTHING))('of nothing but %s are removed', async (_, events) => {
     const folder = await attempt(events);
-    expect((await listAttempts(records))[0]).toMatchObject({ folder, state: 'nothing happened' });
+    expect((await listRecordedCeremonies(records))[0]).toMatchObject({ folder, state: 'nothing happened' });
     await writeFile(join(folder, 'report.html'), '');
-    expect(await removeIfNothing(folder)).toBe(false);
+    expect(await removeRecordIfNoEffect(folder)).toBe(false);
     await rm(join(folder, 'report.html'));
-    expect(await removeIfNothing(folder)).toBe(true);
+    expect(await removeRecordIfNoEffect(folder)).toBe(true);
     await expect(access(folder)).rejects.toThrow();
   });
 
   it.each(Object.entries(SOMETHING))('of %s stay, and can be resumed', async (_, events) => {
     const folder = await attempt(events);
-    expect(await removeIfNothing(folder)).toBe(false);
-    expect((await listAttempts(records))[0]).toMatchObject({ folder, state: 'unfinished' });
+    expect(await removeRecordIfNoEffect(folder)).toBe(false);
+    expect((await listRecordedCeremonies(records))[0]).toMatchObject({ folder, state: 'unfinished' });
   });
 
   it('are listed newest first, also those that cannot be read', async () => {
@@ -97,18 +101,19 @@ describe('records', () => {
     await mkdir(odd);
     await writeFile(join(odd, 'record.jsonl'), 'odd\n');
     await mkdir(join(records, 'no-ceremony'));
-    const states = (await listAttempts(records)).map(({ state }) => state);
+    const states = (await listRecordedCeremonies(records)).map(({ state }) => state);
     expect([states[0], states.at(-1), states.length]).toEqual([
       'finished',
       'unreadable',
       made + 1 - Object.keys(NOTHING).length,
     ]);
-    expect(await listAttempts(join(records, 'nowhere'))).toEqual([]);
+    expect(await listRecordedCeremonies(join(records, 'nowhere'))).toEqual([]);
   });
 
   it('tell of the ceremony that has yet to decide which shares are valid, until a later one has', async () => {
     const own = join(records, '.own');
-    const waits = async (cluster = 'prod'): Promise<string | undefined> => (await undecided(own, { cluster }))?.folder;
+    const waits = async (cluster = 'prod'): Promise<string | undefined> =>
+      (await findUnfinishedKeyChange(own, { cluster }))?.folder;
     await attempt([closed], 'init', own);
     expect(await waits()).toBeUndefined();
     const rotation = await attempt([started('collect')], 'rotate-root-key', own);

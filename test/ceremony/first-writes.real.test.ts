@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { applyWrites, type Write } from '../../src/ceremony/first-writes.ts';
-import type { Run } from '../../src/ceremony/kind.ts';
+import { applyReviewedWrites, type ApiWrite } from '../../src/ceremony/first-writes.ts';
+import type { CeremonyContext } from '../../src/ceremony/kind.ts';
 import type { RecordEvent, RecordLine } from '../../src/ceremony/record/events.ts';
-import { checkLine } from '../../src/ceremony/record/line.ts';
+import { validateRecordLine } from '../../src/ceremony/record/line.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { Session } from '../../src/vault/peer.ts';
+import type { PeerSession } from '../../src/vault/peer.ts';
 import { peersOf } from '../support/ceremony.ts';
 import { callPeer, sharedCluster } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
@@ -13,7 +13,7 @@ import { describeOn } from '../support/only-on.ts';
 const POLICY = 'path "secret/*" {\n  capabilities = ["read"]\n}\n\n';
 
 /** Each is given back by the server in another form than it was written in. */
-const WRITES: readonly Write[] = [
+const WRITES: readonly ApiWrite[] = [
   { path: 'sys/auth/approle', data: { type: 'approle', config: { default_lease_ttl: '1h', max_lease_ttl: '2h30m' } } },
   { path: 'sys/auth/userpass', data: { type: 'userpass' } },
   { path: 'sys/mounts/secret', data: { type: 'kv', options: { version: 2 }, config: { max_lease_ttl: '48h' } } },
@@ -45,7 +45,7 @@ const WRITES: readonly Write[] = [
 ];
 
 interface Room {
-  readonly run: Run;
+  readonly run: CeremonyContext;
   readonly events: RecordLine[];
   readonly asked: string[];
 }
@@ -58,7 +58,7 @@ function room(agree = false): Room {
     events,
     signal: new AbortController().signal,
     record: (event: RecordEvent) => {
-      const checked = checkLine({ seq: 1, time: '2027-01-12T10:00:00.000Z', prev: 'none', ...event });
+      const checked = validateRecordLine({ seq: 1, time: '2027-01-12T10:00:00.000Z', prev: 'none', ...event });
       if (!checked.ok) return Promise.reject(new Error(checked.faults.join()));
       events.push(checked.line);
       return Promise.resolve();
@@ -71,7 +71,7 @@ function room(agree = false): Room {
       },
     },
   };
-  return { run: run as unknown as Run, events, asked };
+  return { run: run as unknown as CeremonyContext, events, asked };
 }
 
 const names = (events: readonly RecordLine[]): readonly string[] => events.map(({ event }) => event);
@@ -79,7 +79,7 @@ const names = (events: readonly RecordLine[]): readonly string[] => events.map((
 describe('first writes', () => {
   const live = sharedCluster({ peers: 1 });
 
-  function session(): Session {
+  function session(): PeerSession {
     const [peer] = peersOf(live().cluster);
     if (peer === undefined) throw new Error('no peer');
     return peer.session(Secret.fromText(live().rootToken));
@@ -87,13 +87,13 @@ describe('first writes', () => {
 
   it('are made once, and found as they were written when they are made again', async () => {
     const first = room();
-    await applyWrites(first.run, session(), WRITES);
+    await applyReviewedWrites(first.run, session(), WRITES);
     expect(names(first.events)).toEqual(WRITES.map(() => 'write'));
     const fields = first.events.map((one) => (one.event === 'write' ? one.fields : []));
     expect(fields[4]).toEqual(Object.keys(WRITES[4]?.data ?? {}).sort());
 
     const again = room();
-    await applyWrites(again.run, session(), WRITES);
+    await applyReviewedWrites(again.run, session(), WRITES);
     expect(names(again.events)).toEqual(WRITES.map(() => 'note'));
 
     const written = JSON.stringify([...first.events, ...again.events]);
@@ -115,7 +115,7 @@ describe('first writes', () => {
       const token = live().rootToken;
       await callPeer(live().cluster, 0, 'POST', write.path, { token, body });
       const { run, events } = room();
-      await applyWrites(run, session(), [write]);
+      await applyReviewedWrites(run, session(), [write]);
       expect(names(events), JSON.stringify(body)).toEqual(['write']);
     }
   });
@@ -125,9 +125,9 @@ describe('first writes', () => {
     const body = { policy: 'path "secret/*" { capabilities = ["list"] }' };
     for (const agree of [true, false]) {
       const { run, events, asked } = room(agree);
-      await applyWrites(run, session(), [write]);
+      await applyReviewedWrites(run, session(), [write]);
       await callPeer(live().cluster, 0, 'PUT', write.path, { token: live().rootToken, body });
-      await applyWrites(run, session(), [write]);
+      await applyReviewedWrites(run, session(), [write]);
       expect(asked).toHaveLength(1);
       expect(names(events).at(-1)).toBe(agree ? 'exception' : 'write');
       await callPeer(live().cluster, 0, 'DELETE', write.path, { token: live().rootToken });
@@ -136,22 +136,22 @@ describe('first writes', () => {
 
   it('fail when the mount is of another type, and when the server says no', async () => {
     const { run } = room();
-    expect(await codeOf(applyWrites(run, session(), [{ path: 'sys/auth/approle', data: { type: 'cert' } }]))).toBe(
-      'server-error',
-    );
-    expect(await codeOf(applyWrites(run, session(), [{ path: 'nowhere/at/all', data: { a: 1 } }]))).toBe(
+    expect(
+      await codeOf(applyReviewedWrites(run, session(), [{ path: 'sys/auth/approle', data: { type: 'cert' } }])),
+    ).toBe('server-error');
+    expect(await codeOf(applyReviewedWrites(run, session(), [{ path: 'nowhere/at/all', data: { a: 1 } }]))).toBe(
       'server-error',
     );
     const [peer] = peersOf(live().cluster);
     const stranger = peer?.session(Secret.fromText('s.AAAAAAAAAAAAAAAAAAAAAAAA'));
     if (stranger === undefined) throw new Error('no peer');
-    expect(await codeOf(applyWrites(run, stranger, WRITES.slice(3, 4)))).toBe('denied');
+    expect(await codeOf(applyReviewedWrites(run, stranger, WRITES.slice(3, 4)))).toBe('denied');
   });
 
   it('fail when the server does not keep what was written', async () => {
     const { run } = room();
     const lost = { path: 'sys/policies/acl/MiXeD', data: { name: 'other', policy: POLICY } };
-    expect(await codeOf(applyWrites(run, session(), [lost]))).toBe('server-response');
+    expect(await codeOf(applyReviewedWrites(run, session(), [lost]))).toBe('server-response');
   });
 });
 
@@ -162,21 +162,21 @@ describeOn('vault')('first writes on HashiCorp Vault', () => {
     const [peer] = peersOf(live().cluster);
     const session = peer?.session(Secret.fromText(live().rootToken));
     if (session === undefined) throw new Error('no peer');
-    const writes: readonly Write[] = [
+    const writes: readonly ApiWrite[] = [
       { path: 'sys/audit/file', data: { type: 'file', options: { file_path: 'audit.log', log_raw: 'false' } } },
       ...WRITES,
       { path: 'sys/auth/ldap', data: { type: 'ldap' } },
       { path: 'auth/ldap/groups/VaultAdminsProductionEurope2', data: { policies: 'reader' } },
     ];
     const first = room();
-    await applyWrites(first.run, session, writes);
+    await applyReviewedWrites(first.run, session, writes);
     expect(names(first.events)).toEqual(writes.map(() => 'write'));
     const again = room();
-    await applyWrites(again.run, session, writes);
+    await applyReviewedWrites(again.run, session, writes);
     expect(names(again.events)).toEqual(writes.map(() => 'note'));
     expect(
       await codeOf(
-        applyWrites(again.run, session, [
+        applyReviewedWrites(again.run, session, [
           { path: 'sys/audit/file', data: { type: 'file', options: { file_path: 'other.log' } } },
         ]),
       ),

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 import type { Peer } from '../../src/vault/peer.ts';
 import { AUTO_SEAL, autoSeal } from '../support/auto-seal.ts';
 import { autoUnsealed } from '../support/auto-unseal.ts';
@@ -28,7 +28,7 @@ type Ceremony = (
   behindProxy: (live: Pick<LiveCluster, 'cluster'>) => Promise<readonly Peer[]>,
 ) => Promise<() => Promise<string>>;
 
-let crew: readonly MadeUpCustodian[];
+let crew: readonly SimulatedCustodian[];
 beforeAll(async () => {
   crew = await madeUpCustodians('Alice', 'Bo', 'Erin');
 });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { Run } from '../../src/ceremony/kind.ts';
-import { Leadership } from '../../src/ceremony/leadership.ts';
+import type { CeremonyContext } from '../../src/ceremony/kind.ts';
+import { ActiveNodeSession } from '../../src/ceremony/leadership.ts';
 import { codeOf } from '../support/errors.ts';
 
 /** A peer that has been leading for so many ms when it is first asked, and is elected anew after some looks. */
@@ -20,13 +20,18 @@ function leading(age: number, elections: { readonly after: number } = { after: I
   const login = () => Promise.resolve({ session: { peer } });
   const said: string[] = [];
   const people = { say: (line: string) => said.push(line) };
-  const run = { cluster: { peers: [peer] }, login, people, signal: new AbortController().signal } as unknown as Run;
+  const run = {
+    cluster: { peers: [peer] },
+    login,
+    people,
+    signal: new AbortController().signal,
+  } as unknown as CeremonyContext;
   return { run, seen, said };
 }
 
 it('waits for a leader to have led for some seconds', async () => {
   const { run, seen, said } = leading(4400);
-  const leadership = await Leadership.find(run);
+  const leadership = await ActiveNodeSession.find(run);
   const before = Date.now();
   await leadership.untilSteady(run);
   expect(Date.now() - before).toBeGreaterThan(300);
@@ -36,7 +41,7 @@ it('waits for a leader to have led for some seconds', async () => {
 
 it('goes on at once where it has led for long', async () => {
   const { run, seen } = leading(60_000);
-  const leadership = await Leadership.find(run);
+  const leadership = await ActiveNodeSession.find(run);
   const looks = seen.looks;
   await leadership.untilSteady(run);
   expect(seen.looks).toBe(looks + 1);
@@ -44,6 +49,6 @@ it('goes on at once where it has led for long', async () => {
 
 it('ends when there is another election meanwhile', async () => {
   const { run } = leading(4000, { after: 3 });
-  const leadership = await Leadership.find(run);
+  const leadership = await ActiveNodeSession.find(run);
   expect(await codeOf(leadership.untilSteady(run))).toBe('leader-changed');
 });

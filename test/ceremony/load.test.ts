@@ -1,11 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import { allCanSign } from '../../src/ceremony/rotation/preflight.ts';
+import { checkNewCustodiansHaveSshKeys } from '../../src/ceremony/rotation/preflight.ts';
 import type { RemoteCustodians } from '../../src/ceremony/remote/custodians.ts';
-import { custodiansOf, exampleKeys, loadScript, withKnownKeys } from '../../src/ceremony/load.ts';
+import {
+  listScriptCustodians,
+  checkPlaceholderSshKeys,
+  loadCeremonyScript,
+  addRosterSshKeys,
+} from '../../src/ceremony/load.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { pluginStanza } from '../../src/hsm/kms/install.ts';
-import { readTemplate } from '../../src/core/files/templates.ts';
+import { renderPluginStanza } from '../../src/hsm/kms/install.ts';
+import { readCeremonyTemplate } from '../../src/core/files/templates.ts';
 import { codeOf } from '../support/errors.ts';
 
 describe('a script', () => {
@@ -19,19 +24,21 @@ describe('a script', () => {
     { witnesses: [{ name: 'Wendy', ssh: { file: `${secret}.pub`, fingerprint: `SHA256:${'bC3'.repeat(14)}b` } }] },
   ])('that the record would refuse later is refused when it is read: %j', async (entries) => {
     const script = { ceremony: 'seal', title: 'A test', cluster: 'test' };
-    expect(await loadScript(renderYaml(script), 'script.yaml')).toMatchObject({ script });
-    expect(await codeOf(loadScript(renderYaml({ ...script, ...entries }), 'script.yaml'))).toBe('document-invalid');
+    expect(await loadCeremonyScript(renderYaml(script), 'script.yaml')).toMatchObject({ script });
+    expect(await codeOf(loadCeremonyScript(renderYaml({ ...script, ...entries }), 'script.yaml'))).toBe(
+      'document-invalid',
+    );
   });
 });
 
 describe('the stanza of a script that migrates a seal', () => {
   const printed = [
-    ...pluginStanza({ path: '/etc/openbao/plugins/quorate-kms', sha256: '0a'.repeat(32) }),
+    ...renderPluginStanza({ path: '/etc/openbao/plugins/quorate-kms', sha256: '0a'.repeat(32) }),
     'seal "quorate-kms" {\n  lib = "/x.so"\n}',
   ].join('\n');
   const load = (stanzas: Readonly<Record<string, string>>): Promise<unknown> => {
     const script = { ceremony: 'migrate-seal', title: 'A test', cluster: 'test', from: 'static', to: 'quorate-kms' };
-    return loadScript(renderYaml({ ...script, ...stanzas }), 'script.yaml');
+    return loadCeremonyScript(renderYaml({ ...script, ...stanzas }), 'script.yaml');
   };
 
   it('may be all that hsm config prints, with the digest of the plugin', async () => {
@@ -69,7 +76,10 @@ describe('try-seal in a script that migrates a seal', () => {
       to: 'transit',
       stanza,
     };
-    return loadScript(renderYaml({ ...script, 'try-seal': { 'token-file': 'seal.token' }, ...changes }), 'script.yaml');
+    return loadCeremonyScript(
+      renderYaml({ ...script, 'try-seal': { 'token-file': 'seal.token' }, ...changes }),
+      'script.yaml',
+    );
   };
 
   it('is accepted for a transit seal whose stanza names the key', async () => {
@@ -88,19 +98,19 @@ describe('try-seal in a script that migrates a seal', () => {
   });
 });
 
-describe('exampleKeys', () => {
+describe('checkPlaceholderSshKeys', () => {
   it.each(['init', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal'])(
     'names everybody whose SSH key is still that of the template %s',
     async (kind) => {
-      const { text, file } = await readTemplate(kind);
+      const { text, file } = await readCeremonyTemplate(kind);
       const named = text.match(/SHA256:A{40}/g) ?? [];
-      const [finding, ...more] = exampleKeys((await loadScript(text, file)).script);
+      const [finding, ...more] = checkPlaceholderSshKeys((await loadCeremonyScript(text, file)).script);
       expect(more).toEqual([]);
       expect(finding).toMatchObject({ code: 'ssh-key', severity: 'error' });
       expect(finding?.message.split(',')).toHaveLength(named.length);
 
       const mended = text.replaceAll(/SHA256:A{42}/g, `SHA256:${'bC3'.repeat(14)}`);
-      expect(exampleKeys((await loadScript(mended, file)).script)).toEqual([]);
+      expect(checkPlaceholderSshKeys((await loadCeremonyScript(mended, file)).script)).toEqual([]);
     },
   );
 });
@@ -114,22 +124,22 @@ describe('the custodians of a script without their SSH keys', () => {
   };
 
   it('keep those that the roster has, unless the script names others', () => {
-    const known = custodiansOf(withKnownKeys(script, roster));
+    const known = listScriptCustodians(addRosterSshKeys(script, roster));
     expect(known.map(({ name, ssh }) => [name, ssh?.fingerprint])).toEqual([
       ['Alice', old],
       ['Bo', other],
       ['Cleo', undefined],
     ]);
-    expect(withKnownKeys(script, undefined)).toBe(script);
+    expect(addRosterSshKeys(script, undefined)).toBe(script);
   });
 
   it('are named before anything starts where they have to sign', () => {
-    const custodians = custodiansOf(withKnownKeys(script, roster));
-    expect(allCanSign({}, custodians)).toEqual([]);
+    const custodians = listScriptCustodians(addRosterSshKeys(script, roster));
+    expect(checkNewCustodiansHaveSshKeys({}, custodians)).toEqual([]);
     const remote = {} as RemoteCustodians;
-    expect(allCanSign({ remote }, custodians)).toMatchObject([
+    expect(checkNewCustodiansHaveSshKeys({ remote }, custodians)).toMatchObject([
       { severity: 'error', message: expect.stringContaining('of Cleo') as unknown },
     ]);
-    expect(allCanSign({ remote }, custodians.slice(0, 2))).toMatchObject([{ severity: 'ok' }]);
+    expect(checkNewCustodiansHaveSshKeys({ remote }, custodians.slice(0, 2))).toMatchObject([{ severity: 'ok' }]);
   });
 });

@@ -1,8 +1,8 @@
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
-import { isSafeName } from '../../src/ceremony/record/folder.ts';
-import { signerName } from '../../src/ceremony/record/participants.ts';
-import { fileNameOf, personName } from '../../src/ceremony/script.ts';
+import { isSafeRelativePath } from '../../src/ceremony/record/folder.ts';
+import { toSignerName } from '../../src/ceremony/record/participants.ts';
+import { slugifyPersonName, personNameSchema } from '../../src/ceremony/script.ts';
 
 const NAMES = [
   'प्रिया शर्मा',
@@ -20,11 +20,12 @@ describe('a name', () => {
   it.each(NAMES)('in any script is the same person however it was typed: %s', (name) => {
     const composed = name.normalize('NFC');
     for (const typed of [composed, name.normalize('NFD'), composed.replace(' ', '\u00a0').replace("'", '\u2019')]) {
-      expect(v.parse(personName, typed)).toBe(composed);
-      expect(fileNameOf(typed)).toBe(fileNameOf(composed));
-      expect(signerName(typed)).toBe(signerName(composed));
+      expect(v.parse(personNameSchema, typed)).toBe(composed);
+      expect(slugifyPersonName(typed)).toBe(slugifyPersonName(composed));
+      expect(toSignerName(typed)).toBe(toSignerName(composed));
     }
-    for (const file of [fileNameOf(name), signerName(name)]) expect(isSafeName(`issued/${file}.pgp`)).toBe(true);
+    for (const file of [slugifyPersonName(name), toSignerName(name)])
+      expect(isSafeRelativePath(`issued/${file}.pgp`)).toBe(true);
   });
 
   // Released versions have written these into rosters, records and folders.
@@ -35,17 +36,17 @@ describe('a name', () => {
     ['Dana O\u2019Example', 'dana-o-example', 'dana-o-example'],
     ['\u212bsa', 'asa', 'åsa'],
   ])('keeps the names of its files: %s', (name, file, signer) => {
-    expect(fileNameOf(name)).toBe(file);
-    expect(signerName(name)).toBe(signer);
+    expect(slugifyPersonName(name)).toBe(file);
+    expect(toSignerName(name)).toBe(signer);
   });
 
   it('without marks stays as an older roster has it', () => {
-    expect(v.parse(personName, '\u212bsa')).toBe('\u212bsa');
+    expect(v.parse(personNameSchema, '\u212bsa')).toBe('\u212bsa');
   });
 
   it('is not taken for another one that has other vowels', () => {
-    expect(new Set(['मीना', 'मोना', 'मन'].map(fileNameOf)).size).toBe(3);
-    expect(new Set(['मीना', 'मोना', 'मन'].map(signerName)).size).toBe(3);
+    expect(new Set(['मीना', 'मोना', 'मन'].map(slugifyPersonName)).size).toBe(3);
+    expect(new Set(['मीना', 'मोना', 'मन'].map(toSignerName)).size).toBe(3);
   });
 
   it.each([
@@ -58,6 +59,6 @@ describe('a name', () => {
     ['Alice <a@example>', /letters, digits, spaces/],
     ['\u0301Alice', /letters, digits, spaces/],
   ])('that could deceive is refused, with the character: %j', (name, message) => {
-    expect(v.safeParse(personName, name).issues?.[0].message).toMatch(message);
+    expect(v.safeParse(personNameSchema, name).issues?.[0].message).toMatch(message);
   });
 });

@@ -1,12 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import { clocksAgree, reachable, sameVersion, withinPolicy } from '../../src/ceremony/preflight.ts';
-import type { PeerSurvey } from '../../src/ceremony/survey.ts';
-import { DEFAULT_POLICY } from '../../src/cli/connect-cluster.ts';
+import {
+  checkClockSkew,
+  checkPeersReachable,
+  checkSameVersion,
+  checkThresholdPolicy,
+} from '../../src/ceremony/preflight.ts';
+import type { PeerStatus } from '../../src/ceremony/survey.ts';
+import { DEFAULT_CEREMONY_POLICY } from '../../src/cli/connect-cluster.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
-import type { Health, SealStatus } from '../../src/vault/peer.ts';
-import type { Finding } from '../../src/ceremony/findings.ts';
+import type { HealthStatus, SealStatus } from '../../src/vault/peer.ts';
+import type { PreflightFinding } from '../../src/ceremony/findings.ts';
 
-const POLICY = DEFAULT_POLICY;
+const POLICY = DEFAULT_CEREMONY_POLICY;
 const NOW = Date.UTC(2026, 10, 1, 12);
 
 const SEAL: SealStatus = {
@@ -25,8 +30,8 @@ const SEAL: SealStatus = {
 };
 
 /** A peer whose clock shows so many milliseconds more than the local one; the server tells whole seconds only. */
-function survey(name: string, skew: number, seal: Partial<SealStatus> = {}): PeerSurvey {
-  const health: Health = {
+function survey(name: string, skew: number, seal: Partial<SealStatus> = {}): PeerStatus {
+  const health: HealthStatus = {
     status: 501,
     initialised: false,
     sealed: true,
@@ -37,17 +42,17 @@ function survey(name: string, skew: number, seal: Partial<SealStatus> = {}): Pee
   return { peer: peer(name), state: 'uninitialised', seal: { ...SEAL, ...seal }, health };
 }
 
-function peer(name: string): PeerSurvey['peer'] {
+function peer(name: string): PeerStatus['peer'] {
   return connectPeer({ name, address: 'https://127.0.0.1:1' });
 }
 
-function failed(findings: readonly Finding[]): readonly string[] {
+function failed(findings: readonly PreflightFinding[]): readonly string[] {
   return findings.filter(({ severity }) => severity === 'error').map(({ code, message }) => `${code}: ${message}`);
 }
 
 describe('clocks', () => {
   it.each([0, 400, 999, 4_999, -400, -999, -4_000, -4_999])('agree at %i ms', (skew) => {
-    const findings = clocksAgree([survey('one', skew), survey('two', 0)], POLICY);
+    const findings = checkClockSkew([survey('one', skew), survey('two', 0)], POLICY);
     expect(findings).toMatchObject([{ code: 'clock', severity: 'ok' }]);
   });
 
@@ -57,28 +62,28 @@ describe('clocks', () => {
     [-7_000, 'behind'],
     [-3_600_000, 'behind'],
   ])('at %i ms are a finding that names the peer and the side', (skew, side) => {
-    const [finding, ...rest] = failed(clocksAgree([survey('one', 0), survey('two', skew)], POLICY));
+    const [finding, ...rest] = failed(checkClockSkew([survey('one', 0), survey('two', skew)], POLICY));
     expect(rest).toEqual([]);
     expect(finding).toMatch(/^clock: .*two/);
     expect(finding).toContain(side);
   });
 
   it('of peers that say nothing are no finding at all', () => {
-    const silent: PeerSurvey = { peer: peer('one'), state: 'unreachable' };
-    expect(clocksAgree([silent], POLICY)).toEqual([]);
+    const silent: PeerStatus = { peer: peer('one'), state: 'unreachable' };
+    expect(checkClockSkew([silent], POLICY)).toEqual([]);
   });
 });
 
 describe('versions', () => {
   it('that differ are a finding, and so are flavours', () => {
-    expect(failed(sameVersion([survey('one', 0), survey('two', 0)]))).toEqual([]);
-    expect(failed(sameVersion([survey('one', 0), survey('two', 0, { version: '2.7.1' })]))).toHaveLength(1);
-    expect(failed(sameVersion([survey('one', 0), survey('two', 0, { flavour: 'vault' })]))).toHaveLength(1);
+    expect(failed(checkSameVersion([survey('one', 0), survey('two', 0)]))).toEqual([]);
+    expect(failed(checkSameVersion([survey('one', 0), survey('two', 0, { version: '2.7.1' })]))).toHaveLength(1);
+    expect(failed(checkSameVersion([survey('one', 0), survey('two', 0, { flavour: 'vault' })]))).toHaveLength(1);
   });
 });
 
 describe('peers that do not answer', () => {
-  const mute = (name: string, code: 'server-identity' | 'server-unreachable'): PeerSurvey => ({
+  const mute = (name: string, code: 'server-identity' | 'server-unreachable'): PeerStatus => ({
     peer: peer(name),
     state: 'unreachable',
     fault: { code, message: `${name} is away` },
@@ -86,14 +91,14 @@ describe('peers that do not answer', () => {
 
   it('are a finding each, with what the connection said', () => {
     const [one, three] = [mute('one', 'server-unreachable'), mute('three', 'server-unreachable')];
-    const findings = failed(reachable([one, survey('two', 0), three]));
+    const findings = failed(checkPeersReachable([one, survey('two', 0), three]));
     expect(findings).toHaveLength(2);
     expect(findings[1]).toContain('three is away');
-    expect(failed(reachable([survey('two', 0)]))).toEqual([]);
+    expect(failed(checkPeersReachable([survey('two', 0)]))).toEqual([]);
   });
 
   it('are told apart: not one of them proved is its own error', () => {
-    const errors = (...surveys: PeerSurvey[]): unknown[] => reachable(surveys).map(({ error }) => error);
+    const errors = (...surveys: PeerStatus[]): unknown[] => checkPeersReachable(surveys).map(({ error }) => error);
     expect(errors(mute('one', 'server-identity'), mute('two', 'server-identity'))).toEqual([
       'server-identity',
       'server-identity',
@@ -105,8 +110,8 @@ describe('peers that do not answer', () => {
 
 describe('the policy', () => {
   it('sets the smallest threshold', () => {
-    expect(failed(withinPolicy(1, 1, POLICY))).toHaveLength(1);
-    expect(failed(withinPolicy(3, 2, POLICY))).toEqual([]);
-    expect(failed(withinPolicy(1, 1, { ...POLICY, 'smallest-threshold': 1 }))).toEqual([]);
+    expect(failed(checkThresholdPolicy(1, 1, POLICY))).toHaveLength(1);
+    expect(failed(checkThresholdPolicy(3, 2, POLICY))).toEqual([]);
+    expect(failed(checkThresholdPolicy(1, 1, { ...POLICY, 'smallest-threshold': 1 }))).toEqual([]);
   });
 });

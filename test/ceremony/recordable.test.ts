@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Cluster } from '../../src/ceremony/kind.ts';
-import { refuseUnrecordable } from '../../src/ceremony/recordable.ts';
+import type { CeremonyCluster } from '../../src/ceremony/kind.ts';
+import { assertSafeToRecord } from '../../src/ceremony/recordable.ts';
 import type { CommonScript } from '../../src/ceremony/script.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
@@ -11,10 +11,10 @@ const HOST = 'vault-b.production-eu-west-1.example.com';
 /** The code and text of what a ceremony with these names is refused with. */
 function refusal(given: { name?: string; address?: string; records?: string; snapshots?: string }): string | undefined {
   const { name = HOST, address = `https://${HOST}:8200`, records = '/srv/records', snapshots } = given;
-  const cluster: Cluster = { name: 'test', peers: [connectPeer({ name, address })] };
+  const cluster: CeremonyCluster = { name: 'test', peers: [connectPeer({ name, address })] };
   const script = { snapshot: snapshots === undefined ? undefined : { folder: snapshots } } as unknown as CommonScript;
   try {
-    refuseUnrecordable(script, { cluster, scriptFolder: '/srv/VaultCeremonies/ProductionEurope2027' }, `${records}/x`);
+    assertSafeToRecord(script, { cluster, scriptFolder: '/srv/VaultCeremonies/ProductionEurope2027' }, `${records}/x`);
     return undefined;
   } catch (error) {
     if (error instanceof QuorateError) return `${error.code}: ${error.message}`;

@@ -2,7 +2,13 @@ import fc from 'fast-check';
 import { createHash } from 'node:crypto';
 import { combine, split } from 'shamir-secret-sharing';
 import { describe, expect, test } from 'vitest';
-import { fingerprintShare, hasFingerprint, parseShare, shareAt, shareText } from '../../src/ceremony/share.ts';
+import {
+  fingerprintShare,
+  matchesShareFingerprint,
+  parseShare,
+  selectShareByNumber,
+  encodeShareAsHex,
+} from '../../src/ceremony/share.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 import { Secret } from '../../src/core/secret.ts';
 
@@ -41,7 +47,7 @@ describe('parseShare', () => {
           const share = parse(sprinkle(text, blanks));
           expect(share.bytes.expose((own) => Buffer.from(own).toString('hex'))).toBe(hex);
           expect(share.x).toBe(hex.slice(64));
-          expect(shareText(share).exposeText()).toBe(hex);
+          expect(encodeShareAsHex(share).exposeText()).toBe(hex);
         }
       }),
     );
@@ -176,15 +182,15 @@ distribute the key shares printed above.\n`;
     ['the JSON of an init in a secret', again(JSON.stringify(init(1)))],
   ])('%s', (_, text) => {
     const given = typeof text === 'string' ? Secret.fromText(text) : new Secret(text);
-    expect(shareText(parseShare(given)).exposeText()).toBe(hex(1));
+    expect(encodeShareAsHex(parseShare(given)).exposeText()).toBe(hex(1));
   });
 
   test.each([JSON.stringify(init(3)), JSON.stringify(init(3), null, 2), printed(3)])(
     'several: one has to be chosen',
     (text) => {
       expect(refusal(text).message).toMatch(/contains 3 shares/);
-      expect(shareAt(Secret.fromText(text), 2).exposeText()).toBe(hex(2));
-      expect(() => shareAt(Secret.fromText(text), 4)).toThrow(/contains only 3/);
+      expect(selectShareByNumber(Secret.fromText(text), 2).exposeText()).toBe(hex(2));
+      expect(() => selectShareByNumber(Secret.fromText(text), 4)).toThrow(/contains only 3/);
     },
   );
 
@@ -211,7 +217,7 @@ describe('fingerprintShare', () => {
     );
     expect(fingerprintShare(share).salt).not.toBe(salt);
     expect(fingerprintShare(share, salt).sha256).toBe(sha256);
-    expect(hasFingerprint(share, { salt, sha256 })).toBe(true);
+    expect(matchesShareFingerprint(share, { salt, sha256 })).toBe(true);
   });
 
   test('no two shares with one character different have the same', () => {
@@ -221,7 +227,7 @@ describe('fingerprintShare', () => {
         const digit = (Number.parseInt(hex.charAt(at), 16) ^ change).toString(16);
         const typo = `${hex.slice(0, at)}${digit}${hex.slice(at + 1)}`;
         fc.pre(!typo.endsWith('00'));
-        expect(hasFingerprint(parse(typo), fingerprintShare(parse(hex)))).toBe(false);
+        expect(matchesShareFingerprint(parse(typo), fingerprintShare(parse(hex)))).toBe(false);
       }),
     );
   });
@@ -231,6 +237,8 @@ test('shares have the layout of other implementations of the same scheme', async
   const key = Uint8Array.from({ length: 32 }, (_, index) => index * 7);
   const shares = (await split(key, 5, 3)).map((bytes) => parse(Buffer.from(bytes).toString('base64')));
   expect(new Set(shares.map(({ x }) => x)).size).toBe(5);
-  const three = shares.slice(1, 4).map((share) => Uint8Array.from(Buffer.from(shareText(share).exposeText(), 'hex')));
+  const three = shares
+    .slice(1, 4)
+    .map((share) => Uint8Array.from(Buffer.from(encodeShareAsHex(share).exposeText(), 'hex')));
   expect(await combine(three)).toEqual(key);
 });

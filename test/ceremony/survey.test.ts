@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { clockSkew, describeState, isLeaderless, type PeerSurvey } from '../../src/ceremony/survey.ts';
-import { defined } from '../../src/core/defined.ts';
-import type { Health, Peer, SealStatus } from '../../src/vault/peer.ts';
+import { computeClockSkewMs, describePeerState, isLeaderless, type PeerStatus } from '../../src/ceremony/survey.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
+import type { HealthStatus, Peer, SealStatus } from '../../src/vault/peer.ts';
 
-const health = (serverTime: number, localTime: number): Health => ({
+const health = (serverTime: number, localTime: number): HealthStatus => ({
   status: 200,
   initialised: true,
   sealed: false,
@@ -12,7 +12,7 @@ const health = (serverTime: number, localTime: number): Health => ({
   localTime,
 });
 
-describe('clockSkew', () => {
+describe('computeClockSkewMs', () => {
   it.each([
     ['the same second', 5000, 5000, 0],
     ['what the server cut off', 5000, 5999, 0],
@@ -21,29 +21,29 @@ describe('clockSkew', () => {
     ['a local time between two milliseconds', 5000, 7999.5, -2001],
     ['half a millisecond ahead', 5000, 4999.5, 0],
   ])('%s', (_what, server, local, skew) => {
-    const found = clockSkew(health(server, local));
+    const found = computeClockSkewMs(health(server, local));
     expect(found).toBe(skew);
     expect(Number.isInteger(found)).toBe(true);
   });
 });
 
-describe('describeState', () => {
+describe('describePeerState', () => {
   const peer = { name: 'vault-1' } as Peer;
   it('says how far a sealed peer is', () => {
     const seal = { progress: 1, threshold: 3 } as SealStatus;
-    expect(describeState({ peer, state: 'sealed', seal })).toBe('sealed 1/3');
+    expect(describePeerState({ peer, state: 'sealed', seal })).toBe('sealed 1/3');
   });
   it('says why a peer gave no answer', () => {
     const fault = { code: 'server-timeout', message: 'vault-1 did not answer in time' } as const;
-    expect(describeState({ peer, state: 'unreachable', fault })).toBe('vault-1 did not answer in time');
-    expect(describeState({ peer, state: 'active' })).toBe('active');
+    expect(describePeerState({ peer, state: 'unreachable', fault })).toBe('vault-1 did not answer in time');
+    expect(describePeerState({ peer, state: 'active' })).toBe('active');
   });
 });
 
 describe('a cluster', () => {
   const peer = { name: 'vault-1' } as Peer;
-  const standby = (leaderAddress?: string): PeerSurvey => {
-    const leader = { haEnabled: true, isSelf: false, ...defined({ leaderAddress }) };
+  const standby = (leaderAddress?: string): PeerStatus => {
+    const leader = { haEnabled: true, isSelf: false, ...omitUndefined({ leaderAddress }) };
     return { peer, state: 'standby', leader };
   };
   it('has no leader where no unsealed peer knows of one', () => {

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import type { RecordEvent } from '../../src/ceremony/record/events.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import { shownCustodians, unnamedCustodians } from '../../src/ceremony/taking-part.ts';
+import { buildCustodianEvents, findUnlistedCustodians } from '../../src/ceremony/taking-part.ts';
 
 const SSH = `SHA256:${'a'.repeat(43)}`;
 const PGP = 'A'.repeat(40);
@@ -32,7 +32,7 @@ function accepted(who: string | undefined, fingerprint?: string): RecordEvent {
     request: 'POST sys/unseal',
     expected: {},
     actual: {},
-    ...defined({ who }),
+    ...omitUndefined({ who }),
     ...(fingerprint === undefined ? {} : { fingerprint: `sha256:${fingerprint}` }),
   };
 }
@@ -48,13 +48,13 @@ it('names each custodian who gave a share once, with the keys beside that very s
     accepted('Bo', `${'1'.repeat(63)}2`),
     accepted(undefined),
   ];
-  expect(unnamedCustodians(lines, [other, ours])).toEqual([
+  expect(findUnlistedCustodians(lines, [other, ours])).toEqual([
     { event: 'participant', role: 'custodian', name: 'Alice', pgp: PGP, ssh: SSH },
   ]);
 });
 
 it('takes no key from a roster that does not have that share', () => {
-  expect(unnamedCustodians([accepted('Alice', '3'.repeat(64)), accepted('Zoë')], [ours])).toEqual([
+  expect(findUnlistedCustodians([accepted('Alice', '3'.repeat(64)), accepted('Zoë')], [ours])).toEqual([
     { event: 'participant', role: 'custodian', name: 'Alice' },
     { event: 'participant', role: 'custodian', name: 'Zoë' },
   ]);
@@ -62,6 +62,11 @@ it('takes no key from a roster that does not have that share', () => {
 
 it('names those who showed a share that went nowhere, unless the script did', () => {
   expect(
-    shownCustodians([{ event: 'participant', role: 'custodian', name: 'Bo' }], ours, ['Bo', 'Alice', 'Alice', 'Eve']),
+    buildCustodianEvents([{ event: 'participant', role: 'custodian', name: 'Bo' }], ours, [
+      'Bo',
+      'Alice',
+      'Alice',
+      'Eve',
+    ]),
   ).toEqual([{ event: 'participant', role: 'custodian', name: 'Alice', pgp: PGP, ssh: SSH }]);
 });

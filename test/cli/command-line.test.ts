@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { runCommandLine } from '../../src/cli/command-line.ts';
-import { defineCommand, type Entry } from '../../src/cli/command.ts';
+import { defineCommand, type CommandTableEntry } from '../../src/cli/command.ts';
 
 interface Taken {
   readonly values: object;
@@ -18,7 +18,7 @@ async function read(...argv: readonly string[]): Promise<Taken | undefined> {
     peer: { value: 'NAME', repeat: true, description: 'several' },
     yes: { description: 'a switch', short: 'y' },
   } as const;
-  const entry = (options: object): Entry => {
+  const entry = (options: object): CommandTableEntry => {
     const command = defineCommand({
       arguments: [
         { name: 'ONE', description: 'first' },

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, test } from 'vitest';
 import { type Config, loadConfig } from '../../src/config/config.ts';
-import { connectCluster, DEFAULT_POLICY } from '../../src/cli/connect-cluster.ts';
+import { connectCluster, DEFAULT_CEREMONY_POLICY } from '../../src/cli/connect-cluster.ts';
 import { codeOf } from '../support/errors.ts';
 
 /** A config of clusters whose peers are at the hosts that are named. */
@@ -23,7 +23,7 @@ async function configOf(clusters: Readonly<Record<string, readonly string[]>>): 
 }
 
 test('without a quorate.yaml the limits are those of one that sets none', async () => {
-  expect((await configOf({ one: ['a'] })).policy).toEqual(DEFAULT_POLICY);
+  expect((await configOf({ one: ['a'] })).policy).toEqual(DEFAULT_CEREMONY_POLICY);
 });
 
 describe('with a quorate.yaml and a server in the environment', () => {

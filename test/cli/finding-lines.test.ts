@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { findingLines } from '../../src/cli/finding-lines.ts';
+import { renderFindings } from '../../src/cli/finding-lines.ts';
 import { NO_PAINT } from '../support/paint.ts';
 
 it('keeps findings and their fixes within 80 columns', () => {
@@ -8,7 +8,7 @@ it('keeps findings and their fixes within 80 columns', () => {
     { severity: 'error', code: 'key', subject: 'token "prod-seal"', message: text, fix: `${text}: ${text}` },
     { severity: 'ok', code: 'pin', subject: 'PIN', message: 'right' },
   ] as const;
-  const lines = findingLines(findings, NO_PAINT);
+  const lines = renderFindings(findings, NO_PAINT);
   expect(lines.every((line) => line.length <= 80)).toBe(true);
   expect(lines[0]).toBe('FAULT    token "prod-seal": a key that can be read out, and many more words');
   expect(lines.slice(1, -1).every((line) => /^ {9}\S/.test(line))).toBe(true);

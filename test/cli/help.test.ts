@@ -2,7 +2,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { COMMANDS, main } from '../../src/cli/command-table.ts';
-import type { Entry } from '../../src/cli/command.ts';
+import type { CommandTableEntry } from '../../src/cli/command.ts';
 
 /** Runs a command line in this process, without a terminal, 80 columns wide. */
 async function run(...argv: readonly string[]): Promise<{ status: number; stdout: string; stderr: string }> {
@@ -23,7 +23,10 @@ async function run(...argv: readonly string[]): Promise<{ status: number; stdout
   return { status, stdout: streams.stdout.join(''), stderr: streams.stderr.join('') };
 }
 
-function leaves(table: Readonly<Record<string, Entry>>, before: readonly string[] = []): (readonly string[])[] {
+function leaves(
+  table: Readonly<Record<string, CommandTableEntry>>,
+  before: readonly string[] = [],
+): (readonly string[])[] {
   return Object.entries(table).flatMap(([name, { commands }]) =>
     commands === undefined ? [[...before, name]] : leaves(commands, [...before, name]),
   );

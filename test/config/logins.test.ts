@@ -2,12 +2,12 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { parseLogin } from '../../src/config/logins.ts';
+import { parseLoginOption } from '../../src/config/logins.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
 import { codeOf } from '../support/errors.ts';
 
-const parse = (line: string) => parseLogin(line, '/jobs');
+const parse = (line: string) => parseLoginOption(line, '/jobs');
 
 describe('--login', () => {
   it('has the settings of auth in quorate.yaml, with their defaults, and files from the working folder', () => {

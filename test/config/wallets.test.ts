@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { haveOwnNames, nodeLogin } from '../../src/config/wallets.ts';
+import { hasUniqueNodeNames, resolveNodeAuth } from '../../src/config/wallets.ts';
 
 const role = { 'method': 'approle', 'ttl': '10m', 'secret-id-uses': 1, 'secret-id-ttl': '24h' } as const;
 
-describe('nodeLogin', () => {
+describe('resolveNodeAuth', () => {
   it('is by the method, under the names that it has where nothing else is said', () => {
-    expect(nodeLogin('treasury', 'north', { role })).toEqual({
+    expect(resolveNodeAuth('treasury', 'north', { role })).toEqual({
       method: 'approle',
       mount: 'approle',
       role: 'treasury-north',
@@ -14,27 +14,27 @@ describe('nodeLogin', () => {
 
   it('takes mount and role from the role, then from the auth', () => {
     const auth = { method: 'jwt', mount: 'gitlab', role: 'nodes' };
-    expect(nodeLogin('treasury', 'north', { auth })).toEqual(auth);
+    expect(resolveNodeAuth('treasury', 'north', { auth })).toEqual(auth);
     const given = { method: 'jwt', mount: 'github', ttl: '10m', audience: 'a', subject: 's' } as const;
     const whole = { ...given, 'user-claim': 'sub', 'claims': {} } as const;
-    expect(nodeLogin('treasury', 'north', { auth, role: whole })).toEqual({ ...auth, mount: 'github' });
-    expect(nodeLogin('treasury', 'north', { auth, role: { ...whole, name: 'one' } })?.role).toBe('one');
+    expect(resolveNodeAuth('treasury', 'north', { auth, role: whole })).toEqual({ ...auth, mount: 'github' });
+    expect(resolveNodeAuth('treasury', 'north', { auth, role: { ...whole, name: 'one' } })?.role).toBe('one');
   });
 
   it('takes nothing from an auth of another method', () => {
     const auth = { method: 'cert', mount: 'certificates', role: 'nodes' };
-    expect(nodeLogin('treasury', 'north', { auth, role })?.mount).toBe('approle');
-    expect(nodeLogin('treasury', 'north', { auth, role })?.role).toBe('treasury-north');
+    expect(resolveNodeAuth('treasury', 'north', { auth, role })?.mount).toBe('approle');
+    expect(resolveNodeAuth('treasury', 'north', { auth, role })?.role).toBe('treasury-north');
   });
 
   it('is unknown without either', () => {
-    expect(nodeLogin('treasury', 'north', {})).toBeUndefined();
+    expect(resolveNodeAuth('treasury', 'north', {})).toBeUndefined();
   });
 });
 
-describe('haveOwnNames', () => {
+describe('hasUniqueNodeNames', () => {
   const named = (wallets: Readonly<Record<string, readonly string[]>>): boolean =>
-    haveOwnNames(
+    hasUniqueNodeNames(
       Object.fromEntries(
         Object.entries(wallets).map(([name, nodes]) => [
           name,

@@ -3,10 +3,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { certificatesIn, readCertificates } from '../../src/core/certificates.ts';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
+import { extractCertificates, readCertificates } from '../../src/core/certificates.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
 
-const made = [(await makeCertificates(['a'])).ca, (await makeCertificates(['b'])).ca];
+const made = [(await generateClusterCertificates(['a'])).ca, (await generateClusterCertificates(['b'])).ca];
 const certificates = made.map((pem) => new X509Certificate(pem));
 const [first] = certificates;
 const ders = certificates.map(({ raw }) => raw);
@@ -42,7 +42,7 @@ it.each([
   ['nothing of the kind', 'ca: no\n', 0],
   ['half a chain', chain.subarray(0, 300), 0],
 ])('reads %s', async (_, file, count) => {
-  const found = certificatesIn(Buffer.from(file as string));
+  const found = extractCertificates(Buffer.from(file as string));
   expect(found.map((pem) => new X509Certificate(pem).fingerprint256)).toEqual(
     certificates.slice(0, count).map(({ fingerprint256 }) => fingerprint256),
   );

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { expect, it } from 'vitest';
-import { cidr } from '../../src/core/cidr.ts';
+import { cidrSchema } from '../../src/core/cidr.ts';
 
 it.each([
   ['10.20.0.0/16', '10.20.0.0/16'],
@@ -10,8 +10,8 @@ it.each([
   ['2001:DB8:0000:0001:0:0:0:0/64', '2001:db8:0:1::/64'],
   ['fd00::1', 'fd00::1/128'],
 ])('reads %s as %s', (text, network) => {
-  expect(v.parse(cidr, text)).toBe(network);
-  expect(v.parse(cidr, network)).toBe(network);
+  expect(v.parse(cidrSchema, text)).toBe(network);
+  expect(v.parse(cidrSchema, network)).toBe(network);
 });
 
 it.each([
@@ -25,5 +25,5 @@ it.each([
   ['10.0.0.0/8/8', 'a CIDR block such as'],
   ['edge.example', 'a CIDR block such as'],
 ])('refuses %s, and says why', (text, says) => {
-  expect(v.safeParse(cidr, text).issues?.[0].message).toContain(says);
+  expect(v.safeParse(cidrSchema, text).issues?.[0].message).toContain(says);
 });

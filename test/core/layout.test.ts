@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { fittedTable, tableLines } from '../../src/core/layout.ts';
+import { formatTableToWidth, formatTable } from '../../src/core/layout.ts';
 
 it('columns begin where the terminal has them, whatever script a name is in', () => {
   const names = ['Alice', 'สมชาย ใจดี', 'Jose\u0301', '김민준', '\u001b[1mBo\u001b[22m'];
-  expect(tableLines(names.map((name) => [name, '|']))).toEqual([
+  expect(formatTable(names.map((name) => [name, '|']))).toEqual([
     'Alice       |',
     'สมชาย ใจดี   |',
     'Jose\u0301        |',
@@ -20,14 +20,14 @@ describe('a table that has to fit', () => {
   ];
 
   it('is one where it does', () => {
-    const table = tableLines(rows, header);
+    const table = formatTable(rows, header);
     expect(table[0]).toBe('role    renewed   lease');
-    expect(fittedTable(rows, header, 40)).toEqual(table);
-    expect(fittedTable(rows, header, Infinity)).toEqual(table);
+    expect(formatTableToWidth(rows, header, 40)).toEqual(table);
+    expect(formatTableToWidth(rows, header, Infinity)).toEqual(table);
   });
 
   it('is a paragraph for each row where it does not', () => {
-    expect(fittedTable(rows, header, 39)).toEqual([
+    expect(formatTableToWidth(rows, header, 39)).toEqual([
       'role      read',
       'lease     database/creds/read/1',
       '',

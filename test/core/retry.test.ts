@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { backoffDelay, retry } from '../../src/core/retry.ts';
+import { computeBackoffMs, retry } from '../../src/core/retry.ts';
 import { TestClock } from '../support/clock.ts';
 import { codeOf } from '../support/errors.ts';
 
 const BACKOFF = { firstDelayMs: 100, maxDelayMs: 1_000 };
 
-describe('backoffDelay', () => {
+describe('computeBackoffMs', () => {
   it.each([
     [1, 100],
     [3, 400],
     [2_000, 1_000],
   ])('after %i failures is random, between half of %i and all of it', (failures, longest) => {
-    const delays = Array.from({ length: 100 }, () => backoffDelay(BACKOFF, failures));
+    const delays = Array.from({ length: 100 }, () => computeBackoffMs(BACKOFF, failures));
     expect(new Set(delays).size).toBeGreaterThan(1);
     expect(Math.min(...delays)).toBeGreaterThanOrEqual(longest / 2);
     expect(Math.max(...delays)).toBeLessThanOrEqual(longest);

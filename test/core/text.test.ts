@@ -1,7 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { decodeExactly, decodeText, toUtf8, withoutLineEnds, wordIn } from '../../src/core/text.ts';
+import {
+  decodeStrictUtf8,
+  decodeText,
+  toUtf8,
+  trimTrailingNewlines,
+  trimWhitespaceBytes,
+} from '../../src/core/text.ts';
 
 const bigEndian = (text: string): Buffer => Buffer.from(text, 'utf16le').swap16();
 const saved: Readonly<Record<string, (text: string) => Uint8Array>> = {
@@ -49,20 +55,20 @@ describe('text', () => {
   });
 
   it('for a server is what the server would read', () => {
-    expect(decodeExactly(Buffer.from('\ufeffa'), 'x')).toBe('\ufeffa');
-    expect(refusal(() => decodeExactly(Buffer.from('\ufeffa', 'utf16le'), 'x'))).toMatch(
+    expect(decodeStrictUtf8(Buffer.from('\ufeffa'), 'x')).toBe('\ufeffa');
+    expect(refusal(() => decodeStrictUtf8(Buffer.from('\ufeffa', 'utf16le'), 'x'))).toMatch(
       /UTF-16LE, which the server cannot read/,
     );
   });
 
   it('as a word has no blanks around it', () => {
     for (const text of ['a b', ' a b', '\r\n\ta b \n'])
-      expect(Buffer.from(wordIn(Buffer.from(text))).toString()).toBe('a b');
-    expect(wordIn(Buffer.from(' \n')).length).toBe(0);
+      expect(Buffer.from(trimWhitespaceBytes(Buffer.from(text))).toString()).toBe('a b');
+    expect(trimWhitespaceBytes(Buffer.from(' \n')).length).toBe(0);
   });
 
   it('ends before the line ends behind it, and not before a blank', () => {
     for (const end of ['', '\n', '\r\n', '\r', '\n\n', '\r\n\r\n', '\n  \n', '\n\t'])
-      expect(Buffer.from(withoutLineEnds(Buffer.from(`a b ${end}`))).toString()).toBe('a b ');
+      expect(Buffer.from(trimTrailingNewlines(Buffer.from(`a b ${end}`))).toString()).toBe('a b ');
   });
 });

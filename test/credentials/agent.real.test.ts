@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { errorCode, startQuorate } from '../support/quorate.ts';
@@ -29,7 +29,7 @@ describe.each([
   const isForced = mode !== 'true';
 
   beforeAll(async () => {
-    const [folder, [port = 0]] = await Promise.all([temporaryFolder(), freePorts(1)]);
+    const [folder, [port = 0]] = await Promise.all([temporaryFolder(), reserveFreePorts(1)]);
     [address, sink] = [`http://127.0.0.1:${port}`, join(folder, 'sink')];
     await writeFile(join(folder, 'role-id'), /role-id=([^,]+)/.exec(servers.logins.long)?.[1] ?? '');
     const method = {

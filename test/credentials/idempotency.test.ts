@@ -1,38 +1,40 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import type { Entry } from '../../src/credentials/idempotency-store.ts';
-import { IdempotencyKey, type Issuance, issueOnce } from '../../src/credentials/idempotency.ts';
-import type { Members } from '../../src/vault/responses.ts';
+import type { IdempotencyEntry } from '../../src/credentials/idempotency-store.ts';
+import { IdempotencyKey, type IdempotentIssuance, issueIdempotently } from '../../src/credentials/idempotency.ts';
+import type { ResponseFields } from '../../src/vault/responses.ts';
 import { codeOf } from '../support/errors.ts';
 
 /** One entry with check-and-set, which several jobs share. */
-function createStore(entry?: Entry, isContested = false) {
+function createStore(entry?: IdempotencyEntry, isContested = false) {
   const stored = { version: 0, entry };
   const store = {
     read: () => Promise.resolve({ ...stored }),
-    replace(version: number, next: Entry) {
+    replace(version: number, next: IdempotencyEntry) {
       if (isContested || version !== stored.version) return Promise.resolve(false);
       Object.assign(stored, { version: version + 1, entry: next });
       return Promise.resolve(true);
     },
     seal: (content: unknown) => Promise.resolve(JSON.stringify(content)),
-    unseal: (box: string) => Promise.resolve(JSON.parse(box) as Members),
+    unseal: (box: string) => Promise.resolve(JSON.parse(box) as ResponseFields),
   };
   return { stored, open: () => new IdempotencyKey(() => Promise.resolve(store)) };
 }
 
-const issuance = (name: string, discarded: string[]): Issuance<string> => ({
+const issuance = (name: string, discarded: string[]): IdempotentIssuance<string> => ({
   restore: ({ id }) => Promise.resolve(String(id)),
   claim: () => ({ issue: () => Promise.resolve(name) }),
   serialize: (id) => ({ id }),
   discard: (id) => Promise.resolve(discarded.push(id)),
 });
 
-describe('issueOnce', () => {
+describe('issueIdempotently', () => {
   it('gives concurrent jobs one credential, and revokes the others', async () => {
     const { open, stored } = createStore();
     const discarded: string[] = [];
-    const issued = await Promise.all(['a', 'b', 'c'].map((name) => issueOnce(open(), issuance(name, discarded))));
+    const issued = await Promise.all(
+      ['a', 'b', 'c'].map((name) => issueIdempotently(open(), issuance(name, discarded))),
+    );
     expect(new Set(issued).size).toBe(1);
     expect([...discarded, issued[0]].toSorted()).toEqual(['a', 'b', 'c']);
     expect(stored.entry).toMatchObject({ state: 'issued', box: JSON.stringify({ id: issued[0] }) });
@@ -40,7 +42,7 @@ describe('issueOnce', () => {
 
   it('revokes every credential that it could not store', async () => {
     const discarded: string[] = [];
-    expect(await codeOf(issueOnce(createStore(undefined, true).open(), issuance('x', discarded)))).toBe(
+    expect(await codeOf(issueIdempotently(createStore(undefined, true).open(), issuance('x', discarded)))).toBe(
       'idempotency-busy',
     );
     expect(discarded).toHaveLength(8);
@@ -49,7 +51,7 @@ describe('issueOnce', () => {
   it("revokes a dead job's claim, and stores its own before it issues", async () => {
     const { open, stored } = createStore({ state: 'claimed', claim: 'dead', box: '{"token":"old"}' });
     const steps: unknown[] = [];
-    await issueOnce(open(), {
+    await issueIdempotently(open(), {
       ...issuance('x', []),
       takeOver: ({ token }) => Promise.resolve(void steps.push(token)),
       claim: () => ({
@@ -71,6 +73,9 @@ describe('issueOnce', () => {
     const issue = (): Promise<string> =>
       (requests += 1) === 1 ? Promise.reject(new QuorateError('credential-reply-lost', 'lost')) : Promise.resolve('x');
     const claim = () => ({ issue, abandon: () => Promise.resolve(isRevoked) });
-    expect([await codeOf(issueOnce(undefined, { ...issuance('x', []), claim })), requests]).toEqual([code, expected]);
+    expect([await codeOf(issueIdempotently(undefined, { ...issuance('x', []), claim })), requests]).toEqual([
+      code,
+      expected,
+    ]);
   });
 });

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { chooseMaskOutput, renderMasks } from '../../src/credentials/mask.ts';
+import { chooseMaskDescriptor, renderGithubMaskCommands } from '../../src/credentials/mask.ts';
 
 describe('mask commands', () => {
   it('cover a secret and each of its lines', () => {
     const line = fc.stringMatching(/^[a-z%:]{6}[ -~]{0,20}$/);
     fc.assert(
       fc.property(fc.array(line, { minLength: 1 }), fc.constantFrom('\n', '\r\n', '\r'), (lines, separator) => {
-        const masks = renderMasks([lines.join(separator)])
+        const masks = renderGithubMaskCommands([lines.join(separator)])
           .slice(0, -1)
           .split('\n')
           .map((command) => /^::add-mask::(.*)$/s.exec(command)?.[1] ?? 'no mask')
@@ -19,8 +19,8 @@ describe('mask commands', () => {
   });
 
   it('leave out values that appear in every log', () => {
-    expect(renderMasks(['true', 'False', 'null', '5432', '27017', 'on', '', ' } '])).toBe('');
-    expect(renderMasks(['123456', 'hunter2'])).toBe('::add-mask::123456\n::add-mask::hunter2\n');
+    expect(renderGithubMaskCommands(['true', 'False', 'null', '5432', '27017', 'on', '', ' } '])).toBe('');
+    expect(renderGithubMaskCommands(['123456', 'hunter2'])).toBe('::add-mask::123456\n::add-mask::hunter2\n');
   });
 });
 
@@ -35,7 +35,7 @@ describe('the output for mask commands', () => {
     [{}, [1, 2], 1],
     [{}, [2], undefined],
   ])('with %j and pipes at %j is %s', (env, pipes: readonly number[], expected) => {
-    const chosen = chooseMaskOutput(env, (descriptor) => pipes.includes(descriptor));
+    const chosen = chooseMaskDescriptor(env, (descriptor) => pipes.includes(descriptor));
     expect(typeof chosen === 'string' ? undefined : chosen).toBe(expected);
   });
 });

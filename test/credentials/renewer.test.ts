@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { Renewer } from '../../src/credentials/renewer.ts';
-import type { Renewal } from '../../src/vault/tokens.ts';
+import { AutoRenewer } from '../../src/credentials/renewer.ts';
+import type { RenewalResult } from '../../src/vault/tokens.ts';
 import { TestClock } from '../support/clock.ts';
 
 const MINUTE = 60_000;
 
-function start(answer: (elapsedMs: number) => Renewal | QuorateError) {
+function start(answer: (elapsedMs: number) => RenewalResult | QuorateError) {
   const clock = new TestClock();
   const started = clock.now();
   const [times, warnings]: [number[], string[]] = [[], []];
-  const renewer = new Renewer({
+  const renewer = new AutoRenewer({
     subject: 'the lease',
     expiresAt: started + MINUTE,
     renew() {

@@ -1,18 +1,23 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { type Job, startJob } from '../../src/core/programs/job.ts';
-import { type JobCredential, NO_EXPIRY, NOTHING_TO_REVOKE, type Revocation } from '../../src/credentials/credential.ts';
-import { type RunRequest, runWithCredentials } from '../../src/credentials/runner.ts';
+import { type ChildJob, startChildJob } from '../../src/core/programs/job.ts';
+import {
+  type JobCredential,
+  NO_EXPIRY,
+  NOTHING_TO_REVOKE,
+  type RevocationResult,
+} from '../../src/credentials/credential.ts';
+import { type CredentialRunRequest, runWithCredentials } from '../../src/credentials/runner.ts';
 import { codeOf } from '../support/errors.ts';
 
-const run = (...command: readonly string[]): Promise<Job> =>
-  startJob({ command, env: { PATH: process.env['PATH'] ?? '' }, cwd: '/' });
+const run = (...command: readonly string[]): Promise<ChildJob> =>
+  startChildJob({ command, env: { PATH: process.env['PATH'] ?? '' }, cwd: '/' });
 
 /** A request whose signals come from the test, with one credential that counts its revocations. */
 function createRun(
-  start: (send: (signal: NodeJS.Signals) => void) => Promise<Job>,
-  revocation: Revocation = NOTHING_TO_REVOKE,
+  start: (send: (signal: NodeJS.Signals) => void) => Promise<ChildJob>,
+  revocation: RevocationResult = NOTHING_TO_REVOKE,
 ) {
   let handler: ((signal: NodeJS.Signals) => void) | undefined;
   const send = (signal: NodeJS.Signals): void => handler?.(signal);
@@ -29,7 +34,7 @@ function createRun(
       return Promise.resolve(revocation);
     },
   };
-  const request: RunRequest = {
+  const request: CredentialRunRequest = {
     providers: [() => Promise.resolve(credential)],
     policy: { onExpiry: 'term', checkIntervalMs: 30_000 },
     prepare: () => Promise.resolve(() => start(send)),

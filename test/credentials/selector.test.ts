@@ -1,7 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { expandPath, parseTemplate, parseSelector, deriveVariable } from '../../src/credentials/selector.ts';
-import { parseRole } from '../../src/credentials/role-request.ts';
+import {
+  expandPathVariables,
+  parseVariableTemplate,
+  parseSecretSelector,
+  deriveVariableName,
+} from '../../src/credentials/selector.ts';
+import { parseRoleOption } from '../../src/credentials/role-request.ts';
 import { codeOf } from '../support/errors.ts';
 import { isQuorateError } from '../../src/core/errors.ts';
 
@@ -10,16 +15,16 @@ const code = (call: () => unknown): Promise<string | undefined> => codeOf(Promis
 describe('a value of a .env file', () => {
   it('refers to a field by an address, or within a text', () => {
     const password = { path: 'secret/app', field: 'password' };
-    expect(parseTemplate('A', 'kv://secret/app/password')).toEqual([password]);
-    expect(parseTemplate('A', 'kv://secret/app#password')).toEqual([password]);
-    expect(parseTemplate('A', 'x:{{ kv://secret/app/password }}@{{kv://secret/app#a/b}}')).toEqual([
+    expect(parseVariableTemplate('A', 'kv://secret/app/password')).toEqual([password]);
+    expect(parseVariableTemplate('A', 'kv://secret/app#password')).toEqual([password]);
+    expect(parseVariableTemplate('A', 'x:{{ kv://secret/app/password }}@{{kv://secret/app#a/b}}')).toEqual([
       ...['x:', password, '@'],
       ...[{ path: 'secret/app', field: 'a/b' }, ''],
     ]);
   });
 
   it.each(['plain', '', 'https://x/y', '{{ other }}', '$HOME'])('is a text where it refers to nothing: %j', (value) => {
-    expect(parseTemplate('A', value)).toBeUndefined();
+    expect(parseVariableTemplate('A', value)).toBeUndefined();
   });
 
   it.each([
@@ -31,27 +36,27 @@ describe('a value of a .env file', () => {
     'x{{ kv://secret/app/a',
     'kv://secret/app/a,prefix=A',
   ])('is refused where it names no field: %s', async (value) => {
-    expect(await code(() => parseTemplate('A', value))).toBe('document-invalid');
+    expect(await code(() => parseVariableTemplate('A', value))).toBe('document-invalid');
   });
 });
 
 describe('--kv', () => {
   it('names a field and a variable, a field, or a whole secret', () => {
     const path = 'secret/team/app';
-    expect(parseSelector('secret/team/app#a=B')).toEqual({ path, field: 'a', name: 'B' });
-    expect(parseSelector('secret/team/app#a')).toEqual({ path, field: 'a', name: undefined });
-    expect(parseSelector('secret/team/app')).toEqual({ path, field: undefined, name: undefined });
+    expect(parseSecretSelector('secret/team/app#a=B')).toEqual({ path, field: 'a', name: 'B' });
+    expect(parseSecretSelector('secret/team/app#a')).toEqual({ path, field: 'a', name: undefined });
+    expect(parseSecretSelector('secret/team/app')).toEqual({ path, field: undefined, name: undefined });
   });
 
   it.each(['', '#a', 'secret', 'secret/app#', 'secret/app#a=1B', 'secret/app#a=', '/secret/app'])(
     'refuses %j',
     async (text) => {
-      expect(await code(() => parseSelector(text))).toBe('usage');
+      expect(await code(() => parseSecretSelector(text))).toBe('usage');
     },
   );
 
   it('makes variables of fields, but none that change how programs run', async () => {
-    const name = (field: string): string => deriveVariable({ path: 'secret/app', field });
+    const name = (field: string): string => deriveVariableName({ path: 'secret/app', field });
     expect(['db-password', 'apiKey', 'a.b'].map(name)).toEqual(['DB_PASSWORD', 'APIKEY', 'A_B']);
     for (const field of ['LD_PRELOAD', 'path', 'node-options', '1st', 'é']) {
       expect([field, await code(() => name(field))]).toEqual([field, 'usage']);
@@ -61,12 +66,12 @@ describe('--kv', () => {
 
 describe('the settings of a selector', () => {
   it('follow the path, the field or the name', () => {
-    expect(parseSelector('secret/app,prefix=APP_,names=keep')).toEqual({
+    expect(parseSecretSelector('secret/app,prefix=APP_,names=keep')).toEqual({
       path: 'secret/app',
       prefix: 'APP_',
       keepsNames: true,
     });
-    expect(parseSelector('secret/app#a=B,version=3,decode=base64,as=file')).toEqual({
+    expect(parseSecretSelector('secret/app#a=B,version=3,decode=base64,as=file')).toEqual({
       path: 'secret/app',
       field: 'a',
       name: 'B',
@@ -74,23 +79,25 @@ describe('the settings of a selector', () => {
       isBase64: true,
       isFile: true,
     });
-    expect(parseTemplate('A', 'kv://secret/app/a,version=2')).toEqual([{ path: 'secret/app', field: 'a', version: 2 }]);
+    expect(parseVariableTemplate('A', 'kv://secret/app/a,version=2')).toEqual([
+      { path: 'secret/app', field: 'a', version: 2 },
+    ]);
   });
 
   it('leave other commas in the path and the field', () => {
-    expect(parseSelector('secret/a,b#c,d=E')).toEqual({ path: 'secret/a,b', field: 'c,d', name: 'E' });
+    expect(parseSecretSelector('secret/a,b#c,d=E')).toEqual({ path: 'secret/a,b', field: 'c,d', name: 'E' });
   });
 
   it.each(['version=0', 'version=x', 'prefix=1', 'names=upper', 'decode=hex', 'as=file,as=file'])(
     'refuse %s',
     async (settings) => {
-      expect(await code(() => parseSelector(`secret/app,${settings}`))).toBe('usage');
+      expect(await code(() => parseSecretSelector(`secret/app,${settings}`))).toBe('usage');
     },
   );
 
   it('keep a name as it is written, unless it changes how programs run', async () => {
     const name = (field: string, prefix = ''): string =>
-      deriveVariable({ path: 'secret/app', field, prefix, keepsNames: true });
+      deriveVariableName({ path: 'secret/app', field, prefix, keepsNames: true });
     expect([name('spring.datasource.password'), name('PATH', 'APP_')]).toEqual([
       'spring.datasource.password',
       'APP_PATH',
@@ -120,7 +127,7 @@ describe('the settings of a selector', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
         const text = pieces.join('');
-        for (const parse of [() => [parseSelector(text)], () => parseTemplate('A', text) ?? []]) {
+        for (const parse of [() => [parseSecretSelector(text)], () => parseVariableTemplate('A', text) ?? []]) {
           try {
             const paths = parse().flatMap((part) => (typeof part === 'string' ? [] : part.path.split('?', 1)));
             for (const path of paths) expect(path).toMatch(/^[^/]+(?:\/[^/]*)*$/);
@@ -136,7 +143,7 @@ describe('the settings of a selector', () => {
 
 describe('a variable in a path', () => {
   const expand = (path: string, value: string, unset: string[] = []): string =>
-    expandPath(parseSelector(path), new Map([['STAGE', value]]), (name) => unset.push(name)).path;
+    expandPathVariables(parseSecretSelector(path), new Map([['STAGE', value]]), (name) => unset.push(name)).path;
 
   it('is replaced, or reported and kept if it is not set', () => {
     const unset: string[] = [];
@@ -153,23 +160,30 @@ describe('a role', () => {
   const shape = { option: '--cert', mount: 'pki', settings: ['ttl', 'ip'], example: 'web' };
 
   it('has its mount in front, and settings behind it', () => {
-    expect(parseRole('web', shape)).toEqual({ mount: 'pki', role: 'web', settings: new Map() });
+    expect(parseRoleOption('web', shape)).toEqual({ mount: 'pki', role: 'web', settings: new Map() });
     const settings = new Map([
       ['ttl', ['1h']],
       ['ip', ['::1', '127.0.0.1']],
     ]);
-    expect(parseRole('a/b/web,ttl=1h,ip=::1,ip=127.0.0.1', shape)).toEqual({ mount: 'a/b', role: 'web', settings });
+    expect(parseRoleOption('a/b/web,ttl=1h,ip=::1,ip=127.0.0.1', shape)).toEqual({
+      mount: 'a/b',
+      role: 'web',
+      settings,
+    });
   });
 
   it('keeps the commas of a target with several hosts', () => {
-    const { settings } = parseRole('app,target=postgresql://a,b/app,ttl=1h', { ...shape, settings: ['target', 'ttl'] });
+    const { settings } = parseRoleOption('app,target=postgresql://a,b/app,ttl=1h', {
+      ...shape,
+      settings: ['target', 'ttl'],
+    });
     expect(Object.fromEntries(settings)).toEqual({ target: ['postgresql://a,b/app'], ttl: ['1h'] });
   });
 
   it.each(['', '/web', 'a//web', '../web', 'web,', 'web,other=1', 'web,ttl', 'we b'])(
     'is refused: %j',
     async (text) => {
-      expect(await code(() => parseRole(text, shape))).toBe('usage');
+      expect(await code(() => parseRoleOption(text, shape))).toBe('usage');
     },
   );
 });

@@ -2,26 +2,28 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import {
   type JobCredential,
-  type Lifetime,
+  type CredentialLifetime,
   NOTHING_TO_REVOKE,
   OrphanedLeaseError,
-  type Provider,
+  type CredentialProvider,
 } from '../../src/credentials/credential.ts';
 import { ExpiryGuard } from '../../src/credentials/expiry-guard.ts';
-import { type ReplacementPolicy, Slot } from '../../src/credentials/slot.ts';
+import { type CredentialReplacementPolicy, CredentialSlot } from '../../src/credentials/slot.ts';
 import { TestClock } from '../support/clock.ts';
 
 const TTL_MS = 60_000;
 
 /** A slot with credentials of one minute, and a loop that replaces them as the runner does. */
 function createSlot(
-  onExpiry: ReplacementPolicy['onExpiry'],
-  issue?: (create: (lifetime?: Lifetime) => JobCredential) => Promise<JobCredential>,
+  onExpiry: CredentialReplacementPolicy['onExpiry'],
+  issue?: (create: (lifetime?: CredentialLifetime) => JobCredential) => Promise<JobCredential>,
 ) {
   const clock = new TestClock();
   const counts = { requested: 0, revoked: 0 };
   const warnings: string[] = [];
-  const create = (lifetime: Lifetime = { expiresAt: clock.now() + TTL_MS, ttlMs: TTL_MS }): JobCredential => ({
+  const create = (
+    lifetime: CredentialLifetime = { expiresAt: clock.now() + TTL_MS, ttlMs: TTL_MS },
+  ): JobCredential => ({
     kind: 'path',
     name: 'app',
     delivery: 'variables',
@@ -33,13 +35,13 @@ function createSlot(
       return Promise.resolve(NOTHING_TO_REVOKE);
     },
   });
-  const provider: Provider = () => {
+  const provider: CredentialProvider = () => {
     counts.requested += 1;
     return issue?.(create) ?? Promise.resolve(create());
   };
   const policy = { onExpiry, checkIntervalMs: 30_000 };
   const warn = (text: string): void => void warnings.push(text);
-  const slot = new Slot(provider, create(), { policy, clock, warn, wake: () => undefined });
+  const slot = new CredentialSlot(provider, create(), { policy, clock, warn, wake: () => undefined });
   const guard = new ExpiryGuard(policy, warn);
   let isBusy = false;
   /** @returns the elapsed time at which the guard terminated the program, if it did. */
@@ -95,7 +97,7 @@ describe('a slot', () => {
   });
 
   it('keeps its credential, and asks rarely, if no replacement lasts longer', async () => {
-    const limit: Lifetime[] = [];
+    const limit: CredentialLifetime[] = [];
     const { slot, counts, run } = createSlot('restart', (create) => Promise.resolve(create(limit[0])));
     const { credential } = slot;
     limit.push(credential.lifetime);

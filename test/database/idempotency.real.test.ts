@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { endKey } from '../../src/database/idempotency.ts';
+import { revokeByIdempotencyKey } from '../../src/database/idempotency.ts';
 import { openCaller, sharedBroker } from '../support/broker.ts';
 import { startCuttingProxy } from '../support/cutting-proxy.ts';
 import { codeOf } from '../support/errors.ts';
@@ -19,9 +19,16 @@ async function end(
   patience: number,
   address = shared().ci['BAO_ADDR'] ?? '',
   signal = new AbortController().signal,
-): ReturnType<typeof endKey> {
+): ReturnType<typeof revokeByIdempotencyKey> {
   const caller = await openCaller(shared(), { ...shared().ci, BAO_ADDR: address });
-  return endKey(caller, { mount: 'database', role: 'write', key, timeoutMs: 30_000, signal, claimWaitMs: patience });
+  return revokeByIdempotencyKey(caller, {
+    mount: 'database',
+    role: 'write',
+    key,
+    timeoutMs: 30_000,
+    signal,
+    claimWaitMs: patience,
+  });
 }
 
 describe('the end of a key', () => {

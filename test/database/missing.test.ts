@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import type { Caller } from '../../src/database/caller.ts';
-import { issue } from '../../src/database/lease.ts';
-import { findTarget } from '../../src/database/target.ts';
+import type { VaultSession } from '../../src/database/caller.ts';
+import { issueDatabaseCredential } from '../../src/database/lease.ts';
+import { discoverDatabaseTarget } from '../../src/database/target.ts';
 import { codeOf } from '../support/errors.ts';
 
 /** A login with these policies, which may read nothing but itself. */
-const loginWith = (...policies: readonly string[]): Caller =>
+const loginWith = (...policies: readonly string[]): VaultSession =>
   ({
     request: (_method: string, path: string) =>
       Promise.resolve(
@@ -13,7 +13,7 @@ const loginWith = (...policies: readonly string[]): Caller =>
           ? { status: 200, body: { data: { policies } }, errors: [] }
           : { status: 403, body: {}, errors: ['1 error occurred: * permission denied'] },
       ),
-  }) as unknown as Caller;
+  }) as unknown as VaultSession;
 
 const { signal } = new AbortController();
 const FOR_READ = 'quorate-db-app-read-login';
@@ -23,10 +23,12 @@ it.each([
   ['its role', 'app-read', [FOR_READ], 'database-target-unknown'],
   ['a role that another policy may be for', 'reports', [FOR_READ, 'reporting'], 'database-target-unknown'],
 ])('a login of quorate db setup asks where the database of %s is', async (_, role, policies, code) => {
-  expect(await codeOf(() => findTarget(loginWith(...policies), 'database', role, signal))).toBe(code);
+  expect(await codeOf(() => discoverDatabaseTarget(loginWith(...policies), 'database', role, signal))).toBe(code);
 });
 
 it('a login of quorate db setup is told which roles it is for', async () => {
   const login = loginWith('default', FOR_READ, 'quorate-db-app-migrate-login');
-  await expect(issue(login, 'database', 'app-raed')).rejects.toThrow('to app-read, app-migrate, but not to app-raed');
+  await expect(issueDatabaseCredential(login, 'database', 'app-raed')).rejects.toThrow(
+    'to app-read, app-migrate, but not to app-raed',
+  );
 });

@@ -1,9 +1,9 @@
 // Servers: none
 import { beforeAll, expect, it } from 'vitest';
-import { readGrants } from '../../src/database/mysql-accounts.ts';
-import { openSecondAdmin } from '../../src/database/root/second-admin.ts';
+import { readMysqlGrants } from '../../src/database/mysql-accounts.ts';
+import { connectAsSecondAdmin } from '../../src/database/root/second-admin.ts';
 import type { DatabaseSession, DatabaseTarget } from '../../src/database/drivers/database.ts';
-import { databases } from '../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../src/database/drivers/open.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { codeOf } from '../support/errors.ts';
 import { sharedMariadb } from '../support/mariadb.ts';
@@ -14,7 +14,7 @@ const target = (): DatabaseTarget => {
   return { engine: 'mysql', host, port, database: '', tls: 'disable' };
 };
 const open = (user: string, password: string): Promise<DatabaseSession> =>
-  databases.open(target(), user, Secret.fromText(password));
+  databaseConnector.open(target(), user, Secret.fromText(password));
 
 /** As a statement takes it where backslashes mean nothing. */
 const quote = (text: string): string => `'${text.replaceAll("'", "''")}'`;
@@ -36,7 +36,7 @@ beforeAll(async () => {
 
 it('tells accounts with an @ in their names apart, whatever the quotes mean to the server', async () => {
   const session = await open('app@one', 'pw one');
-  const { name, own, supers } = await readGrants(session);
+  const { name, own, supers } = await readMysqlGrants(session);
   await session.close();
   expect(name).toBe('app@one');
   expect([...own].sort()).toEqual(['CREATE USER', 'PROCESS', 'SUPER']);
@@ -45,7 +45,12 @@ it('tells accounts with an @ in their names apart, whatever the quotes mean to t
 
 it('lets a second administrator help such an account', async () => {
   const admin = (user: string, password: string) =>
-    openSecondAdmin(databases, { target: target(), user, password: Secret.fromText(password), account: ACCOUNT });
+    connectAsSecondAdmin(databaseConnector, {
+      target: target(),
+      user,
+      password: Secret.fromText(password),
+      account: ACCOUNT,
+    });
   const weak = await admin('weak@ba', 'pw weak');
   expect(await codeOf(weak.check())).toBe('database-account-unfit');
   await weak.close();

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { describeLateRevocation, type Receipt } from '../../src/database/receipt.ts';
-import type { DatabaseProof } from '../../src/database/verify-revoked.ts';
+import { describeLateRevocation, type DatabaseReceipt } from '../../src/database/receipt.ts';
+import type { DatabaseRevocationCheck } from '../../src/database/verify-revoked.ts';
 
 const TIME = '2026-01-01T00:00:00.000Z';
 const REVOKED = { at: TIME, tries: 1 };
 
-function unrevokedReceipt(database?: DatabaseProof): Receipt {
+function unrevokedReceipt(database?: DatabaseRevocationCheck): DatabaseReceipt {
   return {
     role: 'read',
     lease: 'database/creds/read/a',
@@ -39,7 +39,7 @@ describe('an earlier database user that is revoked only at the end of the run', 
     });
   });
 
-  it.each<DatabaseProof>([
+  it.each<DatabaseRevocationCheck>([
     { login: 'unknown', session: 'unknown' },
     { login: 'accepted', session: 'none' },
     { login: 'refused', session: 'open' },

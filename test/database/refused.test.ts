@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { isRefusedByDatabase } from '../../src/database/refused.ts';
+import { isPermanentDatabaseError } from '../../src/database/refused.ts';
 
 it.each([
   ['ERROR: role "u" cannot be dropped because some objects depend on it (SQLSTATE 2BP01)', true],
@@ -16,5 +16,5 @@ it.each([
   ['Error 1094 (HY000): Unknown thread id: 0', false],
   ['dial tcp 127.0.0.1:5432: connect: connection refused', false],
 ])('%s: %s', (text, refused) => {
-  expect(isRefusedByDatabase(`failed to revoke entry: err: ${text}`)).toBe(refused);
+  expect(isPermanentDatabaseError(`failed to revoke entry: err: ${text}`)).toBe(refused);
 });

@@ -1,34 +1,41 @@
 import { describe, expect, it } from 'vitest';
 import {
-  oneHost,
-  parseConnection,
+  requireSingleHost,
+  parseConnectionSettings,
   parseConnectionUrl,
-  parseTarget,
-  placeOfUsers,
-  portText,
+  parseDatabaseTarget,
+  withMongodbUserDatabase,
+  formatPortList,
 } from '../../src/database/target.ts';
 import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
 import { codeOf } from '../support/errors.ts';
 
 describe('an address of a database', () => {
   it('is taken apart as it was encoded', () => {
-    expect(parseTarget('postgresql://db.example/100%25?sslmode=verify-full&sslrootcert=/etc/a%23.pem')).toEqual({
-      engine: 'postgresql',
-      host: 'db.example',
-      port: 5432,
-      database: '100%',
-      tls: 'verify-full',
-      caFile: '/etc/a#.pem',
-    });
-    expect(parseTarget('postgresql://%2Frun%2Fpg/app')).toMatchObject({ host: '/run/pg', database: 'app' });
-    expect(parseTarget('rediss://cache.example/2')).toEqual({
+    expect(parseDatabaseTarget('postgresql://db.example/100%25?sslmode=verify-full&sslrootcert=/etc/a%23.pem')).toEqual(
+      {
+        engine: 'postgresql',
+        host: 'db.example',
+        port: 5432,
+        database: '100%',
+        tls: 'verify-full',
+        caFile: '/etc/a#.pem',
+      },
+    );
+    expect(parseDatabaseTarget('postgresql://%2Frun%2Fpg/app')).toMatchObject({ host: '/run/pg', database: 'app' });
+    expect(parseDatabaseTarget('rediss://cache.example/2')).toEqual({
       ...{ engine: 'redis', host: 'cache.example', port: 6379, database: '2', tls: 'verify-full' },
     });
-    expect(parseTarget('mongodb://db/app?tls=true&tlsCAFile=%2Fca.pem&authSource=other&replicaSet=rs0')).toEqual({
+    expect(
+      parseDatabaseTarget('mongodb://db/app?tls=true&tlsCAFile=%2Fca.pem&authSource=other&replicaSet=rs0'),
+    ).toEqual({
       ...{ engine: 'mongodb', host: 'db', port: 27017, database: 'app', tls: 'verify-full', caFile: '/ca.pem' },
       ...{ userDatabase: 'other', replicaSet: 'rs0' },
     });
-    expect(parseTarget('mysql://[::1]:3307/app?ssl-mode=verify_ca')).toMatchObject({ host: '::1', tls: 'verify-ca' });
+    expect(parseDatabaseTarget('mysql://[::1]:3307/app?ssl-mode=verify_ca')).toMatchObject({
+      host: '::1',
+      tls: 'verify-ca',
+    });
   });
 
   it.each([
@@ -49,7 +56,7 @@ describe('an address of a database', () => {
     'mongodb+srv://db/app',
     'mongodb://db/app?authMechanism=MONGODB-X509',
   ])('is refused when it is none: %s', async (text) => {
-    expect(await codeOf(() => parseTarget(text))).toBe('database-target-unknown');
+    expect(await codeOf(() => parseDatabaseTarget(text))).toBe('database-target-unknown');
   });
 
   it.each([
@@ -68,13 +75,13 @@ describe('an address of a database', () => {
     ['rediss://db?sslmode=require', 'require'],
     ['postgresql://db/app?channel_binding=prefer&application_name=x', 'prefer'],
   ])('keeps the encryption that it asks for: %s', (text, tls) => {
-    expect(parseTarget(text)).toMatchObject({ tls });
+    expect(parseDatabaseTarget(text)).toMatchObject({ tls });
   });
 
   it.each(['channel_binding=require', 'sslcert=job.pem', 'gssencmode=require'])(
     'is refused when it asks for protection that is not passed on: %s',
     async (asked) => {
-      expect(await codeOf(() => parseTarget(`postgresql://db/app?${asked}`))).toBe('database-target-unknown');
+      expect(await codeOf(() => parseDatabaseTarget(`postgresql://db/app?${asked}`))).toBe('database-target-unknown');
     },
   );
 
@@ -85,7 +92,7 @@ describe('an address of a database', () => {
   ])('is in parts where it is the connection of %o', (settings, details, tls) => {
     const place = { host: 'cache', port: 6380 };
     const target = { engine: 'redis', ...place, database: '', tls };
-    expect(parseConnection({ ...settings, connection_details: { ...place, ...details } })).toEqual(target);
+    expect(parseConnectionSettings({ ...settings, connection_details: { ...place, ...details } })).toEqual(target);
   });
 
   it.each([
@@ -93,7 +100,7 @@ describe('an address of a database', () => {
     [{ connection_details: { connection_url: 'sqlserver://{{username}}:{{password}}@db:1433' } }],
     [{}],
   ])('is not known where the connection is to another kind of database: %o', async (settings) => {
-    expect(await codeOf(() => parseConnection(settings))).toBe('database-target-unknown');
+    expect(await codeOf(() => parseConnectionSettings(settings))).toBe('database-target-unknown');
   });
 
   it.each([
@@ -105,18 +112,18 @@ describe('an address of a database', () => {
     ['nowhere/app?host=db1.example,db2.example&port=6000', '6000'],
   ])('has several hosts as libpq has them: %s', (text, port) => {
     for (const target of [
-      parseTarget(`postgresql://${text}`),
+      parseDatabaseTarget(`postgresql://${text}`),
       parseConnectionUrl(`postgresql://{{username}}:{{password}}@${text}`),
     ]) {
-      expect([target.host, portText(target), target.database]).toEqual(['db1.example,db2.example', port, 'app']);
-      expect(() => oneHost(target)).toThrow('several hosts');
+      expect([target.host, formatPortList(target), target.database]).toEqual(['db1.example,db2.example', port, 'app']);
+      expect(() => requireSingleHost(target)).toThrow('several hosts');
     }
   });
 
   it('says which of several hosts a program wants', () => {
     const [one, two] = ['postgresql://db1,[::1]:1/app?target_session_attrs=read-write', 'postgresql://db1/app'];
-    expect(parseTarget(one)).toMatchObject({ host: 'db1,::1', ports: [5432, 1], sessions: 'read-write' });
-    expect(oneHost(parseTarget(two))).not.toHaveProperty('sessions');
+    expect(parseDatabaseTarget(one)).toMatchObject({ host: 'db1,::1', ports: [5432, 1], sessions: 'read-write' });
+    expect(requireSingleHost(parseDatabaseTarget(two))).not.toHaveProperty('sessions');
   });
 
   it.each([
@@ -127,15 +134,15 @@ describe('an address of a database', () => {
     'jdbc:mysql:replication://db1.example,db2.example/app',
     'jdbc:mariadb:sequential://db1.example/app',
   ])('with several hosts that only other programs know is refused by name: %s', async (text) => {
-    for (const parse of [parseTarget, parseConnectionUrl]) {
+    for (const parse of [parseDatabaseTarget, parseConnectionUrl]) {
       expect(await codeOf(() => parse(text))).toBe('database-target-unknown');
       expect(() => parse(text)).toThrow('several hosts');
     }
   });
 
   it('that chooses among the hosts of one name is refused by that', () => {
-    expect(() => parseTarget('postgresql://db/app?targetServerType=primary')).toThrow('targetServerType');
-    expect(parseTarget('postgresql://db/app?targetServerType=any')).toMatchObject({ host: 'db' });
+    expect(() => parseDatabaseTarget('postgresql://db/app?targetServerType=primary')).toThrow('targetServerType');
+    expect(parseDatabaseTarget('postgresql://db/app?targetServerType=any')).toMatchObject({ host: 'db' });
   });
 
   it('is refused in the same way when it is the connection of the server', async () => {
@@ -160,13 +167,13 @@ describe('an address of a database', () => {
     [{ tls_ca: 'PEM', tls_skip_verify: true }, 'require'],
   ])("of Go's MySQL driver is encrypted as the server's plugin has it: %j", (settings, tls) => {
     const url = '{{username}}:{{password}}@tcp(db.example:3306)/';
-    expect(parseConnection({ connection_details: { connection_url: url, ...settings } })).toMatchObject({
+    expect(parseConnectionSettings({ connection_details: { connection_url: url, ...settings } })).toMatchObject({
       host: 'db.example',
       tls,
     });
-    expect(parseConnection({ connection_details: { connection_url: `${url}?tls=true`, ...settings } }).tls).toBe(
-      'verify-full',
-    );
+    expect(
+      parseConnectionSettings({ connection_details: { connection_url: `${url}?tls=true`, ...settings } }).tls,
+    ).toBe('verify-full');
   });
 });
 
@@ -179,12 +186,12 @@ it.each<[string, string, string]>([
   ['{"db":"shop","roles":["readWrite"]}', 'shop', 'shop'],
   ['not JSON', 'admin', 'admin'],
 ])('%s makes users in %s for %s', (statement, userDatabase, database) => {
-  expect(placeOfUsers(target, [statement])).toEqual({ ...target, userDatabase, database });
+  expect(withMongodbUserDatabase(target, [statement])).toEqual({ ...target, userDatabase, database });
 });
 
 it('goes by what somebody said, and is for MongoDB alone', () => {
   const said = { ...target, database: 'other', userDatabase: 'own' };
-  expect(placeOfUsers(said, ['{"db":"admin","roles":[{"role":"read","db":"shop"}]}'])).toEqual(said);
+  expect(withMongodbUserDatabase(said, ['{"db":"admin","roles":[{"role":"read","db":"shop"}]}'])).toEqual(said);
   const pg: DatabaseTarget = { ...target, engine: 'postgresql' };
-  expect(placeOfUsers(pg, ['CREATE ROLE x'])).toBe(pg);
+  expect(withMongodbUserDatabase(pg, ['CREATE ROLE x'])).toBe(pg);
 });

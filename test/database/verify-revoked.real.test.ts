@@ -1,9 +1,9 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import { countOthers, openOwnSession } from '../../src/database/verify-revoked.ts';
-import type { Credential } from '../../src/database/lease.ts';
+import { countOtherSessions, openSelfDisablingSession } from '../../src/database/verify-revoked.ts';
+import type { DatabaseCredential } from '../../src/database/lease.ts';
 import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
-import { databases } from '../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../src/database/drivers/open.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { sharedMariadb } from '../support/mariadb.ts';
 import { sharedPostgres } from '../support/postgres.ts';
@@ -22,11 +22,11 @@ describe.each([
     );
     const target: DatabaseTarget = { engine, host: '127.0.0.1', port, database: 'app', tls: 'disable' };
     const lease = { id: 'database/creds/r/x', ttl: 60, expires: 0, renewable: true };
-    const credential: Credential = { username: 'a@b', password: Secret.fromText('pw'), lease };
-    const program = await databases.open(target, 'a@b', credential.password);
+    const credential: DatabaseCredential = { username: 'a@b', password: Secret.fromText('pw'), lease };
+    const program = await databaseConnector.open(target, 'a@b', credential.password);
     await program.query('SELECT 1');
-    const ownSession = await openOwnSession(databases, target, credential);
-    expect(await countOthers(program, engine)).toBe(1);
+    const ownSession = await openSelfDisablingSession(databaseConnector, target, credential);
+    expect(await countOtherSessions(program, engine)).toBe(1);
     expect(await ownSession.closeLogin()).toBe(true);
     await expect(program.query('SELECT 1')).rejects.toThrow();
     expect(await server().canLogIn(user)).toBe(false);

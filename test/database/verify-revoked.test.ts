@@ -1,19 +1,19 @@
 import { expect, it } from 'vitest';
-import { openWitness } from '../../src/database/verify-revoked.ts';
-import type { Credential } from '../../src/database/lease.ts';
-import type { Databases } from '../../src/database/drivers/database.ts';
+import { openSessionMonitor } from '../../src/database/verify-revoked.ts';
+import type { DatabaseCredential } from '../../src/database/lease.ts';
+import type { DatabaseConnector } from '../../src/database/drivers/database.ts';
 import { type ErrorCode, QuorateError } from '../../src/core/errors.ts';
 import { Secret } from '../../src/core/secret.ts';
 
 const target = { engine: 'postgresql', host: 'db', port: 5432, database: 'app', tls: 'require' } as const;
-const credential: Credential = {
+const credential: DatabaseCredential = {
   username: 'u',
   password: Secret.fromText('p'),
   lease: { id: 'database/creds/r/x', ttl: 60, expires: 0, renewable: true },
 };
 
 /** A database that lets a witness in, then answers its session, and every later login, with these. */
-function answering(session: ErrorCode, login: ErrorCode): Databases {
+function answering(session: ErrorCode, login: ErrorCode): DatabaseConnector {
   let logins = 0;
   return {
     isTrusted: () => Promise.resolve(undefined),
@@ -32,6 +32,6 @@ it.each([
   ['database-timeout', 'database-denied', 'unknown', 'refused'],
   ['database-timeout', 'database-unreachable', 'unknown', 'unknown'],
 ] as const)('a session that ends with %s, and a login with %s', async (first, second, session, login) => {
-  const witness = await openWitness(answering(first, second), target, credential);
+  const witness = await openSessionMonitor(answering(first, second), target, credential);
   expect(await witness.ask()).toEqual({ session, login });
 });

@@ -3,10 +3,10 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { type FileKind, makeJobFolder } from '../../src/database/output/job-files.ts';
+import { type CredentialFileKind, createCredentialFolder } from '../../src/database/output/job-files.ts';
 import { jobEnvironment } from '../support/job-environment.ts';
-import { type Fields, variablesOf } from '../../src/database/output/fields.ts';
-import { defaultMapping, namedMapping } from '../../src/database/commands/options.ts';
+import { type CredentialFields, buildCredentialVariables } from '../../src/database/output/fields.ts';
+import { getDefaultVariableMapping, parseVariableMapping } from '../../src/database/commands/options.ts';
 import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import type { Program } from './programs.ts';
@@ -36,7 +36,7 @@ export async function connect(
   option: string,
   targets: readonly DatabaseTarget[],
 ): Promise<readonly (readonly Seen[])[]> {
-  const folders = await Promise.all(targets.map(() => makeJobFolder({})));
+  const folders = await Promise.all(targets.map(() => createCredentialFolder({})));
   try {
     const environments = await Promise.all(
       targets.map(async (target, index) => {
@@ -74,16 +74,16 @@ function seenIn(outcome: Outcome): Seen {
 
 async function variablesFor(
   option: string,
-  fields: Fields & { readonly target: DatabaseTarget },
-  folder: Awaited<ReturnType<typeof makeJobFolder>>,
+  fields: CredentialFields & { readonly target: DatabaseTarget },
+  folder: Awaited<ReturnType<typeof createCredentialFolder>>,
 ): Promise<ReadonlyMap<string, string>> {
   const [name, value = ''] = option.split(' ');
   if (name === '--file') {
-    await folder.write(value as FileKind, fields);
-    return folder.variables(value as FileKind, fields);
+    await folder.write(value as CredentialFileKind, fields);
+    return folder.variables(value as CredentialFileKind, fields);
   }
-  const mapping = name === '--preset' ? await namedMapping({ preset: [value] }) : undefined;
-  return variablesOf(fields, mapping ?? (await defaultMapping(fields.target)));
+  const mapping = name === '--preset' ? await parseVariableMapping({ preset: [value] }) : undefined;
+  return buildCredentialVariables(fields, mapping ?? (await getDefaultVariableMapping(fields.target)));
 }
 
 /** For each environment what became of each program. Where loading a driver takes longest, one process has all of them. */

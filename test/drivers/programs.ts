@@ -1,7 +1,7 @@
-import type { Engine } from '../../src/database/drivers/database.ts';
+import type { DatabaseEngine } from '../../src/database/drivers/database.ts';
 
 /** Those whose drivers want different words for the same. */
-export type SqlEngine = Extract<Engine, 'postgresql' | 'mysql'>;
+export type SqlEngine = Extract<DatabaseEngine, 'postgresql' | 'mysql'>;
 
 /** A program or driver, how `quorate db exec` starts it, and what connects in it. */
 export interface Program {

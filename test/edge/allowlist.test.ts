@@ -2,31 +2,33 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
-import { parseDocument, renderYaml } from '../../src/core/documents/document.ts';
-import { policiesOf } from '../../src/database/setup/policies.ts';
-import { setupSchema } from '../../src/database/setup/schema.ts';
-import { type Allowlist, buildAllowlist, isListed } from '../../src/edge/allowlist.ts';
-import { describeEdge, type Edge } from '../../src/edge/edge.ts';
-import { haproxyConfig } from '../../src/edge/haproxy.ts';
-import { nodePolicyText } from '../../src/wallet/setup/policies.ts';
+import { parseYamlDocument, renderYaml } from '../../src/core/documents/document.ts';
+import { buildDatabasePolicies } from '../../src/database/setup/policies.ts';
+import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
+import { type EdgePathAllowlist, buildAllowlist, matchesPathPatterns } from '../../src/edge/allowlist.ts';
+import { resolveEdgeTopology, type EdgeTopology } from '../../src/edge/edge.ts';
+import { renderHaproxyConfig } from '../../src/edge/haproxy.ts';
+import { renderNodePolicy } from '../../src/wallet/setup/policies.ts';
 import { setupOf } from '../support/broker.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 
-async function loadEdge(edge: object, cluster: object = {}, wallets: object = {}): Promise<Edge> {
+async function loadEdge(edge: object, cluster: object = {}, wallets: object = {}): Promise<EdgeTopology> {
   const file = join(await temporaryFolder(), 'quorate.yaml');
   const peers = [{ name: 'a', address: 'https://10.0.0.1:8200' }];
   const clusters = { prod: { peers, ...cluster }, other: { peers } };
   await writeFile(file, renderYaml({ clusters, wallets, edge: { prod: { clients: {}, ...edge } } }));
   const config = await loadConfig(file);
-  return describeEdge(config, 'prod', config.clusters['prod']!);
+  return resolveEdgeTopology(config, 'prod', config.clusters['prod']!);
 }
 
 /** Returns the paths of a policy that the frontend refuses for one of their capabilities. */
-function findBlocked({ anyMethod, getOnly }: Allowlist, policy: string): readonly string[] {
+function findBlocked({ anyMethod, getOnly }: EdgePathAllowlist, policy: string): readonly string[] {
   const rules = [...policy.matchAll(/path "([^"]+)" \{\s*capabilities = \[([^\]]*)\]/g)];
   expect(rules).not.toEqual([]);
   return rules.flatMap(([, path = '', capabilities = '']) =>
-    isListed(/create|update|delete/.test(capabilities) ? anyMethod : [...anyMethod, ...getOnly], path) ? [] : [path],
+    matchesPathPatterns(/create|update|delete/.test(capabilities) ? anyMethod : [...anyMethod, ...getOnly], path)
+      ? []
+      : [path],
   );
 }
 
@@ -34,7 +36,7 @@ describe("the clients frontend's allowlist", () => {
   it('has the paths that db setup grants to a job, except for the cleanup of idempotency keys', async () => {
     const allowlist = buildAllowlist(await loadEdge({ limits: { credentials: { paths: ['database/creds/read'] } } }));
     const text = renderYaml({ ...setupOf({ engine: 'postgresql' }, 5432), idempotency: true });
-    const policies = policiesOf(parseDocument(text, setupSchema, { file: 'setup.yaml' }));
+    const policies = buildDatabasePolicies(parseYamlDocument(text, databaseSetupSchema, { file: 'setup.yaml' }));
     const blocked = findBlocked(allowlist, `${policies['quorate-db-read']}${policies['quorate-db-read-login']}`);
     expect(blocked.filter((path) => !path.startsWith('quorate-db/metadata/'))).toEqual([]);
     expect(findBlocked(allowlist, policies['quorate-db-database-app-admin'] ?? '')).toContain('database/config/app');
@@ -47,8 +49,8 @@ describe("the clients frontend's allowlist", () => {
       south: { 'cluster': 'other', 'mount': 'south', 'signing-key': key },
     };
     const allowlist = buildAllowlist(await loadEdge({}, {}, { treasury: { threshold: 2, nodes } }));
-    expect(findBlocked(allowlist, nodePolicyText('mpc', 'treasury'))).toEqual([]);
-    expect(findBlocked(allowlist, nodePolicyText('south', 'treasury'))).toHaveLength(4);
+    expect(findBlocked(allowlist, renderNodePolicy('mpc', 'treasury'))).toEqual([]);
+    expect(findBlocked(allowlist, renderNodePolicy('south', 'treasury'))).toHaveLength(4);
   });
 
   it('allows and limits a path whose namespace comes in a header', async () => {
@@ -56,7 +58,7 @@ describe("the clients frontend's allowlist", () => {
     const edge = await loadEdge({ clients: { paths: ['team/kv/data/*', 'team/*'] } }, { auth, namespace: 'team' });
     const { anyMethod } = buildAllowlist(edge);
     const paths = ['team/auth/approle/login', 'auth/approle/login', 'kv/data/x', 'sys/unseal'];
-    expect(paths.map((path) => isListed(anyMethod, path))).toEqual([true, true, true, false]);
-    expect(haproxyConfig(edge)).toContain('acl logins path_beg /v1/auth/approle/login\n');
+    expect(paths.map((path) => matchesPathPatterns(anyMethod, path))).toEqual([true, true, true, false]);
+    expect(renderHaproxyConfig(edge)).toContain('acl logins path_beg /v1/auth/approle/login\n');
   });
 });

@@ -3,9 +3,9 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { REQUESTS_PER_NODE_MINUTE } from '../../src/edge/quotas.ts';
-import { greets } from '../../src/edge/reach.ts';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { probeTlsHandshake } from '../../src/edge/reach.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
 import { addressesIn } from '../support/audit.ts';
 import { callPeer, leaderIndex, sharedCluster, temporaryFolder } from '../support/cluster.ts';
@@ -26,7 +26,7 @@ describe('the frontend for programs, at layer 7', () => {
 
   beforeAll(async () => {
     folder = await temporaryFolder();
-    const { ca, peers } = await makeCertificates(['edge', 'proxy', 'app', 'other', 'third', 'fourth']);
+    const { ca, peers } = await generateClusterCertificates(['edge', 'proxy', 'app', 'other', 'third', 'fourth']);
     caFile = join(folder, 'ca.pem');
     await writeFile(caFile, ca);
     for (const { certificate, key } of peers) identities.push({ cert: certificate, key: key.exposeText() });
@@ -35,7 +35,7 @@ describe('the frontend for programs, at layer 7', () => {
     await writeFile(join(folder, 'proxy.pem'), `${proxy?.cert ?? ''}${proxy?.key ?? ''}`);
     await writeFile(join(folder, 'app.pem'), identities[2]?.cert ?? '');
     await writeFile(join(folder, 'app.key'), identities[2]?.key ?? '', { mode: 0o600 });
-    const [port = 0] = await freePorts(1);
+    const [port = 0] = await reserveFreePorts(1);
     address = `https://127.0.0.1:${port}`;
     const token = live().rootToken;
     await callPeer(live().cluster, (await leaderIndex(live().cluster)) ?? 0, 'POST', 'sys/auth/cert', {
@@ -76,8 +76,8 @@ describe('the frontend for programs, at layer 7', () => {
     await expect(asked).rejects.toThrow();
     const port = Number(new URL(address).port);
     const own = live().cluster.peers[0]?.port ?? 0;
-    expect(await greets('127.0.0.1', port, { asks: true })).toBe('closes');
-    expect(await greets('127.0.0.1', own, { asks: true })).toBe('greets');
+    expect(await probeTlsHandshake('127.0.0.1', port, { asks: true })).toBe('closes');
+    expect(await probeTlsHandshake('127.0.0.1', own, { asks: true })).toBe('greets');
     expect((await ask('GET', 'sys/health')).status).toBe(200);
   });
 

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { describeEdge, type Edge } from '../../src/edge/edge.ts';
-import { haproxyConfig } from '../../src/edge/haproxy.ts';
-import { listenerStanza } from '../../src/edge/listeners.ts';
-import { EXEMPT_PATHS, quotaWrites } from '../../src/edge/quotas.ts';
+import { resolveEdgeTopology, type EdgeTopology } from '../../src/edge/edge.ts';
+import { renderHaproxyConfig } from '../../src/edge/haproxy.ts';
+import { renderListenerStanza } from '../../src/edge/listeners.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../../src/edge/quotas.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
 
@@ -17,7 +17,7 @@ const SERVERS = { a: { address: '10.0.0.1' }, b: { address: 'b.example', port: 9
 async function edgeOf(
   given: Readonly<Record<string, unknown>> | undefined,
   peers: readonly object[] = PEERS,
-): Promise<Edge> {
+): Promise<EdgeTopology> {
   const file = join(await temporaryFolder(), 'quorate.yaml');
   const auth = { 'method': 'approle', 'role-id': 'x', 'secret-id-file': 'y' };
   const clusters = { prod: { peers, auth, namespace: 'team' } };
@@ -25,7 +25,7 @@ async function edgeOf(
   const config = await loadConfig(file);
   const cluster = config.clusters['prod'];
   if (cluster === undefined) throw new Error('the cluster is gone');
-  return describeEdge(config, 'prod', cluster);
+  return resolveEdgeTopology(config, 'prod', cluster);
 }
 
 describe('an edge', () => {
@@ -36,8 +36,8 @@ describe('an edge', () => {
       { peer: 'a', bind: ':8201', host: '10.0.0.1', port: 8210, ownPort: 8200 },
       { peer: 'b', bind: ':8202', host: '10.0.0.2', port: 8210, ownPort: 8200 },
     ]);
-    expect(listenerStanza(edge.frontends[0]!, edge)).toContain('proxy_protocol_authorized_addrs = "192.0.2.1"');
-    expect(quotaWrites(edge).map(({ data }) => data['path'])).toEqual([undefined, '', 'team/auth/approle']);
+    expect(renderListenerStanza(edge.frontends[0]!, edge)).toContain('proxy_protocol_authorized_addrs = "192.0.2.1"');
+    expect(buildQuotaWrites(edge).map(({ data }) => data['path'])).toEqual([undefined, '', 'team/auth/approle']);
   });
 
   it('has the frontends that the addresses of the peers name, before the servers that it describes', async () => {
@@ -46,9 +46,9 @@ describe('an edge', () => {
       [':8201', '10.0.0.1', 8210],
       [':8202', 'b.example', 9000],
     ]);
-    expect(listenerStanza(edge.frontends[1]!, edge)).toContain('address         = "0.0.0.0:9000"');
+    expect(renderListenerStanza(edge.frontends[1]!, edge)).toContain('address         = "0.0.0.0:9000"');
     // Each proxy has an address of its own.
-    expect(haproxyConfig(edge)).not.toContain('source ');
+    expect(renderHaproxyConfig(edge)).not.toContain('source ');
   });
 
   it('has frontends by their addresses where all are on one port, and then none for the leader', async () => {
@@ -58,13 +58,13 @@ describe('an edge', () => {
       undefined,
       ['a.example:8200', 'b.example:8200'],
     ]);
-    expect(haproxyConfig(edge)).not.toContain('backend leader');
+    expect(renderHaproxyConfig(edge)).not.toContain('backend leader');
   });
 
   it('counts an address by the nodes behind it, in the narrowest of its networks', async () => {
     const networks = [{ network: '10.1.2.0/24', nodes: 50 }, { network: '10.0.0.0/8' }];
     const edge = await edgeOf({ networks, limits: { credentials: { 'per-node': 3, 'paths': ['database/creds/*'] } } });
-    const rules = haproxyConfig(edge)
+    const rules = renderHaproxyConfig(edge)
       .split('\n')
       .filter((line) => line.includes('set-var'));
     expect(rules.map((line) => line.trim().replace('tcp-request connection set-var(sess.most) ', ''))).toEqual([
@@ -72,7 +72,7 @@ describe('an edge', () => {
       'int(30) if { src 10.0.0.0/8 }',
       'int(520) if { src 10.1.2.0/24 }',
     ]);
-    expect(quotaWrites(edge).at(-1)).toEqual({
+    expect(buildQuotaWrites(edge).at(-1)).toEqual({
       path: 'sys/quotas/rate-limit/quorate-credentials-database-creds',
       data: { path: 'database/creds/*', rate: 150, interval: '60s' },
     });
@@ -81,19 +81,19 @@ describe('an edge', () => {
   it('has a frontend at which TLS ends, where that is wanted, for what this cluster uses', async () => {
     const clients = { paths: ['kv/data/app/*'] };
     const edge = await edgeOf({ clients, limits: { logins: { paths: ['auth/approle'] } } });
-    const config = haproxyConfig(edge);
+    const config = renderHaproxyConfig(edge);
     expect(config).toContain('verify required');
     const allowed = config.split('\n').flatMap((line) => /^ {2}acl allowed (.*)$/.exec(line)?.[1] ?? []);
     expect(allowed).toEqual(expect.arrayContaining(['path_beg /v1/kv/data/app/', 'path_beg /v1/auth/approle/login']));
     expect(allowed.filter((rule) => /unseal|raw|rotate|policies/.test(rule))).toEqual([]);
-    expect(listenerStanza(edge.frontends[0]!, edge)).toContain('x_forwarded_for_reject_not_present    = true');
-    expect(haproxyConfig(await edgeOf({}))).not.toContain('mode http');
+    expect(renderListenerStanza(edge.frontends[0]!, edge)).toContain('x_forwarded_for_reject_not_present    = true');
+    expect(renderHaproxyConfig(await edgeOf({}))).not.toContain('mode http');
   });
 
   it('always sends all paths that are not to be counted', async () => {
-    const [first] = quotaWrites(await edgeOf({}));
-    expect(first?.data['rate_limit_exempt_paths']).toEqual(EXEMPT_PATHS);
-    expect(EXEMPT_PATHS).toEqual(expect.arrayContaining(['sys/health', 'sys/seal-status', 'sys/unseal']));
+    const [first] = buildQuotaWrites(await edgeOf({}));
+    expect(first?.data['rate_limit_exempt_paths']).toEqual(RATE_LIMIT_EXEMPT_PATHS);
+    expect(RATE_LIMIT_EXEMPT_PATHS).toEqual(expect.arrayContaining(['sys/health', 'sys/seal-status', 'sys/unseal']));
   });
 
   it.each([

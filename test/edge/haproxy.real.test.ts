@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { plan } from '../../src/ceremony/plan/schema.ts';
-import { parseDocument } from '../../src/core/documents/document.ts';
-import { quotaWrites } from '../../src/edge/quotas.ts';
+import { rootTokenPlanSchema } from '../../src/ceremony/plan/schema.ts';
+import { parseYamlDocument } from '../../src/core/documents/document.ts';
+import { buildQuotaWrites } from '../../src/edge/quotas.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
 import { addressesIn } from '../support/audit.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
@@ -108,7 +108,7 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     const logins = { name: 'logins', perNode: 1, paths: ['auth/approle'] } as const;
     // The addresses below are outside this network, and get its rate all the same: docs/edge.md says so.
     const networks = [{ network: '198.51.100.0/24', nodes: 3 }];
-    for (const { path, data } of quotaWrites({ ...edge.edge, networks, classes: [logins] })) {
+    for (const { path, data } of buildQuotaWrites({ ...edge.edge, networks, classes: [logins] })) {
       const written = await callFrom('127.0.0.5', leader(), 'POST', path, { token, body: data });
       expect([path, written.status]).toEqual([path, 204]);
     }
@@ -154,6 +154,8 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     expect(text).toContain('send-proxy-v2');
     expect(await readFile(join(edge.folder, 'made/listener-peer-1.hcl'), 'utf8')).toContain('allow_authorized');
     const quotas = await readFile(join(edge.folder, 'made/quotas.yaml'), 'utf8');
-    expect(parseDocument(quotas, plan, { file: 'quotas.yaml' })).toHaveLength(quotaWrites(edge.edge).length);
+    expect(parseYamlDocument(quotas, rootTokenPlanSchema, { file: 'quotas.yaml' })).toHaveLength(
+      buildQuotaWrites(edge.edge).length,
+    );
   });
 });

@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Untested } from '../../src/edge/check/report.ts';
+import type { UntestedAspect } from '../../src/edge/check/report.ts';
 import type { FindingJson } from '../../src/core/finding.ts';
-import { type Edge, endpoint, type PeerFrontend } from '../../src/edge/edge.ts';
-import { listenerStanza } from '../../src/edge/listeners.ts';
-import { EXEMPT_PATHS, quotaWrites } from '../../src/edge/quotas.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { type EdgeTopology, formatHostPort, type PeerFrontend } from '../../src/edge/edge.ts';
+import { renderListenerStanza } from '../../src/edge/listeners.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../../src/edge/quotas.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
 import { hideServers, type LiveEdge, prepareClientsFrontend, putEdgeBefore } from '../support/edge.ts';
 import { startHaproxy } from '../support/haproxy.ts';
@@ -58,13 +58,13 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
         'mutate' in rule ? rule.mutate(line, scene).map(([broken, outcome]) => ({ line, broken, outcome })) : [],
       );
 
-  async function renderListeners(frontend: PeerFrontend, described: Edge): Promise<string> {
-    const correct = listenerStanza(frontend, described);
+  async function renderListeners(frontend: PeerFrontend, described: EdgeTopology): Promise<string> {
+    const correct = renderListenerStanza(frontend, described);
     const stanzas = [correct];
     for (const one of LISTENER_RULES.flatMap((rule) => listCases(rule, correct))) {
       const isClients = one.line.section === 'listener clients';
       const correctPort = isClients ? frontend.clientsPort : frontend.port;
-      const [port = 0] = await freePorts(1);
+      const [port = 0] = await reserveFreePorts(1);
       const stanza = replaceLine(correct, one.line, one.broken).split(/^(?=listener )/m)[isClients ? 1 : 0] ?? '';
       stanzas.push(stanza.replace(`:${correctPort}"`, `:${port}"`).replace(`:${correctPort + 1}"`, `:${port + 1}"`));
       brokenListeners.push({ ...one, peer: frontend.peer, correctPort, port });
@@ -93,7 +93,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     const ended = await run(config, [...args, '--format', 'json'], variables);
     const error = errorCode(ended);
     if (error !== undefined) return { status: ended.status, outcomes: [{ error }] };
-    const { findings, untested } = JSON.parse(ended.stdout) as { findings: FindingJson[]; untested: Untested[] };
+    const { findings, untested } = JSON.parse(ended.stdout) as { findings: FindingJson[]; untested: UntestedAspect[] };
     const faults = findings.filter(({ level }) => level === 'fault').map(({ code }) => ({ fault: code }));
     return { status: ended.status, outcomes: [...faults, ...untested.map(({ code }) => ({ untested: code }))] };
   }
@@ -149,7 +149,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
       otherListener({ text }) {
         // A standby if possible: two standbys differ in nothing but their names.
         const other = edge.edge.frontends.find(({ peer }) => peer !== scene.active && !text.includes(`${peer} `));
-        return endpoint(other?.host ?? '', other?.port ?? 0);
+        return formatHostPort(other?.host ?? '', other?.port ?? 0);
       },
     };
     const settings = {
@@ -163,7 +163,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     await hideServers(edge);
     await administer('POST', 'sys/auth/approle', { type: 'approle' });
     await administer('POST', 'sys/mounts/database', { type: 'database' });
-    for (const { path, data } of quotaWrites(edge.edge)) await administer('POST', path, data);
+    for (const { path, data } of buildQuotaWrites(edge.edge)) await administer('POST', path, data);
   });
 
   it('passes the generated configuration, and lists only the aspects that it cannot test', async () => {
@@ -234,9 +234,11 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   });
 
   it('reports an exemption or another quota that lifts a limit', async () => {
-    await administer('POST', 'sys/quotas/config', { rate_limit_exempt_paths: [...EXEMPT_PATHS, 'auth/approle/login'] });
+    await administer('POST', 'sys/quotas/config', {
+      rate_limit_exempt_paths: [...RATE_LIMIT_EXEMPT_PATHS, 'auth/approle/login'],
+    });
     await expectOutcome(edge.config, { fault: 'rate-limit' }, 'logins are exempt');
-    await administer('POST', 'sys/quotas/config', { rate_limit_exempt_paths: EXEMPT_PATHS });
+    await administer('POST', 'sys/quotas/config', { rate_limit_exempt_paths: RATE_LIMIT_EXEMPT_PATHS });
     await administer('POST', 'sys/quotas/rate-limit/batch', { path: 'cubbyhole/', rate: 999_999 });
     const { stdout } = await run(edge.config, ['--format', 'json'], env);
     await administer('DELETE', 'sys/quotas/rate-limit/batch');
@@ -245,7 +247,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   });
 
   it('reports each missing quota, and each weakened field', async () => {
-    for (const { path, data } of quotaWrites(edge.edge)) {
+    for (const { path, data } of buildQuotaWrites(edge.edge)) {
       for (const [field, [value, outcome]] of Object.entries(QUOTA_MUTATIONS)) {
         if (!(field in data)) continue;
         await administer('POST', path, { ...data, [field]: value });

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { describeEdge, type Edge } from '../../src/edge/edge.ts';
-import { haproxyConfig } from '../../src/edge/haproxy.ts';
-import { listenerStanza } from '../../src/edge/listeners.ts';
-import { quotaWrites } from '../../src/edge/quotas.ts';
+import { resolveEdgeTopology, type EdgeTopology } from '../../src/edge/edge.ts';
+import { renderHaproxyConfig } from '../../src/edge/haproxy.ts';
+import { renderListenerStanza } from '../../src/edge/listeners.ts';
+import { buildQuotaWrites } from '../../src/edge/quotas.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { appliesTo, HAPROXY_RULES, LISTENER_RULES, parseLines, QUOTA_MUTATIONS } from './mutations.ts';
 
 /** An edge with every feature that adds lines. */
-async function describeFullEdge(): Promise<Edge> {
+async function describeFullEdge(): Promise<EdgeTopology> {
   const file = join(await temporaryFolder(), 'quorate.yaml');
   const peers = ['a', 'b'].map((name, index) => ({
     name,
@@ -28,13 +28,13 @@ async function describeFullEdge(): Promise<Edge> {
   };
   await writeFile(file, renderYaml({ clusters: { prod: { peers } }, edge: { prod: edge } }));
   const config = await loadConfig(file);
-  return describeEdge(config, 'prod', config.clusters['prod']!);
+  return resolveEdgeTopology(config, 'prod', config.clusters['prod']!);
 }
 
 describe('the mutations of the generated configuration', () => {
   it.each([
-    ['haproxy.cfg', HAPROXY_RULES, haproxyConfig],
-    ['the listeners', LISTENER_RULES, (edge: Edge) => listenerStanza(edge.frontends[0]!, edge)],
+    ['haproxy.cfg', HAPROXY_RULES, renderHaproxyConfig],
+    ['the listeners', LISTENER_RULES, (edge: EdgeTopology) => renderListenerStanza(edge.frontends[0]!, edge)],
   ])('have exactly one rule for each line of %s, and no unused rule', async (_, rules, render) => {
     const lines = parseLines(render(await describeFullEdge()));
     expect(lines.filter((line) => rules.filter((rule) => appliesTo(rule, line)).length !== 1)).toEqual([]);
@@ -42,7 +42,7 @@ describe('the mutations of the generated configuration', () => {
   });
 
   it('have no rule for a new line, or for a new option in a known line', async () => {
-    const config = haproxyConfig(await describeFullEdge())
+    const config = renderHaproxyConfig(await describeFullEdge())
       .replace('  mode tcp', '  mode tcp\n  retries 9')
       .replace('verify required ssl-min-ver', 'verify required ca-ignore-err all ssl-min-ver');
     const unknown = parseLines(config).filter((line) => !HAPROXY_RULES.some((rule) => appliesTo(rule, line)));
@@ -50,7 +50,7 @@ describe('the mutations of the generated configuration', () => {
   });
 
   it('cover each field of the quotas', async () => {
-    const fields = quotaWrites(await describeFullEdge()).flatMap(({ data }) => Object.keys(data));
+    const fields = buildQuotaWrites(await describeFullEdge()).flatMap(({ data }) => Object.keys(data));
     expect(new Set(fields)).toEqual(new Set(Object.keys(QUOTA_MUTATIONS)));
   });
 });

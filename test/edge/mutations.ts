@@ -1,4 +1,4 @@
-import type { Flavour } from '../../src/vault/flavour.ts';
+import type { ServerProduct } from '../../src/vault/flavour.ts';
 
 /*
  * For each line that `quorate deploy haproxy` generates: ways to break it with the expected report of `edge check`, or
@@ -10,7 +10,7 @@ export type Outcome = { readonly fault: string } | { readonly untested: string }
 
 /** The cluster under test. */
 export interface Scene {
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   readonly active: string;
   /** The address of another peer's listener than the one in a line. */
   readonly otherListener: (line: Line) => string;
@@ -266,7 +266,7 @@ export const HAPROXY_RULES: readonly Rule[] = [
   ),
 ];
 
-const decoderRule = (setting: string, readBy: Flavour): Rule =>
+const decoderRule = (setting: string, readBy: ServerProduct): Rule =>
   vary('listener clients', `${setting} = …`, (_, { flavour }) => (flavour === readBy ? [remove(CLIENTS)] : []));
 
 export const LISTENER_RULES: readonly Rule[] = [

@@ -5,11 +5,11 @@ import { createServer as createTls } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { describeEdge } from '../../src/edge/edge.ts';
-import { haproxyConfig } from '../../src/edge/haproxy.ts';
-import { greets } from '../../src/edge/reach.ts';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { resolveEdgeTopology } from '../../src/edge/edge.ts';
+import { renderHaproxyConfig } from '../../src/edge/haproxy.ts';
+import { probeTlsHandshake } from '../../src/edge/reach.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { atThisEnd } from '../support/at-end.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { startHaproxy, type TestHaproxy } from '../support/haproxy.ts';
@@ -27,9 +27,9 @@ describe('quorate edge refresh', () => {
 
   beforeAll(async () => {
     folder = await temporaryFolder();
-    const [port = 0, behind = 0, leader = 0] = await freePorts(3);
+    const [port = 0, behind = 0, leader = 0] = await reserveFreePorts(3);
     frontend = port;
-    const { peers } = await makeCertificates(['server']);
+    const { peers } = await generateClusterCertificates(['server']);
     const server = createTls({ cert: peers[0]?.certificate, key: peers[0]?.key.exposeText() });
     server.on('tlsClientError', () => undefined);
     server.listen(behind, '127.0.0.1');
@@ -51,7 +51,7 @@ describe('quorate edge refresh', () => {
     };
     await writeFile(inFolder('quorate.yaml'), renderYaml(config));
     const read = await loadConfig(inFolder('quorate.yaml'));
-    const text = haproxyConfig(describeEdge(read, 'prod', read.clusters['prod']!));
+    const text = renderHaproxyConfig(resolveEdgeTopology(read, 'prod', read.clusters['prod']!));
     haproxy = await startHaproxy(text.replaceAll(' send-proxy-v2', ''));
   });
 
@@ -63,7 +63,7 @@ describe('quorate edge refresh', () => {
   };
   const letIn = async () => {
     const all = [LISTED, ABROAD, OWN, OTHER];
-    const seen = await Promise.all(all.map((from) => greets('127.0.0.1', frontend, { from })));
+    const seen = await Promise.all(all.map((from) => probeTlsHandshake('127.0.0.1', frontend, { from })));
     return all.filter((_, index) => seen[index] === 'greets');
   };
 
@@ -73,7 +73,7 @@ describe('quorate edge refresh', () => {
     await writeFile(inFolder('countries.mmdb'), countryDatabase({ '127.2.0.0/16': 'XA', '127.4.0.0/16': 'XB' }));
     expect(await run()).toEqual({ status: 0, faults: [] });
     expect(await letIn()).toEqual([OWN, OTHER]);
-    expect(await greets('127.0.0.1', frontend, { from: '127.0.0.254' })).toBe('closes');
+    expect(await probeTlsHandshake('127.0.0.1', frontend, { from: '127.0.0.254' })).toBe('closes');
   });
 
   it('goes on with what a broken list said last, and names it', async () => {

@@ -1,12 +1,12 @@
 import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { callPeer, freshCluster, leaderIndex } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { PATHS } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import { dataOf } from '../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../src/vault/responses.ts';
 
 /** Shares of one generation, in hexadecimal. */
 export interface ShareList {
@@ -39,7 +39,7 @@ export class Judge {
   }
 
   static async open(seal?: string): Promise<Judge> {
-    const cluster = await freshCluster({ peers: 1, audit: false, ...defined({ seal }) });
+    const cluster = await freshCluster({ peers: 1, audit: false, ...omitUndefined({ seal }) });
     await cluster.kill(0);
     return new Judge(cluster, seal !== undefined);
   }
@@ -126,10 +126,10 @@ export class Judge {
       const reply = await put('init', { secret_shares: 1, secret_threshold: 1 });
       return reply.status === 200 && reply.body;
     });
-    const nonce = at(dataOf(started), 'nonce');
+    const nonce = at(unwrapResponseData(started), 'nonce');
     let last: unknown;
     for (const key of shares.slice(0, threshold)) last = (await put('update', { key, nonce })).body;
-    const complete = at(dataOf(last), 'complete') === true;
+    const complete = at(unwrapResponseData(last), 'complete') === true;
     if (!complete)
       await callPeer(this.#cluster, 0, 'DELETE', `${PATHS.rotateRecovery}/init`, { token, body: { nonce } });
     return complete;

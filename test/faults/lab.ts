@@ -2,11 +2,11 @@ import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { defined } from '../../src/core/defined.ts';
-import { fileNameOf } from '../../src/ceremony/script.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
+import { slugifyPersonName } from '../../src/ceremony/script.ts';
 import { renderRoster } from '../../src/ceremony/roster/roster.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { atThisEnd } from '../support/at-end.ts';
 import {
@@ -54,7 +54,7 @@ export interface LabOptions {
 
 /** People with keys, and one GnuPG home with all of them, as if everybody's cards were at one machine. */
 export interface Crew {
-  readonly people: readonly MadeUpCustodian[];
+  readonly people: readonly SimulatedCustodian[];
   readonly home: GnupgHome;
 }
 
@@ -106,7 +106,7 @@ export class Lab {
 
   /** Uninitialised: `start` goes on. */
   static async open({ peers, seal, restores = false }: LabOptions, crew: Crew): Promise<Lab> {
-    const cluster = await freshCluster({ peers, restores, ...defined({ seal }) });
+    const cluster = await freshCluster({ peers, restores, ...omitUndefined({ seal }) });
     const desk = await mkdtemp(join(await temporaryFolder(), 'desk-'));
     const holder: { lab?: Lab } = {};
     const watcher: Watcher = (request) => holder.lab?.watcher(request);
@@ -218,7 +218,7 @@ export class Lab {
       .map(({ name, pgpFile, fingerprint }) => ({ name, pgp: { file: pgpFile, fingerprint } }));
   }
 
-  get administrator(): MadeUpCustodian {
+  get administrator(): SimulatedCustodian {
     const last = this.crew.people.at(-1);
     if (last === undefined) throw new Error('there is no administrator');
     return last;
@@ -250,7 +250,7 @@ export class Lab {
     const shares = new Map<string, string>();
     if (last === undefined) return shares;
     for (const name of HOLDERS) {
-      const file = join(folder, last, `${fileNameOf(name)}.pgp`);
+      const file = join(folder, last, `${slugifyPersonName(name)}.pgp`);
       const text = await this.#decrypted(file);
       if (text !== undefined) shares.set(name, text);
     }

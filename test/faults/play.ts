@@ -1,4 +1,4 @@
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { WRITES } from '../support/torn-disk.ts';
 import { CALLS, type Cell, peersOf } from './cells.ts';
 import { Judge } from './judge.ts';
@@ -81,7 +81,7 @@ export function tearJobs(trials: number): readonly Job[] {
       last: true,
       torn,
       stale,
-      ...defined({ size }),
+      ...omitUndefined({ size }),
     })),
   );
 }
@@ -175,7 +175,7 @@ class Labs {
 
   async get(job: Job): Promise<{ readonly lab: Lab; readonly judge: Judge }> {
     const seal = job.cell.kind === 'rotate-recovery-key' ? await autoSeal('one') : undefined;
-    const options = { peers: job.peers, restores: job.cell.kind === 'restore-snapshot', ...defined({ seal }) };
+    const options = { peers: job.peers, restores: job.cell.kind === 'restore-snapshot', ...omitUndefined({ seal }) };
     const lab = this.#labs.get(keyOf(job)) ?? (await Lab.open(options, this.#crew));
     this.#labs.set(keyOf(job), lab);
     const judge = this.#judges.get(seal ?? '') ?? (await Judge.open(seal));

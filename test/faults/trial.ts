@@ -1,8 +1,8 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { isQuorateError } from '../../src/core/errors.ts';
-import { currentAttempt } from '../../src/ceremony/rotation/attempt.ts';
+import { getCurrentRotationAttempt } from '../../src/ceremony/rotation/attempt.ts';
 import { reseal, startOver, waitForAll } from '../support/cluster.ts';
 import { attemptOf, rootAccessors } from '../support/quorum.ts';
 import { underWay } from '../support/rotation.ts';
@@ -74,7 +74,7 @@ export async function play(
     request: strike.request,
     calls: strike.calls,
     commands,
-    ...defined({ by }),
+    ...omitUndefined({ by }),
     repairSeconds: failed === 0 ? 0 : (Date.now() - failed) / 1000,
     ...(detail === undefined ? {} : { detail: `${detail}\n${screens.join('\n--- then\n')}` }),
   });
@@ -195,7 +195,7 @@ async function liveBy(lab: Lab, record: string | undefined): Promise<string | un
 async function isUntouched(lab: Lab, kind: Kind, record: string | undefined): Promise<boolean> {
   if (['init', 'unseal', 'restart', 'restore-snapshot'].includes(kind)) return false;
   // From the last call on nobody leaves before they are told which shares are live.
-  if (record !== undefined && currentAttempt(await eventsOf(join(lab.desk, record)))?.lastCallSent === true)
+  if (record !== undefined && getCurrentRotationAttempt(await eventsOf(join(lab.desk, record)))?.lastCallSent === true)
     return false;
   if (await anySealed(lab)) return false;
   await lab.ready();

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { may, userOf } from '../../src/hsm/access.ts';
+import { hasFilePermission, findSystemUser } from '../../src/hsm/access.ts';
 
 const PASSWD = 'root:x:0:0:root:/root:/bin/sh\nopenbao:x:998:997::/:/bin/false\nopenbao2:x:1:1::/:/bin/false\n';
 const GROUP = 'root:x:0:\nsofthsm:x:110:other,openbao\nx:x:111:openbao2\n';
 
 it('finds a user with all its groups', () => {
-  expect(userOf('openbao', PASSWD, GROUP)).toEqual({ name: 'openbao', uid: 998, gids: [997, 110] });
-  expect(userOf('bao', PASSWD, GROUP)).toBeUndefined();
+  expect(findSystemUser('openbao', PASSWD, GROUP)).toEqual({ name: 'openbao', uid: 998, gids: [997, 110] });
+  expect(findSystemUser('bao', PASSWD, GROUP)).toBeUndefined();
 });
 
 it.each([
@@ -19,5 +19,5 @@ it.each([
   [0o077, 998, 110, false],
 ])('mode %i of %i:%i may be read: %s', (mode, uid, gid, expected) => {
   const user = { name: 'openbao', uid: 998, gids: [997, 110] };
-  expect(may('read', { mode, uid, gid }, user)).toBe(expected);
+  expect(hasFilePermission('read', { mode, uid, gid }, user)).toBe(expected);
 });

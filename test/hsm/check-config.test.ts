@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { checkConfig, overridingSettings, overridingVariables } from '../../src/hsm/check-config.ts';
-import { readServerConfig } from '../../src/hsm/server-config.ts';
-import { type SealStanza, sealStanza, type SealToken, type Server } from '../../src/hsm/stanza.ts';
-import { environmentSettings, readConfiguration } from '../../src/hsm/kms/configuration.ts';
+import { checkSealConfig, listKeyLabelOverrides, checkEnvironmentOverrides } from '../../src/hsm/check-config.ts';
+import { parseServerConfig } from '../../src/hsm/server-config.ts';
+import { type SealStanzaSpec, renderSealStanza, type SealTokenSpec, type ServerVariant } from '../../src/hsm/stanza.ts';
+import { readSealEnvironment, parseSealSettings } from '../../src/hsm/kms/configuration.ts';
 import { codeOf } from '../support/errors.ts';
 import { toFindingJson } from '../../src/core/finding.ts';
 
-const TOKEN: SealToken = {
+const TOKEN: SealTokenSpec = {
   ...{ lib: '/usr/lib/x.so', label: 'to"ken', serial: '01', keyLabel: 'seal', keyId: '0a', mechanism: 'aes-gcm' },
   pin: { kind: 'file', path: '/etc/pin' },
 };
@@ -17,22 +17,22 @@ plugin "kms" "quorate-kms" {
 }
 `;
 
-const settings = (values: ReadonlyMap<string, string>): ReturnType<typeof readConfiguration> =>
-  readConfiguration(values, { CREDENTIALS_DIRECTORY: '/run/c' }, true);
+const settings = (values: ReadonlyMap<string, string>): ReturnType<typeof parseSealSettings> =>
+  parseSealSettings(values, { CREDENTIALS_DIRECTORY: '/run/c' }, true);
 
-const config = (text: string): ReturnType<typeof readServerConfig> => readServerConfig([{ name: 'bao.hcl', text }]);
+const config = (text: string): ReturnType<typeof parseServerConfig> => parseServerConfig([{ name: 'bao.hcl', text }]);
 
 const KNOWN = { CREDENTIALS_DIRECTORY: '/run/c' };
 
 /** What is not well, in order, in this environment of the server; `unknown` is any. */
 function faults(
   text: string,
-  server: Server = 'openbao',
+  server: ServerVariant = 'openbao',
   env: Readonly<Record<string, string>> | 'unknown' = KNOWN,
 ): string[] {
   const isEnvironmentKnown = env !== 'unknown';
   const known = isEnvironmentKnown ? env : KNOWN;
-  return checkConfig(config(text), server, known, { isEnvironmentKnown })
+  return checkSealConfig(config(text), server, known, { isEnvironmentKnown })
     .findings.map(toFindingJson)
     .filter(({ level }) => level !== 'ok')
     .map(({ level, text: said }) => `${level}: ${said}`);
@@ -40,7 +40,7 @@ function faults(
 
 describe('a stanza that is written', () => {
   it('is one that the plugin takes, with what was ordered in it', () => {
-    const lines = sealStanza({ server: 'openbao', tokens: [TOKEN], threshold: 1 });
+    const lines = renderSealStanza({ server: 'openbao', tokens: [TOKEN], threshold: 1 });
     expect(faults(PLUGIN + lines.join('\n'))).toEqual([]);
     const [seal] = config(lines.join('\n')).seals;
     expect(settings(seal?.settings ?? new Map())).toMatchObject({
@@ -64,7 +64,7 @@ describe('a stanza that is written', () => {
       label,
       pin: { kind: 'credential', name: `pin-${label}` } as const,
     }));
-    const lines = sealStanza({ server: 'openbao', tokens, threshold: 2 });
+    const lines = renderSealStanza({ server: 'openbao', tokens, threshold: 2 });
     expect(faults(PLUGIN + lines.join('\n'))).toEqual([]);
     const read = settings(config(lines.join('\n')).seals[0]?.settings ?? new Map());
     expect(read).toMatchObject({ threshold: 2, encryptMin: 3 });
@@ -74,15 +74,19 @@ describe('a stanza that is written', () => {
   });
 
   it("is the servers' own before OpenBao 2.7 and in Vault, and never has what they do not know", async () => {
-    const lines = sealStanza({ server: 'vault', tokens: [{ ...TOKEN, pin: { kind: 'environment' } }], threshold: 1 });
+    const lines = renderSealStanza({
+      server: 'vault',
+      tokens: [{ ...TOKEN, pin: { kind: 'environment' } }],
+      threshold: 1,
+    });
     expect(faults(lines.join('\n'), 'vault')).toEqual([]);
     expect(lines.join('\n')).toContain('mechanism   = "0x1087"');
-    const wrong: SealStanza[] = [
+    const wrong: SealStanzaSpec[] = [
       { server: 'vault', tokens: [TOKEN], threshold: 1 },
       { server: 'openbao-2.6', tokens: [TOKEN, TOKEN], threshold: 1 },
       { server: 'openbao', tokens: [{ ...TOKEN, label: '${x}' }], threshold: 1 },
     ];
-    for (const one of wrong) expect(await codeOf(() => sealStanza(one))).toBe('usage');
+    for (const one of wrong) expect(await codeOf(() => renderSealStanza(one))).toBe('usage');
   });
 });
 
@@ -120,7 +124,7 @@ describe('the check of a configuration', () => {
     expect(faults(PLUGIN + SEAL)).toEqual([]);
   });
 
-  it.each<[string, string, Server, string[]]>([
+  it.each<[string, string, ServerVariant, string[]]>([
     ['no seal', '', 'openbao', ['fault: there is no seal stanza, so the server would use Shamir shares']],
     ['another seal', 'seal "transit" {}', 'openbao', []],
     ['no plugin', SEAL, 'openbao', ['fault: there is no plugin "kms" "quorate-kms" stanza for the seal (bao.hcl:1)']],
@@ -228,11 +232,11 @@ describe('the check of a configuration', () => {
   it('names what goes before the stanza, or before its key_label', () => {
     const [seal] = config(SEAL.replace('lib', 'token2_key_id = "01"\n  token1_key_label = "k1"\n  lib')).seals;
     if (seal === undefined) throw new Error('there is no seal');
-    const given = environmentSettings({ BAO_HSM_KEY_LABEL: 'old', BAO_HSM_LIB: '/x.so', BAO_HSM_SERIAL: '' });
-    expect(overridingSettings(seal, given)).toEqual([
+    const given = readSealEnvironment({ BAO_HSM_KEY_LABEL: 'old', BAO_HSM_LIB: '/x.so', BAO_HSM_SERIAL: '' });
+    expect(listKeyLabelOverrides(seal, given)).toEqual([
       ...['token2_key_id', 'token1_key_label', "BAO_HSM_KEY_LABEL (in the server's environment)"],
     ]);
-    expect(overridingVariables(seal, given).map(({ message }) => message)).toEqual([
+    expect(checkEnvironmentOverrides(seal, given).map(({ message }) => message)).toEqual([
       'BAO_HSM_KEY_LABEL overrides key_label in the stanza (bao.hcl:1)',
     ]);
   });
@@ -282,7 +286,7 @@ describe('the check of a configuration', () => {
       'fault: priority is missing or not a number (bao.hcl:2)',
       'fault: two seals are named "a" (bao.hcl:2, bao.hcl:9)',
     ]);
-    const { found } = checkConfig(config(`enable_multiseal = true\n${both}`), 'vault', {
+    const { found } = checkSealConfig(config(`enable_multiseal = true\n${both}`), 'vault', {
       VAULT_HSM_LIB_south: '/y.so',
     });
     expect(found.map(({ seal }) => seal.settings.get('lib'))).toEqual(['/x.so', '/y.so']);
@@ -290,7 +294,7 @@ describe('the check of a configuration', () => {
 
   it('advises no PIN file to a server that reads none', () => {
     const text = 'seal "pkcs11" {\n lib = "/x.so"\n slot = "0"\n key_label = "k"\n pin = "1234"\n}';
-    const { findings } = checkConfig(config(text), 'vault', KNOWN);
+    const { findings } = checkSealConfig(config(text), 'vault', KNOWN);
     expect(findings[0]?.fix).toContain('VAULT_HSM_PIN');
     expect(findings[0]?.fix).not.toContain('pin_file');
   });

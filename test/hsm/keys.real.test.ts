@@ -3,12 +3,12 @@ import { createDecipheriv } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { findKey, keysOf } from '../../src/hsm/seal-keys.ts';
-import { generateKey, generateTriedKey } from '../../src/hsm/keygen.ts';
-import { tryKey } from '../../src/hsm/trial.ts';
-import { openRemote, type RemoteLibrary } from '../../src/hsm/pkcs11/remote.ts';
-import type { Token } from '../../src/hsm/pkcs11/token.ts';
-import type { RemoteSession } from '../../src/hsm/pkcs11/wire.ts';
+import { findHsmKey, listHsmKeys } from '../../src/hsm/seal-keys.ts';
+import { generateSealKey, generateAndTestSealKey } from '../../src/hsm/keygen.ts';
+import { testSealKey } from '../../src/hsm/trial.ts';
+import { openIsolatedPkcs11Library, type IsolatedPkcs11Library } from '../../src/hsm/pkcs11/remote.ts';
+import type { HsmToken } from '../../src/hsm/pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from '../../src/hsm/pkcs11/wire.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { codeOf } from '../support/errors.ts';
 import { type Manner, otherToken } from '../support/pkcs11-stub.ts';
@@ -17,14 +17,14 @@ import { SOFTHSM_MODULE, type SoftHsm, softHsm, type SoftToken } from '../suppor
 const signal = new AbortController().signal;
 let hsm: SoftHsm;
 let token: SoftToken;
-let plain: RemoteLibrary;
+let plain: IsolatedPkcs11Library;
 let shim: Awaited<ReturnType<typeof otherToken>>;
 
 beforeAll(async () => {
   hsm = await softHsm();
   token = await hsm.addToken('seal');
   shim = await otherToken();
-  plain = await openRemote(SOFTHSM_MODULE, { env: hsm.env, signal });
+  plain = await openIsolatedPkcs11Library(SOFTHSM_MODULE, { env: hsm.env, signal });
   return () => {
     plain.close();
   };
@@ -33,10 +33,12 @@ beforeAll(async () => {
 /** A session that is logged in, on SoftHSM or on SoftHSM with the manner of another token. */
 async function on<T>(
   manner: Manner | undefined,
-  use: (session: RemoteSession, library: RemoteLibrary, token: Token) => Promise<T>,
+  use: (session: IsolatedPkcs11Session, library: IsolatedPkcs11Library, token: HsmToken) => Promise<T>,
 ): Promise<T> {
   const library =
-    manner === undefined ? plain : await openRemote(shim.path, { env: { ...hsm.env, ...shim.env(manner) }, signal });
+    manner === undefined
+      ? plain
+      : await openIsolatedPkcs11Library(shim.path, { env: { ...hsm.env, ...shim.env(manner) }, signal });
   try {
     const found = await library.findToken({ label: 'seal' });
     return await library.withSession(found, { write: true }, async (session) => {
@@ -54,16 +56,16 @@ const login = (): string[] => ['--token-label', 'seal', '--login', '--pin', toke
 describe('keygen', () => {
   it('makes what pkcs11-tool sees with the same attributes, under a name that nothing else has', async () => {
     await on(undefined, async (session) => {
-      const made = await generateKey(session, { type: 'aes', bits: 256, label: 'aes-1', id: 'a1' });
+      const made = await generateSealKey(session, { type: 'aes', bits: 256, label: 'aes-1', id: 'a1' });
       expect(made).toMatchObject({ label: 'aes-1', id: 'a1', type: 'AES-256', mechanisms: ['aes-gcm'], faults: [] });
-      await generateKey(session, { type: 'rsa', bits: 2048, label: 'rsa-1', id: 'b1' });
+      await generateSealKey(session, { type: 'rsa', bits: 2048, label: 'rsa-1', id: 'b1' });
       for (const again of [
         { label: 'aes-1' },
         { label: 'new', id: 'a1' },
         { label: 'rsa-1' },
         { label: 'y', id: 'b1' },
       ]) {
-        expect(await codeOf(generateKey(session, { type: 'aes', bits: 256, ...again }))).toBe('hsm-key-exists');
+        expect(await codeOf(generateSealKey(session, { type: 'aes', bits: 256, ...again }))).toBe('hsm-key-exists');
       }
     });
     const seen = await hsm.tool(...login(), '--list-objects');
@@ -83,10 +85,10 @@ describe('keygen', () => {
 
   it('destroys again what a token made otherwise than ordered', async () => {
     await on('extractable', async (session) => {
-      expect(await codeOf(generateKey(session, { type: 'aes', bits: 256, label: 'loose' }))).toBe('hsm-key-unfit');
+      expect(await codeOf(generateSealKey(session, { type: 'aes', bits: 256, label: 'loose' }))).toBe('hsm-key-unfit');
     });
     await on(undefined, async (session) => {
-      expect(await codeOf(findKey(session, { label: 'loose' }))).toBe('hsm-key-missing');
+      expect(await codeOf(findHsmKey(session, { label: 'loose' }))).toBe('hsm-key-missing');
     });
   });
 });
@@ -97,21 +99,21 @@ describe('keygen on other tokens', () => {
 
   it('makes no key that a seal could not use there', async () => {
     await on('no-gcm', async (session, library, found) => {
-      const code = codeOf(generateTriedKey(library, session, found, { ...aes, label: 'idle' }));
+      const code = codeOf(generateAndTestSealKey(library, session, found, { ...aes, label: 'idle' }));
       expect(await code).toBe('hsm-mechanism-missing');
-      expect(await codeOf(findKey(session, { label: 'idle' }))).toBe('hsm-key-missing');
+      expect(await codeOf(findHsmKey(session, { label: 'idle' }))).toBe('hsm-key-missing');
     });
   });
 
   it('does without what a token refuses to be told, and takes no key for a copy that it just made', async () => {
     await on('positive', async (session, library, found) => {
-      const made = await generateTriedKey(library, session, found, { ...rsa, label: 'positive' });
+      const made = await generateAndTestSealKey(library, session, found, { ...rsa, label: 'positive' });
       // SoftHSM does no other.
       expect(made).toMatchObject({ key: { mechanisms: ['rsa-oaep'] }, oaepHash: 'sha1' });
       for (const half of [made.key.key, made.key.publicKey]) if (half !== undefined) await session.destroyKey(half);
     });
     await on('forgetful', async (session, library, found) => {
-      const { key } = await generateTriedKey(library, session, found, { ...aes, label: 'forgotten' });
+      const { key } = await generateAndTestSealKey(library, session, found, { ...aes, label: 'forgotten' });
       expect(key.faults).toEqual([]);
       await session.destroyKey(key.key);
     });
@@ -128,8 +130,8 @@ describe('the search for a key', () => {
           return Reflect.get(target, name, receiver) as unknown;
         },
       });
-      await findKey(watched, { label: 'aes-1' });
-      await findKey(watched, { id: 'b1' });
+      await findHsmKey(watched, { label: 'aes-1' });
+      await findHsmKey(watched, { id: 'b1' });
       expect(asked).toEqual(['findKeys', 'findKeys']);
     });
   });
@@ -142,47 +144,49 @@ describe('the trial of a key', () => {
     // As the documentation of OpenBao makes its key: not called sensitive, and never to be read out.
     await hsm.addKey(token, 'AES:32', 'plain', 'c3');
     await on(undefined, async (session, library) => {
-      const result = await tryKey(library, session, await findKey(session, { label: 'tool' }), options);
+      const result = await testSealKey(library, session, await findHsmKey(session, { label: 'tool' }), options);
       expect(result).toMatchObject({ mechanism: 'CKM_AES_GCM', rounds: 3 });
       expect(result.refused).toEqual(['ciphertext', 'tag', 'IV', 'additional data']);
       expect(result.encrypt.median).toBeGreaterThan(0);
-      expect(await codeOf(tryKey(library, session, await findKey(session, { id: 'c2' }), options))).toBe(
+      expect(await codeOf(testSealKey(library, session, await findHsmKey(session, { id: 'c2' }), options))).toBe(
         'hsm-key-unfit',
       );
-      await tryKey(library, session, await findKey(session, { label: 'plain' }), options);
+      await testSealKey(library, session, await findHsmKey(session, { label: 'plain' }), options);
     });
   });
 
   it.each(['own-iv', 'strict-iv'] as const)('uses the IV of a token that chooses it (%s)', async (manner) => {
     await on(manner, async (session, library) => {
-      const key = await findKey(session, { label: 'aes-1' });
+      const key = await findHsmKey(session, { label: 'aes-1' });
       expect((await session.encryptGcm(key.key, Uint8Array.of(1))).iv[0]).toBe(0xee);
-      expect(await tryKey(library, session, key, options)).toMatchObject({ rounds: 3 });
+      expect(await testSealKey(library, session, key, options)).toMatchObject({ rounds: 3 });
     });
   });
 
   it('goes on where a decryption that was refused stays active', async () => {
     await on('stuck', async (session, library) => {
-      expect(await tryKey(library, session, await findKey(session, { label: 'aes-1' }), options)).toMatchObject({
-        refused: ['ciphertext', 'tag', 'IV', 'additional data'],
-      });
+      expect(await testSealKey(library, session, await findHsmKey(session, { label: 'aes-1' }), options)).toMatchObject(
+        {
+          refused: ['ciphertext', 'tag', 'IV', 'additional data'],
+        },
+      );
     });
   });
 
   it('finds the IV that a token appends to the ciphertext', async () => {
     await on('appended-iv', async (session, library) => {
-      const key = await findKey(session, { label: 'aes-1' });
+      const key = await findHsmKey(session, { label: 'aes-1' });
       const { iv, ciphertext } = await session.encryptGcm(key.key, Uint8Array.of(1));
       expect([iv.length, ciphertext.length]).toEqual([16, 17]);
-      expect(await tryKey(library, session, key, options)).toMatchObject({ rounds: 3 });
+      expect(await testSealKey(library, session, key, options)).toMatchObject({ rounds: 3 });
     });
   });
 
   it('encrypts with a public key whose token only decrypts', async () => {
     await on('decrypts-only', async (session, library) => {
-      const pair = await findKey(session, { label: 'rsa-1' });
-      expect(await tryKey(library, session, pair, options)).toMatchObject({ rounds: 3 });
-      await expect(tryKey(library, session, pair, { ...options, oaepHash: 'sha256' })).rejects.toMatchObject({
+      const pair = await findHsmKey(session, { label: 'rsa-1' });
+      expect(await testSealKey(library, session, pair, options)).toMatchObject({ rounds: 3 });
+      await expect(testSealKey(library, session, pair, { ...options, oaepHash: 'sha256' })).rejects.toMatchObject({
         code: 'hsm-mechanism-missing',
         hint: expect.stringContaining('rsa_oaep_hash = "sha1"') as string,
       });
@@ -199,8 +203,8 @@ describe('the trial of a key', () => {
   it('makes what others can decrypt: OpenSSL with the same AES key, pkcs11-tool with the RSA key', async () => {
     const text = new TextEncoder().encode('what the server keeps');
     const [gcm, oaep] = await on(undefined, async (session) => {
-      const open = await findKey(session, { label: 'open' });
-      const { publicKey } = await findKey(session, { label: 'rsa-1' });
+      const open = await findHsmKey(session, { label: 'open' });
+      const { publicKey } = await findHsmKey(session, { label: 'rsa-1' });
       if (publicKey === undefined) throw new Error('there is no public key');
       return [await session.encryptGcm(open.key, text), await session.encryptOaep(publicKey, text, 'sha1')] as const;
     });
@@ -221,8 +225,8 @@ describe('the trial of a key', () => {
 
 it('names the keys that are there when the one that is meant is not', async () => {
   await on(undefined, async (session) => {
-    expect((await keysOf(session)).map(({ label }) => label)).toEqual(['aes-1', 'open', 'plain', 'rsa-1', 'tool']);
-    await expect(findKey(session, { label: 'none' })).rejects.toMatchObject({ hint: /"aes-1", "open"/ });
-    expect(await codeOf(findKey(session, {}))).toBe('hsm-key-ambiguous');
+    expect((await listHsmKeys(session)).map(({ label }) => label)).toEqual(['aes-1', 'open', 'plain', 'rsa-1', 'tool']);
+    await expect(findHsmKey(session, { label: 'none' })).rejects.toMatchObject({ hint: /"aes-1", "open"/ });
+    expect(await codeOf(findHsmKey(session, {}))).toBe('hsm-key-ambiguous');
   });
 });

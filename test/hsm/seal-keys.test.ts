@@ -1,14 +1,17 @@
 import { expect, it } from 'vitest';
-import { judgeKeys } from '../../src/hsm/seal-keys.ts';
-import type { KeyFlag, KeyInfo } from '../../src/hsm/pkcs11/keys.ts';
+import { evaluateHsmKeys } from '../../src/hsm/seal-keys.ts';
+import type { Pkcs11KeyFlag, Pkcs11KeyInfo } from '../../src/hsm/pkcs11/keys.ts';
 
-const GOOD: Readonly<Record<KeyFlag, boolean>> = {
+const GOOD: Readonly<Record<Pkcs11KeyFlag, boolean>> = {
   ...{ token: true, private: true, sensitive: true, alwaysSensitive: true, extractable: false, neverExtractable: true },
   ...{ local: true, modifiable: true, encrypt: true, decrypt: true },
   ...{ sign: false, verify: false, wrap: false, unwrap: false, derive: false },
 };
 
-function key(flags: Partial<Record<KeyFlag, boolean | undefined>> = {}, more: Partial<KeyInfo> = {}): KeyInfo {
+function key(
+  flags: Partial<Record<Pkcs11KeyFlag, boolean | undefined>> = {},
+  more: Partial<Pkcs11KeyInfo> = {},
+): Pkcs11KeyInfo {
   return {
     ...{ handle: Buffer.alloc(8), class: 'secret', type: 'AES', label: 'k', id: Uint8Array.of(1), bits: 256 },
     ...more,
@@ -17,7 +20,7 @@ function key(flags: Partial<Record<KeyFlag, boolean | undefined>> = {}, more: Pa
 }
 
 const judged = (...args: Parameters<typeof key>): { fit: number; faults: string[] } => {
-  const [one] = judgeKeys([key(...args)]);
+  const [one] = evaluateHsmKeys([key(...args)]);
   return {
     fit: one?.mechanisms.length ?? -1,
     faults: (one?.faults ?? []).map(({ severity, text }) => `${severity}: ${text}`),
@@ -28,7 +31,7 @@ it('finds nothing wrong with a key as keygen makes it', () => {
   expect(judged()).toEqual({ fit: 1, faults: [] });
 });
 
-it.each<[Partial<Record<KeyFlag, boolean | undefined>>, string]>([
+it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
   [{ extractable: true }, 'unfit: the key can be extracted'],
   [{ extractable: undefined }, 'unfit: the token does not report whether it is extractable'],
   [{ sensitive: false }, 'unfit: its value is not protected'],
@@ -38,7 +41,7 @@ it.each<[Partial<Record<KeyFlag, boolean | undefined>>, string]>([
   expect(judged(flags)).toEqual({ fit: 0, faults: [fault] });
 });
 
-it.each<[Partial<Record<KeyFlag, boolean | undefined>>, string]>([
+it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
   [{ alwaysSensitive: false }, 'warning: its value was unprotected before: copies may exist'],
   [{ neverExtractable: false }, 'warning: it was extractable before: copies may exist'],
   [
@@ -54,20 +57,20 @@ it.each<[Partial<Record<KeyFlag, boolean | undefined>>, string]>([
 
 it('believes a token that was seen to keep a value, whatever it calls it', () => {
   const plain = key({ sensitive: false, alwaysSensitive: false });
-  expect(judgeKeys([plain])[0]?.mechanisms).toEqual([]);
-  expect(judgeKeys([plain], new Set([plain]))[0]).toMatchObject({ mechanisms: ['aes-gcm'], faults: [] });
+  expect(evaluateHsmKeys([plain])[0]?.mechanisms).toEqual([]);
+  expect(evaluateHsmKeys([plain], new Set([plain]))[0]).toMatchObject({ mechanisms: ['aes-gcm'], faults: [] });
 });
 
 it('judges an RSA pair as one, and a public key alone as unfit', () => {
   const priv = key({ encrypt: undefined }, { class: 'private', type: 'RSA', bits: 3072 });
   const pub = key({ decrypt: undefined, sensitive: undefined }, { class: 'public', type: 'RSA', bits: 3072 });
-  const [pair, ...others] = judgeKeys([pub, priv]);
+  const [pair, ...others] = evaluateHsmKeys([pub, priv]);
   expect(others).toEqual([]);
   expect(pair).toMatchObject({ type: 'RSA-3072', mechanisms: ['rsa-oaep'], faults: [] });
   const stranger = { ...pub, id: Uint8Array.of(2) };
-  expect(judgeKeys([priv, stranger]).map(({ mechanisms }) => mechanisms)).toEqual([['rsa-oaep'], []]);
+  expect(evaluateHsmKeys([priv, stranger]).map(({ mechanisms }) => mechanisms)).toEqual([['rsa-oaep'], []]);
   expect(
-    judgeKeys([
+    evaluateHsmKeys([
       { ...priv, bits: 1024 },
       { ...pub, bits: 1024 },
     ])[0]?.mechanisms,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { writeBlob } from '../../src/hsm/kms/messages.ts';
+import { encodeBlobInfo } from '../../src/hsm/kms/messages.ts';
 import { readStoredSeal } from '../../src/hsm/stored-seal.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { writeRaftDisk } from '../support/raft-disk.ts';
@@ -11,7 +11,7 @@ const blob = { ciphertext: bytes, iv: bytes, keyId: 'one', wrappedKey: bytes };
 it('reads what a server has stored under its seal, and by which', async () => {
   const folder = await temporaryFolder();
   expect(await readStoredSeal(folder)).toBeUndefined();
-  const root: [string, Uint8Array] = ['core/hsm/barrier-unseal-keys', writeBlob(blob)];
+  const root: [string, Uint8Array] = ['core/hsm/barrier-unseal-keys', encodeBlobInfo(blob)];
   writeRaftDisk(folder, [config('{"type":"quorate-kms"}'), root]);
   expect(await readStoredSeal(folder)).toMatchObject({ type: 'quorate-kms', blobs: [{ keyId: 'one' }] });
   writeRaftDisk(folder, [config('{"type":"pkcs11"}'), root]);

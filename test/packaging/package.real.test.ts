@@ -10,8 +10,8 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { HEAD, TAIL } from '../../bin/start.ts';
 import { version } from '../../src/core/build.ts';
-import { KmsPlugin } from '../../src/hsm/kms/client.ts';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
+import { KmsPluginClient } from '../../src/hsm/kms/client.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
 import { listen, type Play, SEAL_STATUS } from '../support/listener.ts';
 import { runProgram } from '../wallet/library/run-program.ts';
 
@@ -82,7 +82,7 @@ describe('the installed package', () => {
   }
 
   it('trusts the authorities that it is told to, and the machine’s and Node’s own only where none is named', async () => {
-    const [ours, other] = await Promise.all([makeCertificates(['a']), makeCertificates(['b'])]);
+    const [ours, other] = await Promise.all([generateClusterCertificates(['a']), generateClusterCertificates(['b'])]);
     const [ca, otherCa] = [join(folder, 'ca.pem'), join(folder, 'other.pem')];
     await Promise.all([writeFile(ca, ours.ca), writeFile(otherCa, other.ca)]);
     const own = ours.peers[0]!;
@@ -337,7 +337,7 @@ describe('the installed package', () => {
         env: { ...process.env, QUORATE_NODE: process.execPath },
       });
       const { path, sha256 } = JSON.parse(stdout) as { path: string; sha256: string };
-      const plugin = await KmsPlugin.launch({ command: path, sha256, env: process.env });
+      const plugin = await KmsPluginClient.launch({ command: path, sha256, env: process.env });
       expect(await plugin.stop()).toBe(true);
     }
   });

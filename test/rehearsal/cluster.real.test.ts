@@ -2,7 +2,7 @@ import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
-import { startCluster } from '../../src/rehearsal/cluster.ts';
+import { startThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { FLAVOUR, serverBinary } from '../support/server.ts';
 import {
   callPeer,
@@ -126,7 +126,12 @@ describe('starting a temporary cluster', () => {
 
   it('says what the log of a server says that does not start, and leaves nothing', async () => {
     const folder = join(await temporaryFolder(), 'broken');
-    const start = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, extra: 'nonsense = [' });
+    const start = startThrowawayCluster({
+      folder,
+      binary: await serverBinary(),
+      flavour: FLAVOUR,
+      extra: 'nonsense = [',
+    });
     await expect(start).rejects.toMatchObject({
       code: 'program-failed',
       hint: expect.stringContaining('server.hcl') as string,
@@ -139,7 +144,7 @@ describe('starting a temporary cluster', () => {
     const first = await freshCluster({ peers: 1 });
     const folder = join(await temporaryFolder(), 'second');
     const ports = [first.peers[0]?.port ?? 0];
-    const second = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, peers: 1, ports });
+    const second = startThrowawayCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, peers: 1, ports });
     await expect(second).rejects.toMatchObject({ code: 'program-failed' });
     await first.remove();
   });
@@ -147,7 +152,7 @@ describe('starting a temporary cluster', () => {
   it('does not touch a folder that holds something', async () => {
     const folder = await temporaryFolder();
     await writeFile(join(folder, 'mine'), 'precious');
-    const start = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR });
+    const start = startThrowawayCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR });
     await expect(start).rejects.toMatchObject({ code: 'file-exists' });
     expect(await readFile(join(folder, 'mine'), 'utf8')).toBe('precious');
   });
@@ -155,7 +160,7 @@ describe('starting a temporary cluster', () => {
   it('stops when it is interrupted', async () => {
     const folder = join(await temporaryFolder(), 'interrupted');
     const signal = AbortSignal.abort();
-    const start = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, signal });
+    const start = startThrowawayCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, signal });
     await expect(start).rejects.toMatchObject({ code: 'cancelled' });
     expect(processesNaming(folder)).toEqual([]);
   });

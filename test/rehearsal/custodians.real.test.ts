@@ -2,22 +2,22 @@
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { programRunner, type RunRequest } from '../../src/core/programs/run.ts';
-import { createCustodians } from '../../src/rehearsal/custodians.ts';
+import { createSubprocessRunner, type SubprocessRequest } from '../../src/core/programs/run.ts';
+import { createSimulatedCustodians } from '../../src/rehearsal/custodians.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { processesNaming } from '../support/processes.ts';
 import { waitUntil } from '../support/wait.ts';
 
-const run = programRunner(process.env);
+const run = createSubprocessRunner(process.env);
 
-async function text(request: RunRequest): Promise<string> {
+async function text(request: SubprocessRequest): Promise<string> {
   return new TextDecoder().decode((await run(request)).stdout);
 }
 
 describe('made-up custodians', () => {
   it('can read what is encrypted to them, and nobody else can', async () => {
     const folder = await temporaryFolder();
-    const { people, cleanUp } = await createCustodians({ folder, names: ['Alice', 'Bob', 'Carol'], run });
+    const { people, cleanUp } = await createSimulatedCustodians({ folder, names: ['Alice', 'Bob', 'Carol'], run });
     try {
       expect(new Set(people.map((one) => one.fingerprint)).size).toBe(3);
       const message = new TextEncoder().encode('a share');
@@ -42,7 +42,7 @@ describe('made-up custodians', () => {
 
   it('have the fingerprints that gpg and ssh-keygen show, and files for their owner', async () => {
     const folder = await temporaryFolder();
-    const { people, cleanUp } = await createCustodians({ folder, names: ['Dave'], run });
+    const { people, cleanUp } = await createSimulatedCustodians({ folder, names: ['Dave'], run });
     const [dave] = people;
     if (dave === undefined) throw new Error('there is nobody');
     const shown = await text({ program: 'gpg', args: ['--show-keys', '--with-colons', dave.pgpFile] });
@@ -58,7 +58,7 @@ describe('made-up custodians', () => {
 
   it('leave no agent and no secret key of OpenPGP after `cleanUp`', async () => {
     const folder = await temporaryFolder();
-    const { gnupgHomes, cleanUp } = await createCustodians({ folder, names: ['Erin', 'Frank'], run });
+    const { gnupgHomes, cleanUp } = await createSimulatedCustodians({ folder, names: ['Erin', 'Frank'], run });
     expect(processesNaming(folder)).toHaveLength(2);
     await cleanUp();
     await waitUntil('no agent runs', () => processesNaming(folder).length === 0);
@@ -74,7 +74,7 @@ describe('made-up custodians', () => {
     const above = await temporaryFolder();
     const folder = join(above, 'd'.repeat(length - above.length - '//Grace/gnupg'.length));
     await mkdir(folder);
-    const { people, gnupgHomes, cleanUp } = await createCustodians({ folder, names: ['Grace'], run });
+    const { people, gnupgHomes, cleanUp } = await createSimulatedCustodians({ folder, names: ['Grace'], run });
     expect(gnupgHomes[0]?.startsWith(folder)).toBe(isOwn);
     expect((await stat(gnupgHomes[0] ?? '')).mode & 0o777).toBe(0o700);
     expect(people[0]?.fingerprint).toMatch(/^[0-9A-F]{40}$/);
@@ -84,7 +84,7 @@ describe('made-up custodians', () => {
 
   it('are not made without gpg, and then leave nothing', async () => {
     const folder = await temporaryFolder();
-    const made = createCustodians({ folder, names: ['Heidi'], run: programRunner({ PATH: folder }) });
+    const made = createSimulatedCustodians({ folder, names: ['Heidi'], run: createSubprocessRunner({ PATH: folder }) });
     await expect(made).rejects.toMatchObject({ code: 'program-missing' });
     await expect(stat(join(folder, 'Heidi', 'gnupg'))).rejects.toMatchObject({ code: 'ENOENT' });
   });

@@ -4,16 +4,16 @@ import { cp, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { programRunner } from '../../src/core/programs/run.ts';
+import { createSubprocessRunner } from '../../src/core/programs/run.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import { createCustodians } from '../../src/rehearsal/custodians.ts';
-import { removeFiles, stopKept } from '../../src/rehearsal/kept.ts';
+import { createSimulatedCustodians } from '../../src/rehearsal/custodians.ts';
+import { removeFilesAndEmptyFolders, stopRunningRehearsal } from '../../src/rehearsal/kept.ts';
 import { baoBinary } from '../support/server.ts';
 import { callPeer, freshCluster, temporaryFolder } from '../support/cluster.ts';
 import { isRunning, processesNaming } from '../support/processes.ts';
 import { waitUntil } from '../support/wait.ts';
 
-const run = programRunner(process.env);
+const run = createSubprocessRunner(process.env);
 
 function pidsOf(cluster: ThrowawayCluster): number[] {
   return cluster.peers.map((peer) => peer.pid ?? 0);
@@ -22,7 +22,11 @@ function pidsOf(cluster: ThrowawayCluster): number[] {
 describe('a kept cluster', () => {
   it('lives on without a watchdog, and is ended with its custodians and its folder', async () => {
     const cluster = await freshCluster();
-    const custodians = await createCustodians({ folder: join(cluster.folder, 'people'), names: ['Alice', 'Bob'], run });
+    const custodians = await createSimulatedCustodians({
+      folder: join(cluster.folder, 'people'),
+      names: ['Alice', 'Bob'],
+      run,
+    });
     const watchdog = cluster.watchdogPid ?? 0;
     const pids = pidsOf(cluster);
     const file = await cluster.keep({ gnupgHomes: custodians.gnupgHomes });
@@ -31,7 +35,7 @@ describe('a kept cluster', () => {
     expect(isRunning(watchdog)).toBe(false);
     expect((await callPeer(cluster, 0, 'GET', 'sys/seal-status')).status).toBe(200);
 
-    const { stopped } = await stopKept(cluster.folder, run);
+    const { stopped } = await stopRunningRehearsal(cluster.folder, run);
     expect(stopped).toEqual(['peer-1', 'peer-2', 'peer-3']);
     expect(pids.map(isRunning)).toEqual([false, false, false]);
     await waitUntil('no agent runs', () => processesNaming(cluster.folder).length === 0);
@@ -50,11 +54,11 @@ describe('a kept cluster', () => {
     const place = join(folder, 'cluster');
     await mkdir(join(place, 'notes'));
     await writeFile(join(place, 'notes/mine'), 'precious');
-    const { stopped, left } = await stopKept(place, run, place);
+    const { stopped, left } = await stopRunningRehearsal(place, run, place);
     expect([stopped.length, left]).toEqual([3, ['notes/mine']]);
     expect(pids.map(isRunning)).toEqual([false, false, false]);
     expect(await readdir(place, { recursive: true })).toEqual(['notes', 'notes/mine']);
-    await removeFiles(place, left, place);
+    await removeFilesAndEmptyFolders(place, left, place);
     expect(await readdir(place)).toEqual([]);
   });
 
@@ -72,7 +76,7 @@ describe('a kept cluster', () => {
         for (const peer of kept.peers) peer.pid = pid ?? 0;
         await cp(cluster.folder, `${cluster.folder}.copy`, { recursive: true });
         await writeFile(file, JSON.stringify(kept));
-        expect(await stopKept(cluster.folder, run)).toEqual({ stopped: [], left: [] });
+        expect(await stopRunningRehearsal(cluster.folder, run)).toEqual({ stopped: [], left: [] });
         expect(isRunning(pid ?? 0)).toBe(true);
         await cp(`${cluster.folder}.copy`, cluster.folder, { recursive: true });
       }
@@ -85,15 +89,15 @@ describe('a kept cluster', () => {
   it('deletes nothing where no cluster was kept', async () => {
     const folder = await temporaryFolder();
     await writeFile(join(folder, 'mine'), 'precious');
-    await expect(stopKept(folder, run)).rejects.toMatchObject({ code: 'file-missing' });
+    await expect(stopRunningRehearsal(folder, run)).rejects.toMatchObject({ code: 'file-missing' });
     await writeFile(join(folder, 'cluster.json'), '{}');
-    await expect(stopKept(folder, run)).rejects.toMatchObject({ code: 'file-invalid' });
+    await expect(stopRunningRehearsal(folder, run)).rejects.toMatchObject({ code: 'file-invalid' });
     await writeFile(join(folder, 'cluster.json'), 'no JSON');
-    await expect(stopKept(folder, run)).rejects.toMatchObject({ code: 'file-invalid' });
+    await expect(stopRunningRehearsal(folder, run)).rejects.toMatchObject({ code: 'file-invalid' });
     const elsewhere = { quorate: 'kept cluster', folder: '/nowhere', peers: [], gnupgHomes: [] };
     await writeFile(join(folder, 'cluster.json'), JSON.stringify(elsewhere));
-    await expect(stopKept(folder, run)).rejects.toMatchObject({ code: 'file-invalid' });
-    await expect(stopKept(join(folder, 'none'), run)).rejects.toMatchObject({ code: 'file-missing' });
+    await expect(stopRunningRehearsal(folder, run)).rejects.toMatchObject({ code: 'file-invalid' });
+    await expect(stopRunningRehearsal(join(folder, 'none'), run)).rejects.toMatchObject({ code: 'file-missing' });
     expect(await readFile(join(folder, 'mine'), 'utf8')).toBe('precious');
   });
 });

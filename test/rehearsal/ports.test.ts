@@ -1,13 +1,13 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { freePorts, releasePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts, releasePorts } from '../../src/rehearsal/ports.ts';
 
 /** Without reservations, two sets of this size would have about 15 ports in common. */
 const COUNT = 300;
 
 it('gives another process none of the ports that it has reserved', async () => {
-  const own = new Set(await freePorts(COUNT));
+  const own = new Set(await reserveFreePorts(COUNT));
   const module = JSON.stringify(new URL('../../src/rehearsal/ports.ts', import.meta.url).href);
   const script = `import { freePorts } from ${module}; console.log(JSON.stringify(await freePorts(${COUNT})));`;
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script]);

@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, expect, it } from 'vitest';
-import { Watchdog } from '../../src/rehearsal/watchdog.ts';
+import { CleanupWatchdog } from '../../src/rehearsal/watchdog.ts';
 import { baoBinary } from '../support/server.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { isRunning, processesNaming } from '../support/processes.ts';
@@ -48,7 +48,7 @@ describe('the watchdog', () => {
   it('lets live what it guarded when it is released', async () => {
     const guarded = spawn('sleep', ['60'], { stdio: 'ignore' });
     try {
-      const watchdog = await Watchdog.start();
+      const watchdog = await CleanupWatchdog.start();
       await watchdog.guard([guarded.pid ?? 0]);
       await watchdog.release();
       expect(isRunning(watchdog.pid ?? 0)).toBe(false);
@@ -59,7 +59,7 @@ describe('the watchdog', () => {
   });
 
   it('says so when it is gone itself', async () => {
-    const watchdog = await Watchdog.start();
+    const watchdog = await CleanupWatchdog.start();
     process.kill(watchdog.pid ?? 0, 'SIGKILL');
     await waitUntil('it is gone', () => !isRunning(watchdog.pid ?? 0));
     const tell = async () => {

@@ -1,21 +1,21 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadAccess } from '../../src/access/schema.ts';
-import { loadScript } from '../../src/ceremony/load.ts';
-import type { Verification } from '../../src/ceremony/record/verify.ts';
+import { loadAccessSetup } from '../../src/access/schema.ts';
+import { loadCeremonyScript } from '../../src/ceremony/load.ts';
+import type { RecordVerification } from '../../src/ceremony/record/verify.ts';
 import { loadConfig } from '../../src/config/config.ts';
-import { loadSetup } from '../../src/database/setup/schema.ts';
-import { readState } from '../../src/watch/follow/state-file.ts';
-import { makeRules } from '../../src/watch/rules.ts';
-import { Watcher } from '../../src/watch/watcher.ts';
+import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
+import { readWatchState } from '../../src/watch/follow/state-file.ts';
+import { createWatchRules } from '../../src/watch/rules.ts';
+import { AuditLogWatcher } from '../../src/watch/watcher.ts';
 import { faultsOf } from '../support/completion.ts';
 import { quorateHere } from '../support/quorate.ts';
 import { RELEASED } from '../support/released.ts';
 
 const FOLDER = join(RELEASED, '47e7b612');
 const DESK = join(FOLDER, 'desk');
-const LOADERS = { config: loadConfig, access: loadAccess, database: loadSetup };
+const LOADERS = { config: loadConfig, access: loadAccessSetup, database: loadDatabaseSetup };
 
 describe('the files of 47e7b612', () => {
   it.each(readdirSync(join(FOLDER, 'manual')).filter((name) => name.endsWith('.yaml')))('%s is read', async (name) => {
@@ -24,7 +24,7 @@ describe('the files of 47e7b612', () => {
   });
 
   it.each(readdirSync(join(FOLDER, 'scripts')))('%s is a script', async (name) => {
-    const { script } = await loadScript(readFileSync(join(FOLDER, 'scripts', name), 'utf8'), name);
+    const { script } = await loadCeremonyScript(readFileSync(join(FOLDER, 'scripts', name), 'utf8'), name);
     expect(`${script.ceremony}.yaml`).toBe(name);
   });
 
@@ -41,7 +41,7 @@ describe('what 47e7b612 wrote', () => {
     const record = join('ceremonies', drill);
     expect(await faultsOf(join(DESK, record))).toEqual([]);
     const args = ['ceremony', 'verify', record, '--audit', 'audit.log.gz', '--format', 'json'];
-    const { audit } = JSON.parse((await quorateHere(args, { cwd: DESK })).stdout) as Verification;
+    const { audit } = JSON.parse((await quorateHere(args, { cwd: DESK })).stdout) as RecordVerification;
     expect([audit?.calls.map(({ state }) => state), audit?.others]).toEqual([['found', 'found', 'found'], []]);
   });
 
@@ -51,10 +51,10 @@ describe('what 47e7b612 wrote', () => {
   });
 
   it('gives the watch its open alerts and what its rules had learnt', async () => {
-    const state = await readState(join(DESK, 'watch.json'));
+    const state = await readWatchState(join(DESK, 'watch.json'));
     expect(Object.values(state?.logs ?? {})).toMatchObject([{ places: [{ offset: 427_242 }] }]);
-    const rules = makeRules();
-    const watcher = new Watcher({ rules, tell: () => undefined }, state);
+    const rules = createWatchRules();
+    const watcher = new AuditLogWatcher({ rules, tell: () => undefined }, state);
     expect(watcher.open).toHaveLength(1);
     const learnt = Object.entries(state?.rules ?? {}).filter(([name]) => name in rules);
     expect(learnt).toHaveLength(5);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../../src/cli/command-table.ts';
-import type { ArgumentSpec, Command, Entry, OptionSpec } from '../../src/cli/command.ts';
+import type { ArgumentSpec, Command, CommandTableEntry, OptionSpec } from '../../src/cli/command.ts';
 import { ERROR_CODES, EXIT } from '../../src/core/errors.ts';
 import { releasedJson } from '../support/released.ts';
 
@@ -16,10 +16,13 @@ interface ReleasedCommandLine {
   readonly errors: object;
 }
 
-const find = (name: string): Entry | undefined =>
+const find = (name: string): CommandTableEntry | undefined =>
   name
     .split(' ')
-    .reduce<Entry | undefined>((entry, word) => entry?.commands?.[word], { summary: '', commands: COMMANDS });
+    .reduce<CommandTableEntry | undefined>((entry, word) => entry?.commands?.[word], {
+      summary: '',
+      commands: COMMANDS,
+    });
 
 /** What somebody could have typed then, and cannot now. */
 function missing(then: ReleasedCommand, now: Command): string[] {

@@ -4,8 +4,8 @@ import { safeParse } from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { authSchema } from '../../src/config/logins.ts';
-import { loadSetup } from '../../src/database/setup/schema.ts';
-import { loadScript } from '../../src/ceremony/load.ts';
+import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
+import { loadCeremonyScript } from '../../src/ceremony/load.ts';
 import { loadRoster } from '../../src/ceremony/roster/roster.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { RELEASED } from '../support/released.ts';
@@ -31,11 +31,11 @@ describe('files as the released version took them', () => {
   });
 
   it('set up databases', async () => {
-    expect(await loadSetup(join(FILES, 'database.yaml'))).toBeDefined();
+    expect(await loadDatabaseSetup(join(FILES, 'database.yaml'))).toBeDefined();
   });
 
   it.each(scripts)('%s is a script', async (name) => {
-    const { script } = await loadScript(readFileSync(join(FILES, 'scripts', name), 'utf8'), name);
+    const { script } = await loadCeremonyScript(readFileSync(join(FILES, 'scripts', name), 'utf8'), name);
     expect(`${script.ceremony}.yaml`).toBe(name);
   });
 

@@ -5,8 +5,8 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { loadRoster } from '../../src/ceremony/roster/roster.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { readBlob } from '../../src/hsm/kms/messages.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
+import { decodeBlobInfo } from '../../src/hsm/kms/messages.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 import { atThisEnd } from '../support/at-end.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from '../support/cluster.ts';
 import { faultsOf } from '../support/completion.ts';
@@ -52,13 +52,13 @@ describe('records of the released version', () => {
 });
 
 describe('a rotation that the released version began', () => {
-  let crew: readonly MadeUpCustodian[];
+  let crew: readonly SimulatedCustodian[];
 
   beforeAll(async () => {
     const people = join(RELEASED, 'interrupted/people');
     const home = await gnupgHome();
     atThisEnd(() => home.remove());
-    const all: MadeUpCustodian[] = [];
+    const all: SimulatedCustodian[] = [];
     for (const name of ['Dora', 'Eve', 'Fay']) {
       await home.gpg('--import', join(people, `${name}.secret.asc`));
       const listing = (await home.gpg('--with-colons', '--list-keys', name)).toString();
@@ -193,7 +193,7 @@ describe('a seal of the released version', () => {
     const program = await installed();
     for (const [name, { stanza, blob }] of Object.entries(sealed)) {
       const plugin = await launched(program, { SOFTHSM2_CONF: conf }, stanza);
-      const opened = await plugin.decrypt(readBlob(new Uint8Array(Buffer.from(blob, 'base64'))));
+      const opened = await plugin.decrypt(decodeBlobInfo(new Uint8Array(Buffer.from(blob, 'base64'))));
       expect(new TextDecoder().decode(opened), name).toBe('the root key, 32 bytes of it ...');
       await plugin.stop();
     }

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { renderRoster } from '../../src/ceremony/roster/roster.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
 import {
   callPeer,
@@ -74,11 +74,11 @@ beforeAll(async () => {
   const {
     ca,
     peers: [client],
-  } = await makeCertificates(['client']);
+  } = await generateClusterCertificates(['client']);
   await writeFile(join(cluster.folder, 'clients.pem'), ca);
   await writeFile(join(folder, 'client.pem'), client?.certificate ?? '');
   await writeFile(join(folder, 'client.key'), client?.key.exposeText() ?? '', { mode: 0o600 });
-  const ports = await freePorts(cluster.peers.length);
+  const ports = await reserveFreePorts(cluster.peers.length);
   addresses = ports.map((port) => `https://127.0.0.1:${port}`);
   for (const [index, peer] of cluster.peers.entries()) {
     const file = join(peer.folder, 'server.hcl');

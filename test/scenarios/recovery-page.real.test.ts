@@ -5,8 +5,8 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { ROLE_ID_FILE } from '../../src/ceremony/kinds/init/login.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
-import { dataOf } from '../../src/vault/responses.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
+import { unwrapResponseData } from '../../src/vault/responses.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../support/ceremony.ts';
 import {
   callPeer,
@@ -67,7 +67,7 @@ async function createDesk(live: LiveCluster, listed = live.shares, previous?: re
 async function rekey({ cluster, shares, rootToken: token }: LiveCluster): Promise<readonly string[]> {
   const put = async (part: string, body: unknown): Promise<unknown> => {
     const reply = await callPeer(cluster, 0, 'PUT', `${PATHS.rotateRoot}/${part}`, { token, body });
-    return dataOf(reply.body) ?? reply.body;
+    return unwrapResponseData(reply.body) ?? reply.body;
   };
   const nonce = at(await put('init', { secret_shares: 3, secret_threshold: 2 }), 'nonce');
   await put('update', { key: shares[0], nonce });
@@ -80,7 +80,7 @@ async function startCluster(): Promise<LiveCluster> {
   return live;
 }
 
-let crew: readonly MadeUpCustodian[];
+let crew: readonly SimulatedCustodian[];
 beforeAll(async () => {
   crew = await madeUpCustodians('Dora', 'Eve', 'Fay');
 });
@@ -305,7 +305,7 @@ describe('an initialisation', () => {
 
   it('starts again with another key after a custodian could not read their share', async () => {
     const cluster = await freshCluster({ peers: 1 });
-    const initialise = async (people: readonly MadeUpCustodian[]): Promise<string> => {
+    const initialise = async (people: readonly SimulatedCustodian[]): Promise<string> => {
       const folder = await temporaryFolder();
       const script = initScriptText(people);
       await (await prepareCeremony({ folder, peers: peersOf(cluster), crew: people, script })).start();

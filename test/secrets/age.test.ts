@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { judge, type KeptSecret, readMetadata } from '../../src/secrets/age.ts';
+import { evaluateRotationDue, type SecretMetadata, parseSecretMetadata } from '../../src/secrets/age.ts';
 import { codeOf } from '../support/errors.ts';
 
 const DAY = 86_400_000;
@@ -17,7 +17,7 @@ describe('the metadata of a secret', () => {
   it('tell its age by the current version', () => {
     const versions = { 1: version('2026-01-01T00:00:00Z'), 2: version('2027-05-01T10:00:00.123456789Z') };
     const custom_metadata = { 'owner': ' team-a ', 'rotate-every': '90d' };
-    expect(readMetadata('secret/app', metadata(versions, { custom_metadata }), now)).toEqual({
+    expect(parseSecretMetadata('secret/app', metadata(versions, { custom_metadata }), now)).toEqual({
       ...{ path: 'secret/app', owner: 'team-a', rotateEvery: '90d', version: 2 },
       written: Date.parse('2027-05-01T10:00:00.123Z'),
     });
@@ -28,29 +28,29 @@ describe('the metadata of a secret', () => {
     ['a deleted version', { 1: version('2026-01-01T00:00:00Z', { deletion_time: '2026-02-01T00:00:00Z' }) }],
     ['a destroyed version', { 1: version('2026-01-01T00:00:00Z', { destroyed: true }) }],
   ])('are of no secret where there is %s', (_, versions) => {
-    expect(readMetadata('secret/app', metadata(versions), now)).toBeUndefined();
+    expect(parseSecretMetadata('secret/app', metadata(versions), now)).toBeUndefined();
   });
 
   it('are of a secret that is deleted later', () => {
     const versions = { 1: version('2027-01-01T00:00:00Z', { deletion_time: '2027-07-01T00:00:00Z' }) };
-    expect(readMetadata('secret/app', metadata(versions), now)).toMatchObject({ version: 1, owner: undefined });
+    expect(parseSecretMetadata('secret/app', metadata(versions), now)).toMatchObject({ version: 1, owner: undefined });
   });
 
   it.each([null, {}, { current_version: 1, versions: {} }, { current_version: 1, versions: { 1: {} } }])(
     'are refused in the shape %j',
     async (data) => {
-      expect(await codeOf(() => readMetadata('secret/app', data, now))).toBe('server-response');
+      expect(await codeOf(() => parseSecretMetadata('secret/app', data, now))).toBe('server-response');
     },
   );
 });
 
 describe('a secret', () => {
-  const aged = (days: number, rotateEvery?: string): KeptSecret => ({
+  const aged = (days: number, rotateEvery?: string): SecretMetadata => ({
     ...{ path: 'secret/app', owner: undefined, version: 1 },
     ...{ written: now - days * DAY, rotateEvery },
   });
-  const judged = (secret: KeptSecret, every?: number, within = 0): string =>
-    judge(secret, { now, every, within }).state;
+  const judged = (secret: SecretMetadata, every?: number, within = 0): string =>
+    evaluateRotationDue(secret, { now, every, within }).state;
 
   it('is due when its time is over, by its own word first', () => {
     expect(judged(aged(90, '90d'))).toBe('due');

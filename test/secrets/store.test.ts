@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { parseFields, storeFields } from '../../src/secrets/store.ts';
-import type { Asker } from '../../src/vault/versioned.ts';
-import type { Reply } from '../../src/vault/peer.ts';
+import { parseSecretFields, storeSecretFields } from '../../src/secrets/store.ts';
+import type { VaultRequester } from '../../src/vault/versioned.ts';
+import type { VaultResponse } from '../../src/vault/peer.ts';
 import { codeOf } from '../support/errors.ts';
 
-const parse = (text: string): unknown => parseFields(new TextEncoder().encode(text));
+const parse = (text: string): unknown => parseSecretFields(new TextEncoder().encode(text));
 
 describe('what a program prints', () => {
   it('is the fields of a value', () => {
@@ -23,7 +23,7 @@ describe('what a program prints', () => {
 
   it('is refused where JavaScript would change a number, or it is no text', () => {
     expect(parse('{"ids": [12345678901234567890]}')).toBeUndefined();
-    expect(parseFields(Uint8Array.from([0x7b, 0xff, 0x7d]))).toBeUndefined();
+    expect(parseSecretFields(Uint8Array.from([0x7b, 0xff, 0x7d]))).toBeUndefined();
   });
 });
 
@@ -31,12 +31,12 @@ describe('a new value', () => {
   const place = { mount: 'secret', path: 'app' };
   const read = { version: 3, data: { 'api-key': 'old', 'user': 'shop' } };
   const fields = { 'api-key': 'new' };
-  const reply = (status: number, body: unknown = null, errors: readonly string[] = []): Reply => ({
+  const reply = (status: number, body: unknown = null, errors: readonly string[] = []): VaultResponse => ({
     ...{ status, body, errors },
   });
-  const holds = (version: number, data: object): Reply => reply(200, { data: { data, metadata: { version } } });
+  const holds = (version: number, data: object): VaultResponse => reply(200, { data: { data, metadata: { version } } });
   /** A server that answers one after the other; the last answer for ever. */
-  const serverOf = (answers: readonly (Reply | 'server-unreachable')[]): Asker => {
+  const serverOf = (answers: readonly (VaultResponse | 'server-unreachable')[]): VaultRequester => {
     const left = [...answers];
     return {
       request: () => {
@@ -46,8 +46,8 @@ describe('a new value', () => {
       },
     };
   };
-  const store = (...answers: readonly (Reply | 'server-unreachable')[]): Promise<number> =>
-    storeFields(serverOf(answers), place, read, fields, 30);
+  const store = (...answers: readonly (VaultResponse | 'server-unreachable')[]): Promise<number> =>
+    storeSecretFields(serverOf(answers), place, read, fields, 30);
   const [before, after] = [holds(3, read.data), holds(4, { ...read.data, ...fields })];
 
   it('is stored when it was read back, whatever the write has answered', async () => {

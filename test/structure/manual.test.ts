@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../../src/cli/command-table.ts';
-import { loadAccess } from '../../src/access/schema.ts';
-import { loadSetup } from '../../src/database/setup/schema.ts';
+import { loadAccessSetup } from '../../src/access/schema.ts';
+import { loadDatabaseSetup } from '../../src/database/setup/schema.ts';
 import { loadConfig } from '../../src/config/config.ts';
-import { loadScript } from '../../src/ceremony/load.ts';
-import type { Command, OptionSpec, Entry } from '../../src/cli/command.ts';
+import { loadCeremonyScript } from '../../src/ceremony/load.ts';
+import type { Command, OptionSpec, CommandTableEntry } from '../../src/cli/command.ts';
 import { ERROR_CODES } from '../../src/core/errors.ts';
 import { entryOf } from './commands.ts';
 import { type Example, examples, PAGES, proseOf } from './manual.ts';
@@ -53,7 +53,7 @@ async function fault(words: readonly string[]): Promise<string | undefined> {
 }
 
 /** By its whole name, every command that does something. */
-const leavesOf = (table: Readonly<Record<string, Entry>>, before = ''): readonly string[] =>
+const leavesOf = (table: Readonly<Record<string, CommandTableEntry>>, before = ''): readonly string[] =>
   Object.entries(table).flatMap(([name, { commands: inner }]) =>
     inner === undefined ? [`${before}${name}`] : leavesOf(inner, `${before}${name} `),
   );
@@ -146,13 +146,13 @@ describe('the manual', () => {
           await loadConfig(file);
           counts.config += 1;
         } else if (/^ceremony:/m.test(text)) {
-          await loadScript(text, page);
+          await loadCeremonyScript(text, page);
           counts.script += 1;
         } else if (/^connection:/m.test(text)) {
-          await loadSetup(file);
+          await loadDatabaseSetup(file);
           counts.setup += 1;
         } else if (/^roles:/m.test(text)) {
-          await loadAccess(file);
+          await loadAccessSetup(file);
           counts.access += 1;
         }
       }
@@ -221,7 +221,7 @@ describe('ceremonies/', () => {
   const files = trackedFiles().filter((path) => path.startsWith('ceremonies/'));
 
   it.each(files)('%s is a script that can be run', async (path) => {
-    const { script } = await loadScript(readTracked(path), path);
+    const { script } = await loadCeremonyScript(readTracked(path), path);
     const kind =
       path === 'ceremonies/remote-custodians.yaml' ? 'root-token' : path.slice('ceremonies/'.length, -'.yaml'.length);
     expect(script.ceremony).toBe(kind);

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
 import { callPeer, type InitOptions, type LiveCluster, sharedCluster, temporaryFolder } from './cluster.ts';
 import { clientOf, type Identity } from './edge-client.ts';
@@ -67,10 +67,17 @@ function benchOf(live: LiveCluster, folder: string): AccessBench {
     accessAs,
     access: (...args) => accessAs({}, ...args),
     write: (name, setup) => writeFile(join(folder, name), renderYaml(setup)),
-    asRoot: (method, path, body) => callPeer(cluster, 0, method, path, { token: rootToken, ...defined({ body }) }),
+    asRoot: (method, path, body) =>
+      callPeer(cluster, 0, method, path, { token: rootToken, ...omitUndefined({ body }) }),
     from: (from, path, body, token, identity) => {
       const client = identity === undefined ? anybody : clientOf(cluster.caFile, identity);
-      return client({ address: peer.address, from, path, kept: identity === undefined, ...defined({ body, token }) });
+      return client({
+        address: peer.address,
+        from,
+        path,
+        kept: identity === undefined,
+        ...omitUndefined({ body, token }),
+      });
     },
   };
 }

@@ -1,10 +1,10 @@
 import { access, cp, mkdir, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type Invitation, invitationWords, parseInvitation } from '../../src/ceremony/remote/invitation.ts';
-import { receiptName } from '../../src/ceremony/remote/joining/journal.ts';
+import { type Invitation, deriveVerificationWords, parseInvitation } from '../../src/ceremony/remote/invitation.ts';
+import { buildReceiptFileName } from '../../src/ceremony/remote/joining/journal.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { madeUpCustodians } from './custodians.ts';
 import { formsOf, layDesk, rosterOf } from './desk.ts';
@@ -20,7 +20,7 @@ import { waitUntil } from './wait.ts';
 
 const CLUSTER = 'prod';
 
-export interface Custodian extends Pick<MadeUpCustodian, 'name' | 'gnupgHome' | 'sshKeyFile'> {
+export interface Custodian extends Pick<SimulatedCustodian, 'name' | 'gnupgHome' | 'sshKeyFile'> {
   /** Where they work. */
   readonly home: string;
   /** In hexadecimal, and in a file of mode 0600. */
@@ -39,7 +39,7 @@ interface Desk {
 export interface Apart extends Desk {
   readonly live: LiveCluster;
   readonly people: readonly [Custodian, Custodian, Custodian];
-  readonly crew: readonly MadeUpCustodian[];
+  readonly crew: readonly SimulatedCustodian[];
 }
 
 /** Whose servers custodians reach. */
@@ -186,7 +186,7 @@ export async function invitationTo(
   });
   seen.add(found);
   const invitation = parseInvitation(await readFile(found, 'utf8'));
-  return { file: found, invitation, words: invitationWords(invitation).join(' ') };
+  return { file: found, invitation, words: deriveVerificationWords(invitation).join(' ') };
 }
 
 /** Joins with all that has to be said, the own share in its file where none is named, and ends one way or the other. */
@@ -222,7 +222,7 @@ export async function joinWith(person: Custodian, to: Invited, ...args: readonly
 
 /** The file of a custodian's receipt for an invitation. */
 export async function receiptOf({ home, name }: Custodian, invitation: Invitation): Promise<string> {
-  const file = join(home, receiptName(invitation, name));
+  const file = join(home, buildReceiptFileName(invitation, name));
   await access(file);
   return file;
 }

@@ -2,11 +2,11 @@ import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
 import { connectCluster } from '../../src/cli/connect-cluster.ts';
-import { parseDocument, renderYaml } from '../../src/core/documents/document.ts';
-import { setupSchema } from '../../src/database/setup/schema.ts';
-import { engineOf } from '../../src/database/setup/engines.ts';
+import { parseYamlDocument, renderYaml } from '../../src/core/documents/document.ts';
+import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
+import { getSetupEngine } from '../../src/database/setup/engines.ts';
 import { Secret } from '../../src/core/secret.ts';
-import { clusterSession } from '../../src/vault/cluster-session.ts';
+import { openClusterSession } from '../../src/vault/cluster-session.ts';
 import type { ClusterSession } from '../../src/vault/peer.ts';
 import { atEnd } from './at-end.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
@@ -102,8 +102,8 @@ const ADMIN_PASSWORD = 'admin-password-Ax7';
 
 /** Makes the account and groups that `--account-sql` names, with a password and with tables to work on. */
 async function prepareDatabase(database: TestDatabase, setup: unknown): Promise<void> {
-  const parsed = parseDocument(renderYaml(setup), setupSchema, { file: 'setup.yaml' });
-  const sql = engineOf(parsed.connection).accountSql(parsed);
+  const parsed = parseYamlDocument(renderYaml(setup), databaseSetupSchema, { file: 'setup.yaml' });
+  const sql = getSetupEngine(parsed.connection).accountSql(parsed);
   const mine = sql
     .replace(/^\\password (.*)$/m, `ALTER ROLE "$1" PASSWORD '${ADMIN_PASSWORD}';`)
     .replace(/BY '\.\.\.'/, `BY '${ADMIN_PASSWORD}'`)
@@ -196,7 +196,7 @@ export async function openCaller(
   const [peer] = peers;
   if (peer === undefined) throw new Error('there is no peer');
   const token = Secret.fromText(env['BAO_TOKEN'] ?? '');
-  const caller = clusterSession(peer.session(token), peers);
+  const caller = openClusterSession(peer.session(token), peers);
   token.wipe();
   opened.push(() => {
     caller.close();

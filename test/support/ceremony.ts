@@ -1,16 +1,16 @@
 import { QuorateError } from '../../src/core/errors.ts';
 import { join } from 'node:path';
-import type { CeremonySetting } from '../../src/ceremony/engine.ts';
-import { shareFile } from '../../src/ceremony/kinds/init/initialise.ts';
+import type { CeremonyEnvironment } from '../../src/ceremony/engine.ts';
+import { getIssuedSharePath } from '../../src/ceremony/kinds/init/initialise.ts';
 import type { InitScript } from '../../src/ceremony/kinds/init/script.ts';
-import type { People } from '../../src/ceremony/people.ts';
+import type { ParticipantInteraction } from '../../src/ceremony/people.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
 import { openPgp } from '../../src/core/openpgp/keys.ts';
-import type { Gpg } from '../../src/core/programs/gpg.ts';
-import { loadPrograms } from '../../src/core/programs/programs.ts';
+import type { GpgCli } from '../../src/core/programs/gpg.ts';
+import { loadExternalPrograms } from '../../src/core/programs/programs.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
-import { madeUpPeople } from '../../src/rehearsal/people.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
+import { createSimulatedParticipants } from '../../src/rehearsal/people.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
 import { PAPER_KEYS, readMessage } from './quorum-people.ts';
 import { FLAVOUR, PATHS } from './server.ts';
@@ -18,7 +18,7 @@ import { type Sittings, sittings } from './sittings.ts';
 import type { Peer } from '../../src/vault/peer.ts';
 
 /** Whoever is in a ceremony of the tests: the last holds the key of the root token, all before are custodians. */
-export type Crew = readonly Pick<MadeUpCustodian, 'name' | 'gnupgHome' | 'pgpFile' | 'fingerprint'>[];
+export type Crew = readonly Pick<SimulatedCustodian, 'name' | 'gnupgHome' | 'pgpFile' | 'fingerprint'>[];
 
 export const CEREMONY_POLICY = `path "${PATHS.rotateRoot}/*" { capabilities = ["create", "read", "update", "delete"] }
 path "${PATHS.rotateRecovery}/*" { capabilities = ["create", "read", "update", "delete"] }
@@ -72,8 +72,8 @@ interface CeremonyOptions {
   readonly onPaper?: boolean;
   readonly script: string;
   /** Instead of what the made-up people do. */
-  readonly people?: Partial<People>;
-  readonly setting?: Partial<CeremonySetting>;
+  readonly people?: Partial<ParticipantInteraction>;
+  readonly setting?: Partial<CeremonyEnvironment>;
   /** Told the folder as soon as there is one. */
   readonly onFolder?: (folder: string) => void;
   /** Asked for each line of the record, before it is written. */
@@ -85,18 +85,18 @@ export interface TestCeremony extends Sittings {
 }
 
 export async function prepareCeremony(options: CeremonyOptions): Promise<TestCeremony> {
-  const programs = await loadPrograms(process.env);
+  const programs = await loadExternalPrograms(process.env);
   const said: string[] = [];
   const tools = { now: options.now ?? (() => new Date()), ...(options.onPaper === true ? PAPER_KEYS : openPgp) };
-  const gpg: Gpg =
+  const gpg: GpgCli =
     options.onPaper === true
       ? { ...programs.gpg, decrypt: (message) => Promise.resolve(readMessage(message)) }
       : programs.gpg;
   const setting = (loaded: object) => {
     const script = loaded as InitScript;
     const { signal } = new AbortController();
-    const people = madeUpPeople({
-      everybody: options.crew as readonly MadeUpCustodian[],
+    const people = createSimulatedParticipants({
+      everybody: options.crew as readonly SimulatedCustodian[],
       gpg,
       signal,
       say: (line) => said.push(line),
@@ -107,7 +107,7 @@ export async function prepareCeremony(options: CeremonyOptions): Promise<TestCer
       givers: () =>
         script.custodians.slice(0, script.threshold).map(({ name }) => ({
           name,
-          shareFile: join(sitting.folder ?? '', shareFile(script, name)),
+          shareFile: join(sitting.folder ?? '', getIssuedSharePath(script, name)),
         })),
     });
     return {

@@ -2,7 +2,11 @@ import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
-import { type ClusterOptions, startCluster, type ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import {
+  type ThrowawayClusterOptions,
+  startThrowawayCluster,
+  type ThrowawayCluster,
+} from '../../src/rehearsal/cluster.ts';
 import { PEER_FILES } from '../../src/rehearsal/layout.ts';
 import { INSTALLED, type ServerName } from '../servers.ts';
 import { askAfterFailure, atEnd } from './at-end.ts';
@@ -12,7 +16,7 @@ import { endsOfLogs } from './server-logs.ts';
 import { keepSeed, nextSeed, settle, takeSeed } from './seeds.ts';
 import { waitUntil } from './wait.ts';
 
-type FreshOptions = Partial<Omit<ClusterOptions, 'folder' | 'flavour'>> & {
+type FreshOptions = Partial<Omit<ThrowawayClusterOptions, 'folder' | 'flavour'>> & {
   /** Default: the server under test. */
   readonly server?: ServerName;
 };
@@ -64,7 +68,13 @@ export async function freshCluster(options: FreshOptions = {}): Promise<Throwawa
   const binary = options.binary ?? (await binaryOf(server));
   const environment = { ...FRUGAL, ...options.environment };
   const folder = join(await temporaryFolder(), 'cluster');
-  const cluster = await startCluster({ ...options, flavour: INSTALLED[server].flavour, binary, folder, environment });
+  const cluster = await startThrowawayCluster({
+    ...options,
+    flavour: INSTALLED[server].flavour,
+    binary,
+    folder,
+    environment,
+  });
   clusters.push(cluster);
   return cluster;
 }

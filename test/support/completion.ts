@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { RecordLine } from '../../src/ceremony/record/events.ts';
 import { locateRecord } from '../../src/ceremony/record/folder.ts';
-import { readSoundRecord } from '../../src/ceremony/record/read.ts';
-import { verifyFolder } from '../../src/ceremony/record/verify.ts';
-import { loadPrograms } from '../../src/core/programs/programs.ts';
+import { readValidRecord } from '../../src/ceremony/record/read.ts';
+import { verifyRecordFolder } from '../../src/ceremony/record/verify.ts';
+import { loadExternalPrograms } from '../../src/core/programs/programs.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import type { Crew } from './ceremony.ts';
 import { callPeer, leaderIndex } from './cluster.ts';
@@ -13,7 +13,7 @@ import { at } from './http.ts';
 
 /** The events of a ceremony, from its sound record. */
 export async function eventsOf(folder: string): Promise<readonly RecordLine[]> {
-  return (await readSoundRecord(join(folder, 'record.jsonl'))).lines;
+  return (await readValidRecord(join(folder, 'record.jsonl'))).lines;
 }
 
 /** What showed which shares are live after a rotation, by its record. */
@@ -27,14 +27,14 @@ export async function notesOf(folder = ''): Promise<readonly string[]> {
 
 /** What is wrong with a ceremony's folder; signatures apart, which nobody makes in these tests. */
 export async function faultsOf(folder: string): Promise<readonly string[]> {
-  const { sshKeygen } = await loadPrograms(process.env);
-  const { findings } = await verifyFolder({ place: await locateRecord(folder), sshKeygen });
+  const { sshKeygen } = await loadExternalPrograms(process.env);
+  const { findings } = await verifyRecordFolder({ place: await locateRecord(folder), sshKeygen });
   return findings.flatMap(({ severity, message }) => (severity === 'error' ? [message] : []));
 }
 
 /** The first root token of a ceremony, as its holder can read it; also after it was revoked. */
 export async function rootTokenOf(folder: string, crew: Crew): Promise<string> {
-  const { gpg } = await loadPrograms(process.env);
+  const { gpg } = await loadExternalPrograms(process.env);
   const holder = crew.at(-1);
   if (holder === undefined) throw new Error('nobody holds the key of the root token');
   const message = await readFile(join(folder, 'issued', 'root-token.pgp'));

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { programRunner } from '../../src/core/programs/run.ts';
-import { createCustodians, type MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
+import { createSubprocessRunner } from '../../src/core/programs/run.ts';
+import { createSimulatedCustodians, type SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 import { atEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 
@@ -11,9 +11,13 @@ atEnd(async () => {
 });
 
 /** People with real keys, gone at the end of the test file. */
-export async function madeUpCustodians(...names: readonly string[]): Promise<readonly MadeUpCustodian[]> {
+export async function madeUpCustodians(...names: readonly string[]): Promise<readonly SimulatedCustodian[]> {
   const folder = join(await temporaryFolder(), 'people');
-  const { people, cleanUp } = await createCustodians({ folder, names, run: programRunner(process.env) });
+  const { people, cleanUp } = await createSimulatedCustodians({
+    folder,
+    names,
+    run: createSubprocessRunner(process.env),
+  });
   cleanUps.push(cleanUp);
   return people;
 }

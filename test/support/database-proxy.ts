@@ -1,5 +1,5 @@
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { atEnd } from './at-end.ts';
 
 /** Stands between a Vault server and a real database, to take the database away. */
@@ -28,7 +28,7 @@ atEnd(async () => {
 
 /** A port of this test file's own on 127.0.0.1, at which nobody listens. */
 export async function silentPort(): Promise<number> {
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   return port;
 }
 

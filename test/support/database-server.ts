@@ -5,8 +5,8 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { once } from 'node:events';
 import { beforeAll } from 'vitest';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
-import { Watchdog } from '../../src/rehearsal/watchdog.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
+import { CleanupWatchdog } from '../../src/rehearsal/watchdog.ts';
 import { atEnd } from './at-end.ts';
 import { waitUntil } from './wait.ts';
 
@@ -112,7 +112,7 @@ export function sharedServer<Server extends TestDatabase>(start: () => Promise<S
 
 interface Started {
   readonly child: ChildProcess;
-  readonly watchdog: Watchdog;
+  readonly watchdog: CleanupWatchdog;
 }
 
 const started: Started[] = [];
@@ -139,7 +139,7 @@ export function runnerFor(name: string): Runner {
 export async function databaseFolder(prefix: string, runner: Runner): Promise<DatabaseFolder> {
   const folder = await mkdtemp(`/tmp/${prefix}-`);
   folders.push(folder);
-  const { ca, peers } = await makeCertificates(['database']);
+  const { ca, peers } = await generateClusterCertificates(['database']);
   const [peer] = peers;
   if (peer === undefined) throw new Error('no certificate was made');
   const files = { 'ca.pem': ca, 'server.pem': peer.certificate, 'server.key': peer.key.exposeText() };
@@ -185,7 +185,7 @@ export async function startServer(
     stdio: 'ignore',
   });
   await once(child, 'spawn');
-  const watchdog = await Watchdog.start();
+  const watchdog = await CleanupWatchdog.start();
   await watchdog.guard([child.pid ?? 0]);
   await watchdog.guardHome(folder);
   started.push({ child, watchdog });

@@ -1,7 +1,7 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import type { RecordLine } from '../../src/ceremony/record/events.ts';
 import { renderRoster } from '../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
@@ -33,7 +33,7 @@ export function rosterOf(shares: readonly string[], options: RosterOptions): Ros
     });
   return {
     cluster: options.cluster,
-    ...defined({ 'cluster-id': options.clusterId }),
+    ...omitUndefined({ 'cluster-id': options.clusterId }),
     generation: options.generation ?? 1,
     threshold: options.threshold,
     seal: 'shamir',
@@ -70,12 +70,12 @@ export async function layDesk(
     for (const one of inner) await writeFile(join(folder, one.file), renderRoster(one.roster));
     described[name] = {
       peers,
-      ...defined({ ca, auth }),
+      ...omitUndefined({ ca, auth }),
       ...(roster === undefined ? {} : { roster: `${name}.roster.yaml` }),
       ...(inner.length === 0 ? {} : { namespaces: inner.map(({ path, file }) => ({ path, roster: file })) }),
     };
   }
-  await writeFile(join(folder, 'quorate.yaml'), renderYaml({ clusters: described, ...defined({ policy }) }));
+  await writeFile(join(folder, 'quorate.yaml'), renderYaml({ clusters: described, ...omitUndefined({ policy }) }));
 }
 
 /** `sha256:` and the fingerprint of a certificate file. */

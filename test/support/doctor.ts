@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect } from 'vitest';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import type { FindingJson } from '../../src/core/finding.ts';
 import type { TestBroker } from './broker.ts';
 import { callPeer } from './cluster.ts';
@@ -33,7 +33,7 @@ export function doctorFor(shared: () => TestBroker, engine: 'postgresql' | 'mari
   const ask: TestDoctor['ask'] = (method, path, body) =>
     callPeer(shared().live.cluster, 0, method, path, {
       token: shared().live.rootToken,
-      ...defined({ body }),
+      ...omitUndefined({ body }),
     });
   const doctorAs: TestDoctor['doctorAs'] = async (env, ...args) => {
     const ended = await shared().runHere(['db', 'doctor', ...args, '--format', 'json'], env);

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { Agent, request, type RequestOptions } from 'node:https';
 import { createSecureContext } from 'node:tls';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import type { HttpOptions, HttpReply } from './http.ts';
 
 /** What a client shows of itself. */
@@ -42,7 +42,7 @@ export function clientOf(caFile: string, identity?: Identity): (ask: Ask) => Pro
         headers: {
           'Content-Type': 'application/json',
           ...headers,
-          ...defined({ 'X-Vault-Token': token }),
+          ...omitUndefined({ 'X-Vault-Token': token }),
         },
       },
       body,

@@ -1,13 +1,13 @@
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loadConfig } from '../../src/config/config.ts';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { describeEdge, type Edge, type PeerFrontend } from '../../src/edge/edge.ts';
-import { haproxyConfig } from '../../src/edge/haproxy.ts';
-import { listenerStanza } from '../../src/edge/listeners.ts';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { resolveEdgeTopology, type EdgeTopology, type PeerFrontend } from '../../src/edge/edge.ts';
+import { renderHaproxyConfig } from '../../src/edge/haproxy.ts';
+import { renderListenerStanza } from '../../src/edge/listeners.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { type LiveCluster, temporaryFolder, unsealAll, waitForVoters } from './cluster.ts';
 import { startHaproxy, type TestHaproxy } from './haproxy.ts';
 
@@ -17,7 +17,7 @@ const PROXY = '127.0.0.9';
 export interface LiveEdge {
   /** Where `quorate.yaml` is, which knows the peers by their frontends. */
   readonly folder: string;
-  readonly edge: Edge;
+  readonly edge: EdgeTopology;
   /** What its proxy runs with. */
   readonly config: string;
   readonly haproxy: TestHaproxy;
@@ -29,7 +29,7 @@ export interface LiveEdge {
 interface EdgeOptions {
   /** The `wallets` of `quorate.yaml`. The cluster's name is `prod`. */
   readonly wallets?: object;
-  readonly renderListeners?: (frontend: PeerFrontend, edge: Edge) => string | Promise<string>;
+  readonly renderListeners?: (frontend: PeerFrontend, edge: EdgeTopology) => string | Promise<string>;
 }
 
 /**
@@ -39,11 +39,11 @@ interface EdgeOptions {
 export async function putEdgeBefore(
   live: LiveCluster,
   given: Readonly<Record<string, unknown>> = {},
-  { wallets, renderListeners = listenerStanza }: EdgeOptions = {},
+  { wallets, renderListeners = renderListenerStanza }: EdgeOptions = {},
 ): Promise<LiveEdge> {
   const { peers, caFile } = live.cluster;
   const folder = await temporaryFolder();
-  const ports = await freePorts(1 + 3 * peers.length);
+  const ports = await reserveFreePorts(1 + 3 * peers.length);
   const [leaderPort = 0, ...others] = ports;
   const frontends = others.slice(0, peers.length).map((port) => `https://127.0.0.1:${port}`);
   const listeners = others.slice(peers.length, 2 * peers.length);
@@ -55,7 +55,7 @@ export async function putEdgeBefore(
         ca: caFile,
       },
     },
-    ...defined({ wallets }),
+    ...omitUndefined({ wallets }),
     edge: {
       prod: {
         'proxies': [PROXY],
@@ -77,7 +77,7 @@ export async function putEdgeBefore(
   const read = await loadConfig(join(folder, 'quorate.yaml'));
   const cluster = read.clusters['prod'];
   if (cluster === undefined) throw new Error('the cluster is gone');
-  const edge = describeEdge(read, 'prod', cluster);
+  const edge = resolveEdgeTopology(read, 'prod', cluster);
   // A peer that becomes a voter while all restart can cost them their leader for a long time.
   if (peers.length > 1) await waitForVoters(live);
   for (const [index, frontend] of edge.frontends.entries()) {
@@ -86,7 +86,7 @@ export async function putEdgeBefore(
   }
   await unsealAll(live);
   if (peers.length > 1) await waitForVoters(live);
-  const text = haproxyConfig(edge);
+  const text = renderHaproxyConfig(edge);
   const haproxy = await startHaproxy(text);
   return { folder, edge, config: text, haproxy, frontends, leader: `https://127.0.0.1:${leaderPort}` };
 }
@@ -106,10 +106,13 @@ export async function prepareClientsFrontend({ cluster }: LiveCluster): Promise<
     await writeFile(join(folder, name), parts.join(''), { mode: 0o600 });
     return join(folder, name);
   };
-  const [clients, proxies] = [await makeCertificates(['client']), await makeCertificates(['proxy'])];
+  const [clients, proxies] = [
+    await generateClusterCertificates(['client']),
+    await generateClusterCertificates(['proxy']),
+  ];
   const [[client], [proxy], [peer]] = [clients.peers, proxies.peers, cluster.peers];
   const own = await Promise.all([peer?.certificateFile, peer?.keyFile].map((file = '') => readFile(file, 'utf8')));
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   return {
     address: `https://127.0.0.1:${port}`,
     settings: {
@@ -130,7 +133,7 @@ export async function prepareClientsFrontend({ cluster }: LiveCluster): Promise<
 /** Imitates the servers' firewall: `quorate.yaml` gets ports for them on which nothing listens. */
 export async function hideServers({ folder, edge }: LiveEdge): Promise<void> {
   const file = join(folder, 'quorate.yaml');
-  const ports = [...(await freePorts(3 * edge.frontends.length))];
+  const ports = [...(await reserveFreePorts(3 * edge.frontends.length))];
   const text = await readFile(file, 'utf8');
   await writeFile(
     file,

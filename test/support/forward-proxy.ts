@@ -1,6 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { temporaryFolder } from './cluster.ts';
 import { runnerFor, startServer } from './database-server.ts';
 import { isListening, waitUntil } from './wait.ts';
@@ -19,7 +19,7 @@ interface Login {
 /** Starts tinyproxy (HTTP CONNECT) or microsocks (SOCKS5) on loopback, until the end of the test file. */
 export async function startForwardProxy(scheme: 'http' | 'socks5', login?: Login): Promise<TestProxy> {
   const folder = await temporaryFolder();
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   let command = ['microsocks', '-i', '127.0.0.1', '-p', String(port)];
   if (scheme === 'http') {
     const access = login === undefined ? '' : `BasicAuth ${login.user} ${login.password}\n`;

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import type { TestDatabase } from './database-server.ts';
 import { at, type HttpReply } from './http.ts';
@@ -54,7 +54,7 @@ async function startHandMade(): Promise<HandMade> {
   const environment: HandMade['with'] = (given) => ({
     ...server,
     HOME: folder,
-    ...defined({ BAO_TOKEN: given }),
+    ...omitUndefined({ BAO_TOKEN: given }),
   });
   return {
     ...{ live, database, folder, admin, with: environment },

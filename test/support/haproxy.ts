@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { refusedText, TRIAL, TRIAL_ADDRESS } from '../../src/edge/refused.ts';
+import { renderBlocklistMap, BLOCKLIST_TEST_NAME, BLOCKLIST_TEST_ADDRESS } from '../../src/edge/refused.ts';
 import { atThisEnd } from './at-end.ts';
 import { endServer, runnerFor, startServer } from './database-server.ts';
 import { waitUntil } from './wait.ts';
@@ -39,7 +39,10 @@ export async function startHaproxy(config: string): Promise<TestHaproxy> {
     .replace(/^global$/m, 'global\n  max-spread-checks 1ms')
     .replace(/^ {2}(?:user|group|chroot) .*\n/gm, '');
   await writeFile(file, `${placed}\n`);
-  await writeFile(join(folder, 'refused.map'), refusedText(new Map([[TRIAL, [TRIAL_ADDRESS]]])));
+  await writeFile(
+    join(folder, 'refused.map'),
+    renderBlocklistMap(new Map([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]])),
+  );
   execFileSync(PROGRAM, ['-c', '-q', '-f', file], { stdio: ['ignore', 'ignore', 'inherit'] });
   const own = { folder, runner: runnerFor('root'), caFile: '', certificateFile: '', keyFile: '' };
   const child: ChildProcess = await startServer(own, PROGRAM, ['-db', '-q', '-f', file]);

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import { createSecureContext } from 'node:tls';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { atEnd } from './at-end.ts';
 
 export interface HttpReply {
@@ -49,7 +49,7 @@ export function call(
           ...(body === undefined
             ? {}
             : { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(body) }),
-          ...defined({ 'X-Vault-Token': options.token, 'X-Vault-Namespace': options.namespace }),
+          ...omitUndefined({ 'X-Vault-Token': options.token, 'X-Vault-Namespace': options.namespace }),
         },
       },
       (reply) => {

@@ -3,8 +3,8 @@ import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'n
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { KmsPlugin } from '../../src/hsm/kms/client.ts';
-import { installPlugin, type Installed, pluginStanza } from '../../src/hsm/kms/install.ts';
+import { KmsPluginClient } from '../../src/hsm/kms/client.ts';
+import { installPlugin, type InstalledPlugin, renderPluginStanza } from '../../src/hsm/kms/install.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { atEnd } from './at-end.ts';
 import { baoBinary } from './server.ts';
@@ -17,7 +17,7 @@ import { waitUntil } from './wait.ts';
 
 export type Stanza = Readonly<Record<string, string>>;
 
-const plugins: KmsPlugin[] = [];
+const plugins: KmsPluginClient[] = [];
 
 /** Ends those that were launched: for `afterEach`, where each test has its own. At the end of a test file they end anyway. */
 export async function endPlugins(): Promise<void> {
@@ -26,7 +26,7 @@ export async function endPlugins(): Promise<void> {
 atEnd(endPlugins);
 
 /** The built plugin, installed as an administrator does it, on the Node that runs the tests. */
-export async function installed(): Promise<Installed> {
+export async function installed(): Promise<InstalledPlugin> {
   const folder = join(await temporaryFolder(), 'plugins');
   await mkdir(folder, { mode: 0o755 });
   return installPlugin({ folder, node: process.execPath });
@@ -34,14 +34,14 @@ export async function installed(): Promise<Installed> {
 
 /** Launches the plugin without a server, and configures it. See `endPlugins`. */
 export async function launched(
-  { path, sha256 }: Pick<Installed, 'path' | 'sha256'>,
+  { path, sha256 }: Pick<InstalledPlugin, 'path' | 'sha256'>,
   env: Readonly<Record<string, string>>,
   stanza?: Stanza,
-): Promise<KmsPlugin> {
+): Promise<KmsPluginClient> {
   const { PATH = '' } = process.env;
   // Where it leaves its own folder when it is killed.
   const TMPDIR = await temporaryFolder();
-  const plugin = await KmsPlugin.launch({ command: path, sha256, env: { PATH, TMPDIR, ...env } });
+  const plugin = await KmsPluginClient.launch({ command: path, sha256, env: { PATH, TMPDIR, ...env } });
   plugins.push(plugin);
   if (stanza !== undefined) await plugin.setConfig(stanza);
   return plugin;
@@ -144,14 +144,14 @@ export async function slowLibrary(): Promise<SlowLibrary> {
 }
 
 /** What a server's configuration holds for the plugin, and a seal. */
-export function sealHcl(plugin: Pick<Installed, 'path' | 'sha256'>, stanza: Stanza): string {
+export function sealHcl(plugin: Pick<InstalledPlugin, 'path' | 'sha256'>, stanza: Stanza): string {
   const lines = Object.entries(stanza).map(([key, value]) => `  ${key} = ${JSON.stringify(value)}`);
-  return [...pluginStanza(plugin), '', 'seal "quorate-kms" {', ...lines, '}', ''].join('\n');
+  return [...renderPluginStanza(plugin), '', 'seal "quorate-kms" {', ...lines, '}', ''].join('\n');
 }
 
 /** One OpenBao server with the seal; nothing is initialised. */
 export function sealedServer(
-  plugin: Pick<Installed, 'path' | 'sha256'>,
+  plugin: Pick<InstalledPlugin, 'path' | 'sha256'>,
   stanza: Stanza,
   environment: Readonly<Record<string, string>>,
 ): Promise<ThrowawayCluster> {
@@ -161,7 +161,7 @@ export function sealedServer(
 /** Writes another seal stanza into the configuration of a server, for its next start. */
 export async function changeSeal(
   cluster: ThrowawayCluster,
-  plugin: Pick<Installed, 'path' | 'sha256'>,
+  plugin: Pick<InstalledPlugin, 'path' | 'sha256'>,
   stanza: Stanza,
 ): Promise<void> {
   const file = join(cluster.peers[0]?.folder ?? '', 'server.hcl');

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { request } from 'node:https';
 import { join } from 'node:path';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { atEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 import { waitUntil } from './wait.ts';
@@ -36,7 +36,7 @@ export async function startApiServer(
   flags: readonly string[] = [],
 ): Promise<ApiServer> {
   const folder = await temporaryFolder();
-  const [port = 0, clients = 0, peers = 0] = await freePorts(3);
+  const [port = 0, clients = 0, peers = 0] = await reserveFreePorts(3);
   const token = randomBytes(16).toString('hex');
   const key = join(folder, 'accounts.pem');
   const pem = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ type: 'pkcs8', format: 'pem' });

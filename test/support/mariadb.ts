@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import mysql from 'mysql2/promise';
-import { defined } from '../../src/core/defined.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,
@@ -19,7 +19,7 @@ import { LIMIT } from './wait.ts';
 export async function startMariadb(): Promise<TestDatabase> {
   const runner = runnerFor('mysql');
   const place = await databaseFolder('qmy', runner);
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const data = join(place.folder, 'data');
   const socket = join(place.folder, 's');
   const root = { user: 'root', password: "pw'of root" };
@@ -43,7 +43,7 @@ export async function startMariadb(): Promise<TestDatabase> {
       host: '127.0.0.1',
       port,
       ...{ user, password },
-      ...defined({ database }),
+      ...omitUndefined({ database }),
       multipleStatements: true,
       // Accounts may require it; the tests of quorate's own TLS are elsewhere.
       ssl: { rejectUnauthorized: false },

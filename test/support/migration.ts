@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { replaceSeal } from '../../src/rehearsal/layout.ts';
+import { replaceSealStanzas } from '../../src/rehearsal/layout.ts';
 import { callPeer, type LiveCluster, reseal, unsealAll, waitForAll, waitForVoters } from './cluster.ts';
 import { at } from './http.ts';
 import { leader } from './rotation-faults.ts';
@@ -13,7 +13,7 @@ export type Stanzas = (type: string, disabled: boolean) => string | Promise<stri
 export const DISABLED = '  disabled = "true"\n';
 
 export const writeSeal = ({ cluster }: LiveCluster, index: number, stanzas: string): Promise<void> =>
-  replaceSeal(cluster.peers[index]?.folder ?? '', stanzas);
+  replaceSealStanzas(cluster.peers[index]?.folder ?? '', stanzas);
 
 /** Does to the servers what people are told to: their configuration first, then a restart. */
 export function administering(live: LiveCluster, stanzas: Stanzas): (say: string) => Promise<void> {

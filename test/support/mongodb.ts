@@ -2,7 +2,7 @@ import { chownSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MongoClient } from 'mongodb';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,
@@ -29,7 +29,7 @@ export async function startMongodb(): Promise<TestDatabase> {
   // Whoever runs the tests: it does not mind being root.
   const runner = runnerFor('nobody');
   const place = await databaseFolder('qmo', runner);
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const [data, pem] = [join(place.folder, 'data'), join(place.folder, 'both.pem')];
   await mkdir(data);
   const both = await Promise.all([place.certificateFile, place.keyFile].map((file) => readFile(file, 'utf8')));

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CeremonySetting } from '../../src/ceremony/engine.ts';
+import type { CeremonyEnvironment } from '../../src/ceremony/engine.ts';
 import { QuorateError } from '../../src/core/errors.ts';
-import type { Peer, Session } from '../../src/vault/peer.ts';
+import type { Peer, PeerSession } from '../../src/vault/peer.ts';
 
 /** One sitting of quorate that ends at a given line of its record, as a SIGKILL would end it. */
 export interface Sitting {
@@ -12,14 +12,14 @@ export interface Sitting {
   /** For the recorder: asked for each line before it is written. */
   readonly now: () => Date;
   readonly peers: readonly Peer[];
-  readonly login: CeremonySetting['login'];
+  readonly login: CeremonyEnvironment['login'];
 }
 
 /**
  * Dies before line `lines` (from 0) of this sitting is written: from then on nothing is written and nothing reaches a
  * server, so that no `finally` can tidy up.
  */
-export function mortalSitting(peers: readonly Peer[], login: CeremonySetting['login'], lines: number): Sitting {
+export function mortalSitting(peers: readonly Peer[], login: CeremonyEnvironment['login'], lines: number): Sitting {
   let left = lines;
   let dead = false;
   const alive = (): void => {
@@ -33,7 +33,7 @@ export function mortalSitting(peers: readonly Peer[], login: CeremonySetting['lo
         return (...args: unknown[]): unknown => {
           if (key !== 'close') alive();
           const result: unknown = Reflect.apply(value, object, args);
-          return key === 'session' ? guard(result as Session) : result;
+          return key === 'session' ? guard(result as PeerSession) : result;
         };
       },
     });
@@ -54,7 +54,7 @@ export function mortalSitting(peers: readonly Peer[], login: CeremonySetting['lo
     peers: guarded,
     async login(peer) {
       alive();
-      return guard<Session>(await login(peer));
+      return guard<PeerSession>(await login(peer));
     },
   };
 }

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import mysql from 'mysql2/promise';
-import { defined } from '../../src/core/defined.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,
@@ -17,7 +17,7 @@ import { LIMIT } from './wait.ts';
 export async function startMysql(program: string): Promise<TestDatabase> {
   const runner = runnerFor('mysql');
   const place = await databaseFolder('qor', runner);
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const data = join(place.folder, 'data');
   const root = { user: 'root', password: "pw'of root" };
   const common = ['--no-defaults', `--datadir=${data}`, `--tmpdir=${place.folder}`];
@@ -30,7 +30,7 @@ export async function startMysql(program: string): Promise<TestDatabase> {
   ];
   const run = async (text: string, as: DatabaseUser, database?: string): Promise<readonly Row[]> => {
     const connection = await mysql.createConnection({
-      ...{ host: '127.0.0.1', port, ...as, ...defined({ database }) },
+      ...{ host: '127.0.0.1', port, ...as, ...omitUndefined({ database }) },
       ...{ multipleStatements: true, ssl: { rejectUnauthorized: false }, connectTimeout: LIMIT },
     });
     try {

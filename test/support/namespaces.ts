@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../src/core/defined.ts';
-import type { CeremonySetting } from '../../src/ceremony/engine.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
+import type { CeremonyEnvironment } from '../../src/ceremony/engine.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { fingerprintShare } from '../../src/ceremony/share.ts';
 import { Secret } from '../../src/core/secret.ts';
-import { enterNamespace, type LogIn } from '../../src/vault/namespace.ts';
+import { scopePeersToNamespace, type PeerAuthenticator } from '../../src/vault/namespace.ts';
 import type { Peer } from '../../src/vault/peer.ts';
 import { callPeer, leaderIndex, type LiveCluster } from './cluster.ts';
 import { at } from './http.ts';
@@ -38,7 +38,7 @@ export async function callSeal(
   return callPeer(cluster, index, method, `sys/namespaces/${child}${verb}`, {
     token: rootToken,
     namespace: parent,
-    ...defined({ body: options.body }),
+    ...omitUndefined({ body: options.body }),
   });
 }
 
@@ -99,27 +99,29 @@ export function settingIn(
   peers: readonly Peer[],
   path: string | undefined,
   rosters: ReadonlyMap<string, Roster> = new Map(),
-): Pick<CeremonySetting, 'cluster' | 'login' | 'enter' | 'otherRosters' | 'accepted'> & { readonly roster?: Roster } {
-  const logIn = (peer: Peer): ReturnType<LogIn> => {
+): Pick<CeremonyEnvironment, 'cluster' | 'login' | 'enter' | 'otherRosters' | 'accepted'> & {
+  readonly roster?: Roster;
+} {
+  const logIn = (peer: Peer): ReturnType<PeerAuthenticator> => {
     const token = Secret.fromText(live.rootToken);
     const session = peer.session(token);
     token.wipe();
     return Promise.resolve({ session, accessor: 'test', policies: ['root'], own: false });
   };
-  const entered = enterNamespace(peers, path ?? '', { home: '', logIn });
+  const entered = scopePeersToNamespace(peers, path ?? '', { home: '', logIn });
   const roster = rosters.get(path ?? '');
   return {
     cluster: {
       name: path === undefined ? 'test' : `test/${path}`,
       peers: entered.peers,
-      ...defined({ namespace: path }),
+      ...omitUndefined({ namespace: path }),
     },
     login: (peer) => entered.login(peer),
     // What it costs the cluster when it restarts: of that there is a test of its own.
     accepted: new Map(path === undefined ? [] : [['namespace-rotation', 'a test']]),
     enter: (inner) => Promise.resolve(settingIn(live, peers, inner, rosters)),
     otherRosters: [...rosters].flatMap(([key, one]) => (key === (path ?? '') ? [] : [one])),
-    ...defined({ roster }),
+    ...omitUndefined({ roster }),
   };
 }
 

@@ -2,7 +2,7 @@ import { chownSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import pg from 'pg';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { databaseFolder, runnerFor, startServer, type TestDatabase } from './database-server.ts';
 import { waitUntil } from './wait.ts';
 
@@ -19,7 +19,7 @@ export async function startPgbouncer(
   { asks, users = {} }: { readonly asks: boolean; readonly users?: Readonly<Record<string, string>> },
 ): Promise<number> {
   const place = await databaseFolder('qpb', runnerFor('postgres'));
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const query = [`auth_user = ${root.user}`, 'auth_query = SELECT usename, passwd FROM pg_shadow WHERE usename = $1'];
   const settings = [
     ...['[databases]', `* = host=127.0.0.1 port=${behind}`, '[pgbouncer]'],

@@ -1,4 +1,4 @@
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import * as pgp from 'openpgp';
 
 /** A binary OpenPGP message to a public key (binary), as the servers make them. */
@@ -22,7 +22,7 @@ interface KeyPair {
 
 /** A key pair that gpg can import too. */
 export async function makeKeyPair(passphrase?: string): Promise<KeyPair> {
-  const locked = defined({ passphrase });
+  const locked = omitUndefined({ passphrase });
   return await pgp.generateKey({ userIDs: [{ name: 'Cleo' }], type: 'ecc', format: 'binary', ...locked });
 }
 

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { chownSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,
@@ -24,7 +24,7 @@ import { LIMIT } from './wait.ts';
 export async function startPostgres(binaries = newestBinaries()): Promise<TestDatabase> {
   const runner = runnerFor('postgres');
   const place = await databaseFolder('qpg', runner);
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const root = { user: 'root', password: 'pw of root' };
   const passwordFile = join(place.folder, 'pw');
   await writeFile(passwordFile, root.password, { mode: 0o600 });

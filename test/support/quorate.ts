@@ -3,7 +3,7 @@ import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, type Writable } from 'node:stream';
-import type { Streams } from '../../src/cli/context.ts';
+import type { ProcessIo } from '../../src/cli/context.ts';
 import { atEnd } from './at-end.ts';
 import { isolateCustodian } from './custodian-home.ts';
 import { routeCommand } from './edge-routes.ts';
@@ -99,7 +99,7 @@ export async function quorateHere(given: readonly string[], { cwd, env: variable
   const { PATH = '', HOME = '' } = process.env;
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
   stdin.end();
-  const streams = { stdin, stdout, stderr } as unknown as Pick<Streams, 'stdin' | 'stdout' | 'stderr'>;
+  const streams = { stdin, stdout, stderr } as unknown as Pick<ProcessIo, 'stdin' | 'stdout' | 'stderr'>;
   const signal = new AbortController().signal;
   const past = await takePast(args);
   const status = await main(past.args, {

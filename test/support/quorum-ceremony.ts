@@ -1,5 +1,5 @@
-import type { CeremonyOutcome, CeremonySetting } from '../../src/ceremony/engine.ts';
-import type { GivenShare, People, ShareRequest } from '../../src/ceremony/people.ts';
+import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine.ts';
+import type { ShareInput, ParticipantInteraction, ShareRequest } from '../../src/ceremony/people.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { fingerprintShare, parseShare } from '../../src/ceremony/share.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
@@ -48,8 +48,8 @@ export interface QuorumOptions {
   /** The script's own entries, with its kind. */
   readonly script: Readonly<Record<string, unknown>>;
   readonly givers?: readonly Giver[];
-  readonly people?: Partial<People>;
-  readonly setting?: Partial<CeremonySetting>;
+  readonly people?: Partial<ParticipantInteraction>;
+  readonly setting?: Partial<CeremonyEnvironment>;
 }
 
 export interface QuorumCeremony extends Pick<Sittings, 'folder' | 'start'> {
@@ -66,10 +66,10 @@ export function prepareQuorum(options: QuorumOptions): QuorumCeremony {
   const refused: string[] = [];
   let queue: Giver[] = [...(options.givers ?? [])];
 
-  const people: People = {
+  const people: ParticipantInteraction = {
     say: (line) => said.push(line),
     progress: (_title, work) => work(() => undefined),
-    async nextShare(request): Promise<GivenShare | null> {
+    async nextShare(request): Promise<ShareInput | null> {
       asked.push(request);
       const giver = queue.shift();
       if (giver === undefined) return null;

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { CeremonyTools } from '../../src/ceremony/tools.ts';
-import type { PublicKeyFacts } from '../../src/core/openpgp/openpgp.ts';
+import type { CeremonyDependencies } from '../../src/ceremony/tools.ts';
+import type { PgpPublicKeyInfo } from '../../src/core/openpgp/openpgp.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 
 /* People with keys for the servers of unit tests, without gpg. */
 
@@ -14,13 +14,13 @@ export const encrypted = (share: string): string =>
 /** What is in such a message. */
 export const readMessage = (message: Uint8Array): Secret => new Secret(message.subarray(65));
 
-const keyOf = (fingerprint: string): PublicKeyFacts => ({
+const keyOf = (fingerprint: string): PgpPublicKeyInfo => ({
   ...{ fingerprint, userIds: [], algorithm: 'none', expires: null },
   binaryBase64: btoa(fingerprint),
 });
 
 /** Public keys that are nothing but their fingerprint, which is enough for these servers. */
-export const PAPER_KEYS: Omit<CeremonyTools, 'now'> = {
+export const PAPER_KEYS: Omit<CeremonyDependencies, 'now'> = {
   checkPublicKey: (bytes) => Promise.resolve(keyOf(Buffer.from(bytes).toString())),
   discardedKey: () => Promise.resolve(keyOf('D'.repeat(40))),
   encryptToKey: () => Promise.reject(new Error('a paper key cannot encrypt')),
@@ -37,4 +37,4 @@ export async function paperCrew(folder: string, ...names: readonly string[]): Pr
   );
 }
 
-export type PaperCustodian = Pick<MadeUpCustodian, 'name' | 'pgpFile' | 'fingerprint' | 'gnupgHome'>;
+export type PaperCustodian = Pick<SimulatedCustodian, 'name' | 'pgpFile' | 'fingerprint' | 'gnupgHome'>;

@@ -2,12 +2,12 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { QuorateError } from '../../src/core/errors.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { Call, ServerReply } from '../../src/vault/client.ts';
-import { unsealError } from '../../src/vault/connect.ts';
-import { endpointFor } from '../../src/vault/flavour.ts';
+import type { VaultRequest, TimedVaultResponse } from '../../src/vault/client.ts';
+import { toUnsealError } from '../../src/vault/connect.ts';
+import { resolveEndpointPath } from '../../src/vault/flavour.ts';
 import type { Peer } from '../../src/vault/peer.ts';
-import { readHealth, readLeader, readSealStatus } from '../../src/vault/responses.ts';
-import { openSession } from '../../src/vault/session.ts';
+import { parseHealthStatus, parseLeaderStatus, parseSealStatus } from '../../src/vault/responses.ts';
+import { openPeerSession } from '../../src/vault/session.ts';
 import { encrypted } from './quorum-people.ts';
 import { type Answer, type Body, DONE, no, ok, QuorumStorage, TOKEN_LENGTH } from './quorum-storage.ts';
 
@@ -147,26 +147,26 @@ export class QuorumServers {
   peer(index: number, pick: () => number = () => index): Peer {
     const { name } = this.#at(index);
     let at = pick();
-    const call = (request: Call): Promise<ServerReply> => this.#exchange(this.#at(at), request);
-    const get = (path: string): Promise<ServerReply> => call({ method: 'GET', path });
+    const call = (request: VaultRequest): Promise<TimedVaultResponse> => this.#exchange(this.#at(at), request);
+    const get = (path: string): Promise<TimedVaultResponse> => call({ method: 'GET', path });
     const unseal = async (body: Body): ReturnType<Peer['unseal']> => {
       const reply = await call({ method: 'POST', path: 'sys/unseal', body });
-      if (reply.status !== 200) throw unsealError(name, reply);
-      return readSealStatus(name, reply.body, 'openbao');
+      if (reply.status !== 200) throw toUnsealError(name, reply);
+      return parseSealStatus(name, reply.body, 'openbao');
     };
     const peer: Peer = {
       ...{ name, address: addressOf(index), namespace: '', certificate: undefined },
       settings: { name, address: addressOf(index) },
       ...{ initPath: 'sys/init', sealPath: 'sys/seal', unsealPath: 'sys/unseal' },
-      sealStatus: async () => readSealStatus(name, (await get('sys/seal-status')).body, 'openbao'),
+      sealStatus: async () => parseSealStatus(name, (await get('sys/seal-status')).body, 'openbao'),
       async health() {
         const { status, body } = await get('sys/health');
-        return readHealth(name, status, body, Date.now());
+        return parseHealthStatus(name, status, body, Date.now());
       },
       async leader() {
         const { status, body } = await get('sys/leader');
         if (status === 503) throw new QuorateError('sealed', `${name} is sealed and knows no leader`);
-        return readLeader(name, body);
+        return parseLeaderStatus(name, body);
       },
       async initialise(body) {
         const reply = await call({ method: 'POST', path: 'sys/init', body }).catch((error: unknown) => {
@@ -182,9 +182,13 @@ export class QuorumServers {
       },
       unseal: (key) => unseal({ key }),
       resetUnseal: () => unseal({ reset: true }),
-      endpoint: (purpose) => Promise.resolve(endpointFor({ flavour: 'openbao', version: VERSION }, purpose)),
+      endpoint: (purpose) => Promise.resolve(resolveEndpointPath({ flavour: 'openbao', version: VERSION }, purpose)),
       session: (token) =>
-        openSession({ peer, client: { call }, proveNamespaces: () => Promise.resolve() }, token?.clone(), undefined),
+        openPeerSession(
+          { peer, client: { call }, proveNamespaces: () => Promise.resolve() },
+          token?.clone(),
+          undefined,
+        ),
       reconnect() {
         at = pick();
       },
@@ -193,7 +197,10 @@ export class QuorumServers {
     return peer;
   }
 
-  async #exchange(server: Server, { method, path, body, token, query, sink }: Call): Promise<ServerReply> {
+  async #exchange(
+    server: Server,
+    { method, path, body, token, query, sink }: VaultRequest,
+  ): Promise<TimedVaultResponse> {
     const mishap = method === 'GET' ? undefined : this.onRequest(`${method} ${path}`);
     const lost = new QuorateError('server-unreachable', 'the connection broke');
     if (mishap === 'request lost' || this.down.has(server)) throw lost;

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { parseDocument } from '../../src/core/documents/document.ts';
+import { parseYamlDocument } from '../../src/core/documents/document.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at } from './http.ts';
 import { lockStoreAnswers } from './kv.ts';
@@ -19,7 +19,7 @@ const template = v.looseObject({
 export async function ceremonyToken(live: LiveCluster): Promise<string> {
   const { cluster, rootToken } = live;
   const leader = (await leaderIndex(cluster)) ?? 0;
-  const writes = parseDocument(await readFile(TEMPLATE, 'utf8'), template, { file: 'init.yaml' })['first-writes'];
+  const writes = parseYamlDocument(await readFile(TEMPLATE, 'utf8'), template, { file: 'init.yaml' })['first-writes'];
   for (const { path, data } of writes) {
     const mounted = await callPeer(cluster, leader, 'GET', path, { token: rootToken });
     // Done again on a shared cluster: a mount is there already.

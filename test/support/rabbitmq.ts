@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { atEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 import { RUN_MARK } from './run-mark.ts';
@@ -14,7 +14,7 @@ atEnd(() => {
 
 /** Starts RabbitMQ with the user guest. @returns the address of its management API. */
 export async function startRabbitmq(program: string): Promise<string> {
-  const [folder, [amqp, management, distribution, epmd]] = await Promise.all([temporaryFolder(), freePorts(4)]);
+  const [folder, [amqp, management, distribution, epmd]] = await Promise.all([temporaryFolder(), reserveFreePorts(4)]);
   const config = `listeners.tcp.1 = 127.0.0.1:${amqp}\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = ${management}\n`;
   await writeFile(join(folder, 'rabbitmq.conf'), config);
   await writeFile(join(folder, 'plugins'), '[rabbitmq_management].');

@@ -2,7 +2,7 @@ import { chownSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createClient } from '@redis/client';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,
@@ -24,7 +24,7 @@ interface TestRedis extends TestDatabase {
 export async function startRedis(program = '/usr/bin/redis-server'): Promise<TestRedis> {
   const runner = runnerFor('redis');
   const place = await databaseFolder('qrd', runner);
-  const [port = 0, plainPort = 0] = await freePorts(2);
+  const [port = 0, plainPort = 0] = await reserveFreePorts(2);
   const root = { user: 'root', password: 'pw-of-root' };
   const users = join(place.folder, 'users.acl');
   await writeFile(users, `user default off\nuser ${root.user} on >${root.password} ~* &* +@all\n`, { mode: 0o600 });

@@ -1,19 +1,19 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { CeremonyOutcome, CeremonySetting } from '../../src/ceremony/engine.ts';
-import type { People, ShareRequest } from '../../src/ceremony/people.ts';
+import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine.ts';
+import type { ParticipantInteraction, ShareRequest } from '../../src/ceremony/people.ts';
 import { parseRoster } from '../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { fingerprintShare, parseShare, type Share } from '../../src/ceremony/share.ts';
-import { DEFAULT_POLICY } from '../../src/cli/connect-cluster.ts';
+import { DEFAULT_CEREMONY_POLICY } from '../../src/cli/connect-cluster.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
 import type { QuorateError } from '../../src/core/errors.ts';
 import { openPgp } from '../../src/core/openpgp/keys.ts';
-import { loadPrograms } from '../../src/core/programs/programs.ts';
-import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
+import { loadExternalPrograms } from '../../src/core/programs/programs.ts';
+import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 import { Secret } from '../../src/core/secret.ts';
 import type { Peer } from '../../src/vault/peer.ts';
-import { dataOf } from '../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../src/vault/responses.ts';
 import { peersOf } from './ceremony.ts';
 import { PAPER_KEYS, readMessage } from './quorum-people.ts';
 import { QuorumServers } from './quorum-server.ts';
@@ -73,7 +73,7 @@ export interface RotationTest {
   readonly live: LiveCluster | QuorumServers;
   readonly script: Readonly<Record<string, unknown>> & { readonly ceremony: string };
   /** Custodians of the new shares, with keys. */
-  readonly crew?: readonly Pick<MadeUpCustodian, 'name' | 'gnupgHome'>[];
+  readonly crew?: readonly Pick<SimulatedCustodian, 'name' | 'gnupgHome'>[];
   readonly roster: Roster;
   readonly peers?: readonly Peer[];
   /** Called before a share is given; may return what is given instead. `number` counts from 1 in this sitting. */
@@ -81,8 +81,8 @@ export interface RotationTest {
   readonly onProve?: (holder: string) => Promise<void>;
   /** What people do by hand; by default nothing. */
   readonly onAct?: (say: string) => Promise<void>;
-  readonly people?: Partial<People>;
-  readonly setting?: Partial<CeremonySetting>;
+  readonly people?: Partial<ParticipantInteraction>;
+  readonly setting?: Partial<CeremonyEnvironment>;
   readonly now?: () => Date;
   /** A record that is there already, to be resumed, and the new shares that its people have. */
   readonly begun?: { readonly folder: string; readonly newShares: Shares };
@@ -102,7 +102,7 @@ export interface RotationCeremony {
 /** A ceremony with people who know their old shares, decrypt their new ones with gpg, and remember them. */
 export async function prepareRotation(test: RotationTest): Promise<RotationCeremony> {
   const { live } = test;
-  const [programs, scriptFolder] = await Promise.all([loadPrograms(process.env), temporaryFolder()]);
+  const [programs, scriptFolder] = await Promise.all([loadExternalPrograms(process.env), temporaryFolder()]);
   const isReal = !(live instanceof QuorumServers);
   const { signal } = new AbortController();
   const oldShares = new Map(
@@ -113,7 +113,7 @@ export async function prepareRotation(test: RotationTest): Promise<RotationCerem
   const refused: QuorateError[] = [];
   let number = 0;
 
-  const people = (): People => {
+  const people = (): ParticipantInteraction => {
     number = 0;
     return {
       say: (line) => said.push(line),
@@ -163,7 +163,7 @@ export async function prepareRotation(test: RotationTest): Promise<RotationCerem
   const setting = () => ({
     cluster: { name: 'test', peers: test.peers ?? (isReal ? peersOf(live.cluster) : live.peers) },
     people: people(),
-    policy: { ...DEFAULT_POLICY, 'shortest-key-validity-days': 0 },
+    policy: { ...DEFAULT_CEREMONY_POLICY, 'shortest-key-validity-days': 0 },
     tools: {
       now: test.now ?? (() => new Date()),
       ...(isReal ? openPgp : PAPER_KEYS),
@@ -199,7 +199,7 @@ export async function underWay(live: LiveCluster, path = `${PATHS.rotateRoot}/in
     const { body } = await callPeer(live.cluster, index, 'GET', path, { token: live.rootToken });
     // A standby of Vault holds no operation, and answers for the active node.
     if (FLAVOUR === 'vault' && index !== (await leaderIndex(live.cluster))) continue;
-    if (at(dataOf(body), 'started') === true) found.push(peer.name);
+    if (at(unwrapResponseData(body), 'started') === true) found.push(peer.name);
   }
   return found;
 }
@@ -233,7 +233,7 @@ export function restarting(live: LiveCluster): (say: string) => Promise<void> {
 
 /** The script of a rotation to these people. */
 export function rotationScript(
-  crew: readonly Pick<MadeUpCustodian, 'name' | 'pgpFile' | 'fingerprint'>[],
+  crew: readonly Pick<SimulatedCustodian, 'name' | 'pgpFile' | 'fingerprint'>[],
   threshold: number,
   ceremony = 'rotate-root-key',
 ): RotationTest['script'] {

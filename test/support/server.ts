@@ -1,6 +1,6 @@
 import { access } from 'node:fs/promises';
-import { findServer } from '../../src/core/programs/bao.ts';
-import type { Flavour } from '../../src/vault/flavour.ts';
+import { findServerBinary } from '../../src/core/programs/bao.ts';
+import type { ServerProduct } from '../../src/vault/flavour.ts';
 import { INSTALLED, isServerName, type ServerName } from '../servers.ts';
 
 function selectedServer(): ServerName {
@@ -11,7 +11,7 @@ function selectedServer(): ServerName {
 
 /** The server under test. Each vitest project selects one (test/suites.ts). */
 export const SERVER = selectedServer();
-export const FLAVOUR: Flavour = SERVER === 'openbao' ? 'openbao' : 'vault';
+export const FLAVOUR: ServerProduct = SERVER === 'openbao' ? 'openbao' : 'vault';
 
 /** Its command, as hints name it. */
 export const CLI = FLAVOUR === 'vault' ? 'vault' : 'bao';
@@ -45,7 +45,7 @@ export async function binaryOf(server: ServerName): Promise<string> {
     () => path,
     () => undefined,
   );
-  return findServer(flavour, {
+  return findServerBinary(flavour, {
     PATH: process.env['PATH'],
     [INSTALLED[flavour].variable]: process.env[variable] ?? installed,
   });

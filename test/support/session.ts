@@ -1,11 +1,11 @@
 import { Secret } from '../../src/core/secret.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
-import type { Session } from '../../src/vault/peer.ts';
+import type { PeerSession } from '../../src/vault/peer.ts';
 import { atThisEnd } from './at-end.ts';
 import type { LiveCluster } from './cluster.ts';
 
 /** A session of quorate's own at the first peer, by default as root. It ends with the test file. */
-export function sessionAt({ cluster, rootToken }: LiveCluster, token = rootToken): Session {
+export function sessionAt({ cluster, rootToken }: LiveCluster, token = rootToken): PeerSession {
   const peer = connectPeer({ name: 'peer', address: cluster.peers[0]?.address ?? '', ca: cluster.caFile });
   const secret = Secret.fromText(token);
   const session = peer.session(secret);

@@ -2,12 +2,12 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   type CeremonyOutcome,
-  type CeremonySetting,
+  type CeremonyEnvironment,
   resumeCeremony,
   startCeremony,
 } from '../../src/ceremony/engine.ts';
-import { type LoadedScript, loadScript } from '../../src/ceremony/load.ts';
-import { DEFAULT_POLICY } from '../../src/cli/connect-cluster.ts';
+import { type LoadedScript, loadCeremonyScript } from '../../src/ceremony/load.ts';
+import { DEFAULT_CEREMONY_POLICY } from '../../src/cli/connect-cluster.ts';
 
 interface Options {
   /** Where records go, and where the files are that the script names. */
@@ -16,7 +16,7 @@ interface Options {
   /** Who and what is there, asked for each session. */
   readonly setting: (
     script: LoadedScript['script'],
-  ) => Pick<CeremonySetting, 'cluster' | 'people' | 'tools' | 'login'> & Partial<CeremonySetting>;
+  ) => Pick<CeremonyEnvironment, 'cluster' | 'people' | 'tools' | 'login'> & Partial<CeremonyEnvironment>;
   /** A record that is there already. */
   readonly begun?: string | undefined;
   /** Told the folder as soon as there is one. */
@@ -36,8 +36,8 @@ export function sittings({ base, script, begun, onFolder, ...options }: Options)
     folder = place;
     onFolder?.(place);
   };
-  const setting = (loaded: LoadedScript): CeremonySetting => ({
-    policy: { ...DEFAULT_POLICY },
+  const setting = (loaded: LoadedScript): CeremonyEnvironment => ({
+    policy: { ...DEFAULT_CEREMONY_POLICY },
     signal: new AbortController().signal,
     scriptFolder: base,
     quorate: { version: '0.0.0', build: 'source' },
@@ -49,14 +49,14 @@ export function sittings({ base, script, begun, onFolder, ...options }: Options)
       return folder;
     },
     async start() {
-      const loaded = await loadScript(script, 'script.yaml');
+      const loaded = await loadCeremonyScript(script, 'script.yaml');
       const place = { records: join(base, 'records'), scriptFile: 'script.yaml', rehearsal: false, onFolder: enter };
       return startCeremony(loaded, setting(loaded), place);
     },
     async resume(from = folder) {
       if (from === undefined) throw new Error('there is nothing to resume');
       enter(from);
-      const loaded = await loadScript(await readFile(join(from, 'script.yaml'), 'utf8'), 'script.yaml');
+      const loaded = await loadCeremonyScript(await readFile(join(from, 'script.yaml'), 'utf8'), 'script.yaml');
       return resumeCeremony(loaded, setting(loaded), from);
     },
   };

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
-import { readArchive } from '../../src/ceremony/snapshot/archive.ts';
-import { message } from '../../src/core/protobuf.ts';
+import { readSnapshotArchive } from '../../src/ceremony/snapshot/archive.ts';
+import { encodeProtobuf } from '../../src/core/protobuf.ts';
 
 /* Writes snapshots as the servers do, for contents that no healthy server would write. */
 
@@ -23,7 +23,9 @@ function tarEntry(name: string, content: Uint8Array): Buffer {
 /** The `state.bin` with these entries. */
 export function encodeEntries(entries: Iterable<readonly [key: string, value: Uint8Array]>): Buffer {
   // Without its first byte, the tag, a bytes field is the length and the bytes.
-  return Buffer.concat([...entries].map(([key, value]) => message([1, message([1, key], [2, value])]).subarray(1)));
+  return Buffer.concat(
+    [...entries].map(([key, value]) => encodeProtobuf([1, encodeProtobuf([1, key], [2, value])]).subarray(1)),
+  );
 }
 
 /** @param checksummed the `state.bin` that the checksums are of, where that is another. */
@@ -45,7 +47,7 @@ export function buildSnapshot(state: Buffer, checksummed = state): Buffer {
 /** Returns the snapshot with changed values, and with checksums that match them. */
 export async function rewriteSnapshot(snapshot: Buffer, edit: (key: string, value: Buffer) => Buffer): Promise<Buffer> {
   const entries: [string, Buffer][] = [];
-  for await (const { key, value } of readArchive(Readable.from([snapshot]), 'the snapshot')) {
+  for await (const { key, value } of readSnapshotArchive(Readable.from([snapshot]), 'the snapshot')) {
     entries.push([key, edit(key, Buffer.from(value))]);
   }
   return buildSnapshot(encodeEntries(entries));

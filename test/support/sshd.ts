@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
 import { atThisEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 import { isListening, waitUntil } from './wait.ts';
@@ -17,7 +17,7 @@ export interface TestSshd {
 
 export async function startSshd(authority: string): Promise<TestSshd> {
   const folder = await temporaryFolder();
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const { username: user, uid } = userInfo();
   const hostKey = join(folder, 'host');
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', hostKey]);

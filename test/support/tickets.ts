@@ -1,8 +1,8 @@
 import { chmod, cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { openTicket } from '../../src/ceremony/remote/joining/ticket.ts';
-import { defined } from '../../src/core/defined.ts';
+import { unwrapTicketFile } from '../../src/ceremony/remote/joining/ticket.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
 import type { Apart, Custodian, Invited } from './apart.ts';
 import { callPeer, leaderIndex, type LiveCluster } from './cluster.ts';
@@ -32,11 +32,11 @@ export async function expectAnswers(
   const leader = (await leaderIndex(cluster)) ?? 0;
   const { name = '', address = '' } = cluster.peers[leader] ?? {};
   const peer = connectPeer({ name, address, ca: cluster.caFile });
-  const secret = await openTicket(peer, ticket, { ceremony: invitation.ceremony, custodian: 'Alice' });
+  const secret = await unwrapTicketFile(peer, ticket, { ceremony: invitation.ceremony, custodian: 'Alice' });
   peer.close();
   const token = secret.exposeText();
   for (const [method, path, expected, body] of calls) {
-    const { status } = await callPeer(cluster, leader, method, path, { token, ...defined({ body }) });
+    const { status } = await callPeer(cluster, leader, method, path, { token, ...omitUndefined({ body }) });
     expect({ method, path, status }).toEqual({ method, path, status: expected });
   }
 }

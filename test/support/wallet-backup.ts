@@ -3,8 +3,8 @@ import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect } from 'vitest';
-import { invitationWords, parseInvitation } from '../../src/ceremony/remote/invitation.ts';
-import { type MadeUpCustodian, personNamed } from '../../src/rehearsal/custodians.ts';
+import { deriveVerificationWords, parseInvitation } from '../../src/ceremony/remote/invitation.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../../src/rehearsal/custodians.ts';
 import { atThisEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 import { madeUpCustodians } from './custodians.ts';
@@ -18,7 +18,7 @@ import type { NodeName } from './wallet.ts';
 const CUSTODIANS = { north: ['Anna', 'Bert', 'Cora'], south: ['Dora', 'Emil'] } as const;
 
 export class BackupCustodians {
-  #people: readonly MadeUpCustodian[] = [];
+  #people: readonly SimulatedCustodian[] = [];
   /** A GnuPG home with every custodian's key, as on a machine at which all of them plug their cards in. */
   env: Readonly<Record<string, string>> = {};
 
@@ -35,8 +35,8 @@ export class BackupCustodians {
     return this;
   }
 
-  person(name: string): MadeUpCustodian {
-    return personNamed(this.#people, name);
+  person(name: string): SimulatedCustodian {
+    return getSimulatedCustodian(this.#people, name);
   }
 
   /** A node's `backup` in quorate.yaml. */
@@ -68,7 +68,7 @@ export class BackupCustodians {
     ...more: readonly string[]
   ): Promise<Outcome & { readonly receipt: string }> {
     const { sshKeyFile, gnupgHome: home } = this.person(name);
-    const words = invitationWords(parseInvitation(await readFile(invitation, 'utf8'))).join(' ');
+    const words = deriveVerificationWords(parseInvitation(await readFile(invitation, 'utf8'))).join(' ');
     const receipt = wallet.path(`${name}-${basename(invitation, '.invitation')}.receipt`);
     const options = ['--as', name, '--key', sshKeyFile, '--words', words, '--receipt', receipt, ...more];
     return { ...(await wallet.run(['ceremony', 'join', invitation, ...options], { GNUPGHOME: home })), receipt };
@@ -84,7 +84,7 @@ export function sharedCustodians(): BackupCustodians {
   return custodians;
 }
 
-async function gpg({ gnupgHome: home }: MadeUpCustodian, ...args: readonly string[]): Promise<string> {
+async function gpg({ gnupgHome: home }: SimulatedCustodian, ...args: readonly string[]): Promise<string> {
   return (await promisify(execFile)('gpg', ['--homedir', home, '--batch', '--quiet', ...args])).stdout;
 }
 

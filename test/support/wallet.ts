@@ -1,10 +1,10 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import type { Published } from '../../src/wallet/shares/epochs.ts';
-import type { Session } from '../../src/vault/peer.ts';
+import type { PublishedStatement } from '../../src/wallet/shares/epochs.ts';
+import type { PeerSession } from '../../src/vault/peer.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at, type HttpReply } from './http.ts';
 import { type Ended, quorate, quorateHere } from './quorate.ts';
@@ -30,7 +30,7 @@ export interface TestWallet {
   /** Writes quorate.yaml; `more` goes into the wallet, each node or each cluster. */
   readonly describe: (more?: WalletChanges) => Promise<void>;
   /** A login as root at each node's cluster, in this process. */
-  readonly root: Readonly<Record<NodeName, Session>>;
+  readonly root: Readonly<Record<NodeName, PeerSession>>;
   /** A request as root. */
   readonly asRoot: (node: NodeName, method: string, path: string, body?: unknown) => Promise<HttpReply>;
   /** A secret id for the node's role `treasury-NODE`, in the file that its description names. */
@@ -44,8 +44,8 @@ interface WalletChanges {
 }
 
 /** The list in a reply with a wallet's `statements`. */
-export function statementsIn(body: unknown): readonly Published[] {
-  return JSON.parse(String(at(body, 'data', 'data', 'statements'))) as Published[];
+export function statementsIn(body: unknown): readonly PublishedStatement[] {
+  return JSON.parse(String(at(body, 'data', 'data', 'statements'))) as PublishedStatement[];
 }
 
 /** The words that say which node a command runs on. */
@@ -58,7 +58,8 @@ export async function layWallet(): Promise<TestWallet> {
   const folder = await temporaryFolder();
   const [north, south] = await Promise.all([initialisedCluster({ peers: 1 }), initialisedCluster({ peers: 1 })]);
   const clusters = { north, south };
-  const run: TestWallet['run'] = (args, input) => quorate(args, { cwd: folder, launcher: true, ...defined({ input }) });
+  const run: TestWallet['run'] = (args, input) =>
+    quorate(args, { cwd: folder, launcher: true, ...omitUndefined({ input }) });
   const json: TestWallet['json'] = async (args, input) => {
     const words = [...args, '--format', 'json'];
     const ended = await (input === undefined ? quorateHere(words, { cwd: folder }) : run(words, input));
@@ -74,7 +75,7 @@ export async function layWallet(): Promise<TestWallet> {
   }
   const asRoot: TestWallet['asRoot'] = (node, method, path, body) => {
     const { cluster, rootToken } = clusters[node];
-    return callPeer(cluster, 0, method, path, { token: rootToken, ...defined({ body }) });
+    return callPeer(cluster, 0, method, path, { token: rootToken, ...omitUndefined({ body }) });
   };
   const wallet: TestWallet = {
     folder,

@@ -1,37 +1,40 @@
 import { describe, expect, it } from 'vitest';
-import { isSameAddress, parseAddress } from '../../src/vault/address.ts';
+import { isSameAddress, parseServerAddress } from '../../src/vault/address.ts';
 import { codeOf } from '../support/errors.ts';
 
-describe('parseAddress', () => {
+describe('parseServerAddress', () => {
   it('means https where no scheme is given', () => {
-    expect(parseAddress('vault-1.example:8200')).toMatchObject({
+    expect(parseServerAddress('vault-1.example:8200')).toMatchObject({
       kind: 'https',
       host: 'vault-1.example',
       port: 8200,
       origin: 'https://vault-1.example:8200',
       base: '',
     });
-    expect(parseAddress('127.0.0.1:8200')).toMatchObject({ kind: 'https', host: '127.0.0.1', port: 8200 });
+    expect(parseServerAddress('127.0.0.1:8200')).toMatchObject({ kind: 'https', host: '127.0.0.1', port: 8200 });
   });
 
   it('knows ports, IPv6, a path before the API, and unix sockets', () => {
-    expect(parseAddress('https://a.test')).toMatchObject({ port: 443, authority: 'a.test' });
-    expect(parseAddress('http://a.test/')).toMatchObject({ kind: 'http', port: 80, base: '' });
-    expect(parseAddress('https://[::1]:8200')).toMatchObject({ host: '::1', authority: '[::1]:8200' });
-    expect(parseAddress('https://a.test/bao/')).toMatchObject({ base: '/bao' });
-    expect(parseAddress('unix:///run/bao.sock')).toMatchObject({ kind: 'unix', socket: '/run/bao.sock' });
+    expect(parseServerAddress('https://a.test')).toMatchObject({ port: 443, authority: 'a.test' });
+    expect(parseServerAddress('http://a.test/')).toMatchObject({ kind: 'http', port: 80, base: '' });
+    expect(parseServerAddress('https://[::1]:8200')).toMatchObject({ host: '::1', authority: '[::1]:8200' });
+    expect(parseServerAddress('https://a.test/bao/')).toMatchObject({ base: '/bao' });
+    expect(parseServerAddress('unix:///run/bao.sock')).toMatchObject({ kind: 'unix', socket: '/run/bao.sock' });
   });
 
   it.each(['/v1', '/v1/', '/v1/sys/health', '/ui', '/ui/', '/ui/vault/auth?with=token#x'])(
     'takes an address that was copied with %s for that of the server',
     (copied) => {
-      expect(parseAddress(`https://a.test:8200${copied}`)).toMatchObject({ origin: 'https://a.test:8200', base: '' });
-      expect(parseAddress(`https://a.test/bao${copied}`)).toMatchObject({ base: '/bao' });
+      expect(parseServerAddress(`https://a.test:8200${copied}`)).toMatchObject({
+        origin: 'https://a.test:8200',
+        base: '',
+      });
+      expect(parseServerAddress(`https://a.test/bao${copied}`)).toMatchObject({ base: '/bao' });
     },
   );
 
   it('leaves a path alone that may be a proxy’s own', () => {
-    expect(parseAddress('https://a.test/v1/bao')).toMatchObject({ base: '/v1/bao' });
+    expect(parseServerAddress('https://a.test/v1/bao')).toMatchObject({ base: '/v1/bao' });
   });
 
   it.each([
@@ -45,9 +48,9 @@ describe('parseAddress', () => {
     `unix:///${'a'.repeat(120)}`,
     'https://a.test:99999',
   ])('refuses %s and repeats nothing of it', async (text) => {
-    expect(await codeOf(() => parseAddress(text))).toBe('usage');
+    expect(await codeOf(() => parseServerAddress(text))).toBe('usage');
     try {
-      parseAddress(text);
+      parseServerAddress(text);
     } catch (error) {
       expect(String(error)).not.toContain('hunter22');
     }

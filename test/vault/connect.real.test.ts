@@ -1,6 +1,6 @@
 // Servers: openbao, vault, vault-1.21
 import { describe, expect, it } from 'vitest';
-import type { InitReply, Peer } from '../../src/vault/peer.ts';
+import type { InitResponse, Peer } from '../../src/vault/peer.ts';
 import { freshCluster, reseal, sharedCluster } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
 import { FLAVOUR, SERVER } from '../support/server.ts';
@@ -160,6 +160,6 @@ async function active(peer: Peer): Promise<void> {
   await waitUntil('the server is active', async () => (await peer.health()).status === 200);
 }
 
-function texts(reply: InitReply): readonly string[] {
+function texts(reply: InitResponse): readonly string[] {
   return reply.shares.map((share) => share.exposeText());
 }

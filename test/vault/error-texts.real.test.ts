@@ -1,9 +1,14 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
-import { isTaken, lookAt, readAnswer, readStatus } from '../../src/ceremony/quorum/answers.ts';
-import type { Method, Reply, Session } from '../../src/vault/peer.ts';
-import { isUnknownToken } from '../../src/vault/refusal.ts';
-import { partOf } from '../../src/vault/responses.ts';
+import {
+  isAlreadyInProgress,
+  fetchOperationStatus,
+  parseShareResponse,
+  parseOperationStatus,
+} from '../../src/ceremony/quorum/answers.ts';
+import type { HttpMethod, VaultResponse, PeerSession } from '../../src/vault/peer.ts';
+import { isInvalidTokenResponse } from '../../src/vault/refusal.ts';
+import { getResponseSection } from '../../src/vault/responses.ts';
 import { sharedCluster, temporaryFolder } from '../support/cluster.ts';
 import { quorate } from '../support/quorate.ts';
 import { CLI, PATHS } from '../support/server.ts';
@@ -12,7 +17,7 @@ import { sessionAt } from '../support/session.ts';
 /* The texts by which quorate tells a server's refusals apart. A server that rewords one fails here, and not in a ceremony. */
 
 const live = sharedCluster({ peers: 1 });
-let root: Session;
+let root: PeerSession;
 
 beforeAll(async () => {
   root = sessionAt(live());
@@ -24,9 +29,9 @@ beforeAll(async () => {
   await root.write('sys/policies/acl/parent', { policy: 'path "auth/token/create" { capabilities = ["update"] }' });
 });
 
-async function tokenWith(settings: object): Promise<Session> {
+async function tokenWith(settings: object): Promise<PeerSession> {
   const created = await root.request('POST', 'auth/token/create', { policies: ['parent'], ...settings });
-  return sessionAt(live(), String(partOf(created, 'auth')['client_token']));
+  return sessionAt(live(), String(getResponseSection(created, 'auth')['client_token']));
 }
 
 describe('a denial', () => {
@@ -36,7 +41,7 @@ describe('a denial', () => {
     const unknown = async (): Promise<readonly (readonly [number, boolean])[]> =>
       (await Promise.all(paths.map((path) => session.request('GET', path)))).map((one) => [
         one.status,
-        isUnknownToken(one),
+        isInvalidTokenResponse(one),
       ]);
     expect(await unknown()).toEqual([
       [403, false],
@@ -58,7 +63,7 @@ describe('a denial', () => {
   });
 });
 
-it.each<readonly [Method, string, object | undefined, number, RegExp]>([
+it.each<readonly [HttpMethod, string, object | undefined, number, RegExp]>([
   ['GET', 'nowhere/x', undefined, 404, /no handler for route/],
   ['GET', 'database/creds/none', undefined, 400, /unknown role/],
   ['POST', 'auth/token/create/none', {}, 400, /unknown role/],
@@ -80,15 +85,15 @@ describe.each([
   ['a root token generation', `${PATHS.generateRoot}/attempt`, {}],
 ])('%s', (_, start, settings) => {
   const give = async (key: string | undefined, nonce: string): Promise<string> =>
-    readAnswer('peer', await root.request('PUT', start.replace(/\w+$/, 'update'), { key, nonce })).kind;
-  const begin = (): Promise<Reply> => root.request('PUT', start, settings);
+    parseShareResponse('peer', await root.request('PUT', start.replace(/\w+$/, 'update'), { key, nonce })).kind;
+  const begin = (): Promise<VaultResponse> => root.request('PUT', start, settings);
 
   it('answers each share in a way that quorate understands', async () => {
     const [one = '', two = ''] = live().shares;
     const other = '00000000-0000-0000-0000-000000000000';
     expect(await give(one, other)).toBe('gone');
-    const { nonce } = readStatus(await begin());
-    expect(isTaken(await begin())).toBe(true);
+    const { nonce } = parseOperationStatus(await begin());
+    expect(isAlreadyInProgress(await begin())).toBe(true);
     expect([await give(one, other), await give(one, nonce), await give(one, nonce)]).toEqual([
       'gone',
       'counted',
@@ -96,7 +101,7 @@ describe.each([
     ]);
     expect(await give(`${two.startsWith('a') ? 'b' : 'a'}${two.slice(1)}`, nonce)).toBe('wrong set');
     await root.request('DELETE', start, { nonce });
-    expect(await lookAt(root, start)).toBeUndefined();
+    expect(await fetchOperationStatus(root, start)).toBeUndefined();
   });
 });
 

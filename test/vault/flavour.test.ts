@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { endpointFor, identifyServer } from '../../src/vault/flavour.ts';
+import { resolveEndpointPath, identifyServer } from '../../src/vault/flavour.ts';
 import { codeOf } from '../support/errors.ts';
 
 const [build, commit] = [{ build_date: '2026-05-01T00:00:00Z' }, { commit_date: '2026-10-26' }];
@@ -25,19 +25,21 @@ describe('identifyServer', () => {
     expect(identifyServer({ version: '2.0.1' }, { clock_skew_ms: 0 })).toMatchObject({ flavour: 'vault' });
     const hidden = identifyServer({ version: 7, commit_date: '' });
     expect(hidden).toEqual({ flavour: 'openbao', version: '', hasNamespaces: true });
-    expect(endpointFor(hidden!, 'generate-root')).toBe('sys/generate-root-token');
+    expect(resolveEndpointPath(hidden!, 'generate-root')).toBe('sys/generate-root-token');
   });
 });
 
-describe('endpointFor', () => {
+describe('resolveEndpointPath', () => {
   it('takes the paths that the release has', async () => {
     const paths = (version: string): readonly string[] =>
-      (['rotate-root-key', 'generate-root'] as const).map((one) => endpointFor({ flavour: 'openbao', version }, one));
+      (['rotate-root-key', 'generate-root'] as const).map((one) =>
+        resolveEndpointPath({ flavour: 'openbao', version }, one),
+      );
     expect(paths('2.3.1')).toEqual(['sys/rekey', 'sys/generate-root']);
     expect(paths('2.4.0')).toEqual(['sys/rotate/root', 'sys/generate-root']);
     expect(paths('2.6.1')).toEqual(['sys/rotate/root', 'sys/generate-root-token']);
     expect(paths('3.0.0')).toEqual(['sys/rotate/root', 'sys/generate-root-token']);
-    expect(await codeOf(() => endpointFor({ flavour: 'openbao', version: '2.5.5' }, 'namespaces'))).toBe(
+    expect(await codeOf(() => resolveEndpointPath({ flavour: 'openbao', version: '2.5.5' }, 'namespaces'))).toBe(
       'server-unsupported',
     );
   });

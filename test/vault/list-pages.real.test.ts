@@ -1,9 +1,9 @@
 import { readFile, stat } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { AuditLogParser } from '../../src/vault/audit/parser.ts';
-import type { Session } from '../../src/vault/peer.ts';
-import { keysIn, payloadOf } from '../../src/vault/responses.ts';
-import { kindOf } from '../../src/watch/baseline/spikes.ts';
+import type { PeerSession } from '../../src/vault/peer.ts';
+import { getListKeys, getResponseData } from '../../src/vault/responses.ts';
+import { getRequestKind } from '../../src/watch/baseline/spikes.ts';
 import { startCuttingProxy } from '../support/cutting-proxy.ts';
 import { codeOf } from '../support/errors.ts';
 import { at } from '../support/http.ts';
@@ -24,7 +24,8 @@ describe(`lists on ${SERVER}`, () => {
     const folders = ['secret/metadata/', 'secret/metadata/a/'].map((path) => rule(path, '"list"', listRule));
     return shared().tokenFor([rule('*', '"read", "list", "sudo"'), ...folders].join(''));
   };
-  const limitedSession = async (limit: number): Promise<Session> => sessionAt(shared().live, await limitedToken(limit));
+  const limitedSession = async (limit: number): Promise<PeerSession> =>
+    sessionAt(shared().live, await limitedToken(limit));
   /** Asks as root and without the product. */
   const readList = async (path: string): Promise<unknown> =>
     at((await shared().admin('GET', `${path}?list=true`)).body, 'data');
@@ -81,7 +82,7 @@ describe(`lists on ${SERVER}`, () => {
       'reads all of %s',
       async (path) => {
         const session = await limitedSession(2);
-        expect(keysIn(await session.request('LIST', path))).toEqual(await readKeys(path));
+        expect(getListKeys(await session.request('LIST', path))).toEqual(await readKeys(path));
       },
     );
 
@@ -94,13 +95,13 @@ describe(`lists on ${SERVER}`, () => {
         .push((await readFile(file)).subarray(size))
         .map(({ entry }) => entry)
         .filter(({ type }) => type === 'response');
-      expect(responses.map(kindOf)).toEqual([undefined, undefined, undefined, undefined]);
+      expect(responses.map(getRequestKind)).toEqual([undefined, undefined, undefined, undefined]);
     });
 
     it('merges key_info', async () => {
       const reply = await (await limitedSession(2)).request('LIST', 'secret/detailed-metadata/a/');
-      expect(Object.keys(payloadOf(reply)['key_info'] ?? {})).toEqual(['b', 'c', 'd']);
-      expect(payloadOf(reply)).toEqual(await readList('secret/detailed-metadata/a/'));
+      expect(Object.keys(getResponseData(reply)['key_info'] ?? {})).toEqual(['b', 'c', 'd']);
+      expect(getResponseData(reply)).toEqual(await readList('secret/detailed-metadata/a/'));
     });
 
     it('reads certificates whose serial numbers start with the same byte', async () => {

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { isWholeListRequest, readAllPages } from '../../src/vault/list-pages.ts';
-import type { Reply } from '../../src/vault/peer.ts';
-import { keysIn } from '../../src/vault/responses.ts';
+import { isWholeListRequest, readAllListPages } from '../../src/vault/list-pages.ts';
+import type { VaultResponse } from '../../src/vault/peer.ts';
+import { getListKeys } from '../../src/vault/responses.ts';
 import { codeOf } from '../support/errors.ts';
 
-const page = (...keys: readonly string[]): Reply => ({ status: 200, body: { data: { keys } }, errors: [] });
-const failure = (status: number, ...errors: readonly string[]): Reply => ({ status, body: { errors }, errors });
+const page = (...keys: readonly string[]): VaultResponse => ({ status: 200, body: { data: { keys } }, errors: [] });
+const failure = (status: number, ...errors: readonly string[]): VaultResponse => ({ status, body: { errors }, errors });
 const DENIED = failure(403, '1 error occurred: permission denied');
 
-function readReplies(...replies: Reply[]): Promise<Reply> {
-  return readAllPages('peer', 'plugin/items', () => Promise.resolve(replies.shift() ?? expect.unreachable()));
+function readReplies(...replies: VaultResponse[]): Promise<VaultResponse> {
+  return readAllListPages('peer', 'plugin/items', () => Promise.resolve(replies.shift() ?? expect.unreachable()));
 }
 
 describe('a list', () => {
@@ -37,7 +37,7 @@ describe('a list', () => {
   });
 
   it('has no duplicates if the endpoint ignores after', async () => {
-    expect(keysIn(await readReplies(page('a', 'b'), page('a', 'b'), page('a', 'b')))).toEqual(['a', 'b']);
+    expect(getListKeys(await readReplies(page('a', 'b'), page('a', 'b'), page('a', 'b')))).toEqual(['a', 'b']);
   });
 
   it('is an error if the endpoint ignores after and a policy limits it', async () => {
@@ -46,7 +46,7 @@ describe('a list', () => {
 
   it('is an error if it never ends', async () => {
     let count = 0;
-    const send = (): Promise<Reply> => Promise.resolve(page(String((count += 1))));
-    expect(await codeOf(() => readAllPages('peer', 'plugin/items', send))).toBe('server-response');
+    const send = (): Promise<VaultResponse> => Promise.resolve(page(String((count += 1))));
+    expect(await codeOf(() => readAllListPages('peer', 'plugin/items', send))).toBe('server-response');
   });
 });

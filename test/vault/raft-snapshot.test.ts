@@ -1,6 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { readSnapshot } from '../../src/vault/raft-snapshot.ts';
+import { readRaftSnapshotFiles } from '../../src/vault/raft-snapshot.ts';
 
 const FILES = {
   'meta.json': '{}',
@@ -32,7 +32,7 @@ async function read(snapshot: Uint8Array, size = 100): Promise<Record<string, st
     for (let at = 0; at < snapshot.length; at += size) yield snapshot.subarray(at, at + size);
   };
   const found: Record<string, string> = {};
-  for await (const { file, bytes } of readSnapshot(pieces() as unknown as AsyncIterable<Uint8Array>)) {
+  for await (const { file, bytes } of readRaftSnapshotFiles(pieces() as unknown as AsyncIterable<Uint8Array>)) {
     found[file] = (found[file] ?? '') + Buffer.from(bytes).toString();
   }
   return found;
@@ -71,6 +71,6 @@ describe('a Raft snapshot', () => {
       yield await Promise.resolve(gzipSync(entries()).subarray(0, 50));
       throw new Error('the disk is gone');
     };
-    await expect(readSnapshot(failing()).next()).rejects.toThrow('the disk is gone');
+    await expect(readRaftSnapshotFiles(failing()).next()).rejects.toThrow('the disk is gone');
   });
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { refusal } from '../../src/vault/refusal.ts';
+import { toResponseError } from '../../src/vault/refusal.ts';
 
-const asked = (status: number, ...errors: string[]) => refusal('vault-1', 'GET sys/mounts', { status, errors });
+const asked = (status: number, ...errors: string[]) => toResponseError('vault-1', 'GET sys/mounts', { status, errors });
 
 it('tells a refusal that no server makes from those that they make', () => {
   expect(asked(403)).toMatchObject({ code: 'denied' });
@@ -18,7 +18,7 @@ it('tells a refusal that no server makes from those that they make', () => {
 
 it('gives the advice of who asked, but for a token that is not known', () => {
   const advised = (status: number, ...errors: string[]): string | undefined =>
-    refusal('the server', 'GET sys/mounts', { status, errors }, 'Do this.').hint;
+    toResponseError('the server', 'GET sys/mounts', { status, errors }, 'Do this.').hint;
   expect([advised(403), advised(403, '1 error occurred: permission denied'), advised(500)]).toEqual(
     Array(3).fill('Do this.'),
   );

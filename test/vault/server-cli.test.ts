@@ -2,11 +2,17 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
-import { cliVariable, noteFlavour, noteToken, resetServerCli, serverCli } from '../../src/vault/server-cli.ts';
+import {
+  getVaultVariableName,
+  rememberServerProduct,
+  detectProductFromToken,
+  resetCliDetection,
+  getVaultCliName,
+} from '../../src/vault/server-cli.ts';
 import { readTracked, trackedFiles } from '../structure/source-tree.ts';
 
 afterEach(() => {
-  resetServerCli({});
+  resetCliDetection({});
 });
 
 it('prefers the server that answered, then the token, then the installed client, then the variables', () => {
@@ -14,16 +20,16 @@ it('prefers the server that answered, then the token, then the installed client,
   onTestFinished(() => {
     rmSync(folder, { recursive: true });
   });
-  resetServerCli({ PATH: folder });
-  expect(serverCli()).toBe('bao');
-  resetServerCli({ PATH: folder, VAULT_ADDR: 'https://vault.example' });
-  expect([serverCli(), cliVariable('CACERT')]).toEqual(['vault', 'VAULT_CACERT']);
+  resetCliDetection({ PATH: folder });
+  expect(getVaultCliName()).toBe('bao');
+  resetCliDetection({ PATH: folder, VAULT_ADDR: 'https://vault.example' });
+  expect([getVaultCliName(), getVaultVariableName('CACERT')]).toEqual(['vault', 'VAULT_CACERT']);
   writeFileSync(join(folder, 'bao'), '');
-  expect(serverCli()).toBe('bao');
-  noteToken('hvs.token');
-  expect(serverCli()).toBe('vault');
-  noteFlavour('openbao');
-  expect(serverCli()).toBe('bao');
+  expect(getVaultCliName()).toBe('bao');
+  detectProductFromToken('hvs.token');
+  expect(getVaultCliName()).toBe('vault');
+  rememberServerProduct('openbao');
+  expect(getVaultCliName()).toBe('bao');
 });
 
 it('is used by every hint that names a command of the client', () => {

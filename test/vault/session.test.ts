@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import type { ServerReply } from '../../src/vault/client.ts';
-import type { Peer, Session } from '../../src/vault/peer.ts';
-import { openSession } from '../../src/vault/session.ts';
+import type { TimedVaultResponse } from '../../src/vault/client.ts';
+import type { Peer, PeerSession } from '../../src/vault/peer.ts';
+import { openPeerSession } from '../../src/vault/session.ts';
 
 const UNROUTED = { status: 404, body: null, errors: ['no handler for route "x". route entry not found.'] };
 const UNSUPPORTED = { status: 404, body: null, errors: ['unsupported path'] };
 const OK = { status: 200, body: {}, errors: [] };
 
 /** A session whose server sends these replies in turn, and repeats the last one. */
-function sessionReplying(namespace: string, ...replies: object[]): Session {
-  const call = () => Promise.resolve((replies.length > 1 ? replies.shift() : replies[0]) as ServerReply);
+function sessionReplying(namespace: string, ...replies: object[]): PeerSession {
+  const call = () => Promise.resolve((replies.length > 1 ? replies.shift() : replies[0]) as TimedVaultResponse);
   const host = { peer: { name: 'peer' } as Peer, client: { call }, proveNamespaces: () => Promise.resolve() };
-  return openSession(host, undefined, namespace);
+  return openPeerSession(host, undefined, namespace);
 }
 
 describe('a request in a namespace', () => {

@@ -3,7 +3,7 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
-import { makeCertificates } from '../../src/rehearsal/certificates.ts';
+import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
 import { listen, type Listener, type Play, SEAL_STATUS } from '../support/listener.ts';
@@ -31,7 +31,7 @@ const peerAt = (address: string, more: object = {}): ReturnType<typeof connectPe
 
 beforeAll(async () => {
   folder = await temporaryFolder();
-  const [ours, other] = await Promise.all([makeCertificates(['a']), makeCertificates(['b'])]);
+  const [ours, other] = await Promise.all([generateClusterCertificates(['a']), generateClusterCertificates(['b'])]);
   const own = ours.peers[0];
   if (own === undefined) throw new Error('no certificate was made');
   Object.assign(pems, { certificate: own.certificate, key: own.key.exposeText(), ca: ours.ca });

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { OwnRule, WatchException } from '../../src/config/watch.ts';
-import { findDeadExceptions, findDeadRules } from '../../src/watch/check-settings.ts';
+import type { CustomAlertRule, WatchException } from '../../src/config/watch.ts';
+import { findUnmatchableExceptions, findUnmatchableRules } from '../../src/watch/check-settings.ts';
 
-const rule = (more: Partial<OwnRule>): OwnRule => ({
+const rule = (more: Partial<CustomAlertRule>): CustomAlertRule => ({
   name: 'payroll',
   severity: 'info',
   paths: [],
@@ -12,7 +12,7 @@ const rule = (more: Partial<OwnRule>): OwnRule => ({
 });
 
 describe('a rule of quorate.yaml', () => {
-  it.each<Partial<OwnRule>>([
+  it.each<Partial<CustomAlertRule>>([
     { paths: ['v1/kv/data/a'] },
     { paths: ['https://vault.example:8200/v1/kv/*'] },
     { paths: ['kv/data/a?version=1'] },
@@ -25,7 +25,7 @@ describe('a rule of quorate.yaml', () => {
     { paths: ['kv/data/*'], operations: ['list'] },
     { paths: ['kv/metadata/payroll'], operations: ['list'] },
   ])('is reported with %j', (settings) => {
-    expect(findDeadRules([rule(settings)])).toEqual([expect.stringContaining('payroll can never match')]);
+    expect(findUnmatchableRules([rule(settings)])).toEqual([expect.stringContaining('payroll can never match')]);
   });
 
   it('is accepted with paths that logs have', () => {
@@ -33,13 +33,13 @@ describe('a rule of quorate.yaml', () => {
       rule({ paths: ['/kv/data/+/a', 'sys/*'] }),
       rule({ paths: ['kv/metadata/a/'], operations: ['list'] }),
     ];
-    expect(findDeadRules(rules)).toEqual([]);
+    expect(findUnmatchableRules(rules)).toEqual([]);
   });
 });
 
 describe('an exception', () => {
   const check = (more: Partial<WatchException>): string[] =>
-    findDeadExceptions({
+    findUnmatchableExceptions({
       rules: [rule({})],
       exceptions: [{ rules: ['configuration', 'payroll'], reason: 'backup', until: '2027-01-01', ...more }],
     });

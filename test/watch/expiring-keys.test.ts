@@ -1,26 +1,28 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { ExpiringKeys, type WatchedKey } from '../../src/watch/expiring-keys.ts';
+import { ExpiringApiKeyRule, type WatchedApiKey } from '../../src/watch/expiring-keys.ts';
 import type { Alert } from '../../src/watch/finding.ts';
-import { Watcher } from '../../src/watch/watcher.ts';
+import { AuditLogWatcher } from '../../src/watch/watcher.ts';
 import { sampled } from './samples.ts';
 
 const NOW = Date.UTC(2026, 11, 24);
 const DAY = 86_400_000;
-const key = (change: Partial<WatchedKey> = {}): WatchedKey => ({
+const key = (change: Partial<WatchedApiKey> = {}): WatchedApiKey => ({
   ...{ role: 'auth/approle/role/ci', accessor: 'a', holder: 'github-build', expires: NOW + 10 * DAY, isDue: true },
   ...change,
 });
 
 /** A watch whose server has other keys at each look, which an error stands for too. */
 function watching() {
-  let answer: readonly WatchedKey[] | QuorateError = [];
+  let answer: readonly WatchedApiKey[] | QuorateError = [];
   const told: string[] = [];
-  const keys = new ExpiringKeys(() => (answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer)));
+  const keys = new ExpiringApiKeyRule(() =>
+    answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer),
+  );
   const tell = ({ state, finding: { what, who } }: Alert): void => {
     told.push(`${state} ${what}${who === undefined ? '' : `, ${who}`}`);
   };
-  const watcher = new Watcher({ rules: { 'expiring-key': keys }, tell });
+  const watcher = new AuditLogWatcher({ rules: { 'expiring-key': keys }, tell });
   const look = async (now: number, next: typeof answer): Promise<string[]> => {
     answer = next;
     await keys.beside(watcher, now);
@@ -63,9 +65,9 @@ describe('API keys that are about to expire', () => {
     expect(await look(Date.now() + 60_000, [])).toHaveLength(1);
 
     await look(began + 2 * DAY, [key({ expires: began + 3 * DAY })]);
-    const again = new ExpiringKeys(() => Promise.resolve([]));
+    const again = new ExpiringApiKeyRule(() => Promise.resolve([]));
     const over: string[] = [];
-    const restarted = new Watcher(
+    const restarted = new AuditLogWatcher(
       { rules: { 'expiring-key': again }, tell: ({ state }) => over.push(state) },
       watcher.save(),
     );

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { BUILT_IN_RULES } from '../../src/watch/check-settings.ts';
+import { BUILT_IN_WATCH_RULES } from '../../src/watch/check-settings.ts';
 import { readTracked, trackedFiles } from '../structure/source-tree.ts';
 
 it('the manual explains each rule, as alerts link to it', () => {
@@ -7,7 +7,7 @@ it('the manual explains each rule, as alerts link to it', () => {
   const rules = sources.flatMap((path) =>
     [...readTracked(path).matchAll(/\b(?:rule:|RULE =) '([a-z-]+)'/g)].map(([, name = '']) => name),
   );
-  expect(new Set(rules)).toEqual(new Set(BUILT_IN_RULES));
+  expect(new Set(rules)).toEqual(new Set(BUILT_IN_WATCH_RULES));
   const manual = readTracked('docs/watch.md');
   expect(rules.filter((name) => !manual.includes(`\n### ${name}\n`))).toEqual([]);
 });

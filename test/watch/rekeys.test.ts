@@ -1,24 +1,24 @@
 import { expect, it } from 'vitest';
-import type { PeerSurvey } from '../../src/ceremony/survey.ts';
-import type { Reply } from '../../src/vault/peer.ts';
-import { Rekeys } from '../../src/watch/rekeys.ts';
-import { makeRules } from '../../src/watch/rules.ts';
-import { Watcher } from '../../src/watch/watcher.ts';
+import type { PeerStatus } from '../../src/ceremony/survey.ts';
+import type { VaultResponse } from '../../src/vault/peer.ts';
+import { RekeyPoller } from '../../src/watch/rekeys.ts';
+import { createWatchRules } from '../../src/watch/rules.ts';
+import { AuditLogWatcher } from '../../src/watch/watcher.ts';
 
 /** A leading HashiCorp Vault that answers so. */
-const leading = (answer: () => Reply): PeerSurvey =>
+const leading = (answer: () => VaultResponse): PeerStatus =>
   ({
     peer: { name: 'vault-1', session: () => ({ request: () => Promise.resolve(answer()), close: () => undefined }) },
     state: 'active',
     seal: { flavour: 'vault', version: '2.0.1', recoverySeal: false },
-  }) as unknown as PeerSurvey;
+  }) as unknown as PeerStatus;
 
 it('tells of each rotation once, and no longer asks a server that wants a login', async () => {
   const told: string[] = [];
   const unseen: string[] = [];
-  const watcher = new Watcher({ rules: makeRules(), tell: ({ finding }) => told.push(finding.what) });
-  const rekeys = new Rekeys(new AbortController().signal, (name) => unseen.push(name));
-  let reply: Reply = { status: 200, body: { started: true, nonce: 'a' }, errors: [] };
+  const watcher = new AuditLogWatcher({ rules: createWatchRules(), tell: ({ finding }) => told.push(finding.what) });
+  const rekeys = new RekeyPoller(new AbortController().signal, (name) => unseen.push(name));
+  let reply: VaultResponse = { status: 200, body: { started: true, nonce: 'a' }, errors: [] };
   let asked = 0;
   rekeys.meet([leading(() => ((asked += 1), reply))]);
   for (let time = 0; time < 3; time += 1) await rekeys.beside(watcher, Date.now());
@@ -30,9 +30,9 @@ it('tells of each rotation once, and no longer asks a server that wants a login'
 
 it('takes a refusal by Vault 2 for an audited rekey, and asks again later, as a SIGHUP may open the endpoint', async () => {
   const unseen: string[] = [];
-  const watcher = new Watcher({ rules: makeRules(), tell: () => undefined });
-  const rekeys = new Rekeys(new AbortController().signal, (name) => unseen.push(name));
-  let reply: Reply = { status: 403, body: null, errors: ['permission denied'] };
+  const watcher = new AuditLogWatcher({ rules: createWatchRules(), tell: () => undefined });
+  const rekeys = new RekeyPoller(new AbortController().signal, (name) => unseen.push(name));
+  let reply: VaultResponse = { status: 403, body: null, errors: ['permission denied'] };
   rekeys.meet([leading(() => reply)]);
   await rekeys.beside(watcher, 0);
   reply = { status: 200, body: { started: true, nonce: 'a' }, errors: [] };

@@ -2,20 +2,20 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { AuditEntry } from '../../src/vault/audit/entry.ts';
 import type { Peer } from '../../src/vault/peer.ts';
-import { Spikes } from '../../src/watch/baseline/spikes.ts';
-import { Canary } from '../../src/watch/canary.ts';
-import { expectedBy } from '../../src/watch/exceptions.ts';
-import { ExpiringKeys } from '../../src/watch/expiring-keys.ts';
-import { lostLinesFinding, missingLogFinding } from '../../src/watch/log-findings.ts';
-import type { Rule } from '../../src/watch/rule.ts';
-import { newNetwork } from '../../src/watch/rules/network.ts';
-import { watchSeals } from '../../src/watch/seals.ts';
-import { Watcher } from '../../src/watch/watcher.ts';
+import { SpikeRule } from '../../src/watch/baseline/spikes.ts';
+import { AuditLogCanary } from '../../src/watch/canary.ts';
+import { createExceptionMatcher } from '../../src/watch/exceptions.ts';
+import { ExpiringApiKeyRule } from '../../src/watch/expiring-keys.ts';
+import { createLostLinesFinding, createMissingLogFinding } from '../../src/watch/log-findings.ts';
+import type { WatchRule } from '../../src/watch/rule.ts';
+import { createNewNetworkRule } from '../../src/watch/rules/network.ts';
+import { createSealStatusMonitor } from '../../src/watch/seals.ts';
+import { AuditLogWatcher } from '../../src/watch/watcher.ts';
 
 const NOW = Date.UTC(2026, 11, 24, 12);
 const { signal } = new AbortController();
 
-type Scenario = (watcher: Watcher) => void | Promise<void>;
+type Scenario = (watcher: AuditLogWatcher) => void | Promise<void>;
 
 function entry(request: Partial<AuditEntry['request']>, more: Partial<AuditEntry> = {}): AuditEntry {
   const time = new Date(NOW).toISOString();
@@ -23,7 +23,7 @@ function entry(request: Partial<AuditEntry['request']>, more: Partial<AuditEntry
   return { type: 'response', time, auth: { display_name: 'ada' }, request: fields, ...more };
 }
 
-function evaluate(watcher: Watcher, rule: Rule, entries: readonly AuditEntry[]): void {
+function evaluate(watcher: AuditLogWatcher, rule: WatchRule, entries: readonly AuditEntry[]): void {
   for (const one of entries) rule.see(one, NOW, watcher.report, { log: 'audit.log' });
 }
 
@@ -31,7 +31,7 @@ const spike =
   (request: Partial<AuditEntry['request']>, more?: Partial<AuditEntry>): Scenario =>
   (watcher) => {
     const entries = Array.from({ length: 600 }, (_, index) => entry({ id: index.toString(), ...request }, more));
-    evaluate(watcher, new Spikes(), entries);
+    evaluate(watcher, new SpikeRule(), entries);
   };
 
 const SCENARIOS: readonly (readonly [rule: string, released: string, scenario: Scenario])[] = [
@@ -45,7 +45,7 @@ const SCENARIOS: readonly (readonly [rule: string, released: string, scenario: S
     'spike',
     'what was learnt of normal use is damaged, and is learnt anew',
     (watcher) => {
-      const spikes = new Spikes();
+      const spikes = new SpikeRule();
       spikes.restore({});
       evaluate(watcher, spikes, [entry({})]);
     },
@@ -57,27 +57,28 @@ const SCENARIOS: readonly (readonly [rule: string, released: string, scenario: S
       const logins = ['10.0.1.1', '10.0.2.1'].map((from) =>
         entry({ operation: 'update', path: 'auth/approle/login', remote_address: from }),
       );
-      evaluate(watcher, newNetwork(), logins);
+      evaluate(watcher, createNewNetworkRule(), logins);
     },
   ],
   [
     'audit-gap',
     'lines of audit.log are gone that were not read yet',
     (watcher) => {
-      watcher.report(lostLinesFinding('audit.log', NOW));
+      watcher.report(createLostLinesFinding('audit.log', NOW));
     },
   ],
   [
     'audit-log-missing',
     'audit.log was deleted; the server may write on into it',
     (watcher) => {
-      watcher.report(missingLogFinding('audit.log', 'deleted', NOW));
+      watcher.report(createMissingLogFinding('audit.log', 'deleted', NOW));
     },
   ],
   [
     'expiring-key',
     'no API key is seen: refused',
-    (watcher) => new ExpiringKeys(() => Promise.reject(new QuorateError('denied', 'refused'))).beside(watcher, NOW),
+    (watcher) =>
+      new ExpiringApiKeyRule(() => Promise.reject(new QuorateError('denied', 'refused'))).beside(watcher, NOW),
   ],
   [
     'audit-silent',
@@ -85,7 +86,7 @@ const SCENARIOS: readonly (readonly [rule: string, released: string, scenario: S
     async (watcher) => {
       const session = { request: () => Promise.resolve({ status: 403 }), close: () => undefined };
       const peer = { name: 'vault-1', session: () => session } as unknown as Peer;
-      const canary = new Canary([peer], signal, () => undefined);
+      const canary = new AuditLogCanary([peer], signal, () => undefined);
       canary.restore(['vault-1']);
       for (const later of [0, 30_000]) await canary.beside(watcher, Date.now() + later);
     },
@@ -100,16 +101,16 @@ const SCENARIOS: readonly (readonly [rule: string, released: string, scenario: S
         health: () => Promise.resolve({}),
         leader: () => Promise.resolve({ haEnabled: true, isSelf: false }),
       } as unknown as Peer;
-      const check = watchSeals([standby], signal, { meet: () => undefined });
+      const check = createSealStatusMonitor([standby], signal, { meet: () => undefined });
       for (const later of [0, 30_000]) await check(watcher, NOW + later);
     },
   ],
 ];
 
 describe.each(SCENARIOS)('the %s alert that was released as "%s"', (rule, released, scenario) => {
-  async function watchWithException(about: string): Promise<Watcher> {
-    const isExpected = expectedBy([{ rules: [rule], about, reason: 'known', until: '2999-01-01' }]);
-    const watcher = new Watcher({ rules: {}, isExpected, tell: () => undefined });
+  async function watchWithException(about: string): Promise<AuditLogWatcher> {
+    const isExpected = createExceptionMatcher([{ rules: [rule], about, reason: 'known', until: '2999-01-01' }]);
+    const watcher = new AuditLogWatcher({ rules: {}, isExpected, tell: () => undefined });
     await scenario(watcher);
     return watcher;
   }

@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
 import type { Peer } from '../../src/vault/peer.ts';
-import { Canary } from '../../src/watch/canary.ts';
+import { AuditLogCanary } from '../../src/watch/canary.ts';
 import type { Alert } from '../../src/watch/finding.ts';
-import { watchSeals } from '../../src/watch/seals.ts';
-import { Watcher } from '../../src/watch/watcher.ts';
+import { createSealStatusMonitor } from '../../src/watch/seals.ts';
+import { AuditLogWatcher } from '../../src/watch/watcher.ts';
 
 const { signal } = new AbortController();
 
-function listener(): { readonly watcher: Watcher; readonly told: string[] } {
+function listener(): { readonly watcher: AuditLogWatcher; readonly told: string[] } {
   const told: string[] = [];
   const tell = ({ state, finding }: Alert): void => {
     told.push(`${state} ${finding.rule}`);
   };
-  return { watcher: new Watcher({ rules: {}, tell }), told };
+  return { watcher: new AuditLogWatcher({ rules: {}, tell }), told };
 }
 
 describe('an unseal that no ceremony explains', () => {
@@ -32,7 +32,7 @@ describe('an unseal that no ceremony explains', () => {
       lastUnseal: () => Promise.resolve(second < share ? 0 : START + share * 1000),
     };
     const heard = listener();
-    const ask = watchSeals([peer], signal, { meet: () => undefined }, ceremonies);
+    const ask = createSealStatusMonitor([peer], signal, { meet: () => undefined }, ceremonies);
     for (; second <= 100; second += 5) await ask(heard.watcher, START + second * 1000);
     return heard.told;
   }
@@ -58,7 +58,7 @@ describe('a request that is in no log', () => {
     { status: 503, told: [] },
   ])('that was answered with $status', async ({ status, told }) => {
     const session = { request: () => Promise.resolve({ status }), close: () => undefined };
-    const canary = new Canary(
+    const canary = new AuditLogCanary(
       [{ name: 'vault-1', session: () => session } as unknown as Peer],
       signal,
       () => undefined,

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { beforeAll, expect } from 'vitest';
-import { defined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/defined.ts';
 import { callPeer, type LiveCluster, sharedCluster, temporaryFolder } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { mountKv } from '../support/kv.ts';
@@ -28,7 +28,7 @@ export function callerOf({ cluster, rootToken }: LiveCluster, peer = 0): Call {
   return async (method, path, { body, token = rootToken, status } = {}) => {
     const reply = await callPeer(cluster, peer, method, path, {
       ...(token === '' ? {} : { token }),
-      ...defined({ body }),
+      ...omitUndefined({ body }),
     });
     const isWell = status === undefined ? reply.status < 300 : reply.status === status;
     if (!isWell) throw new Error(`${method} ${path} answered ${reply.status}`);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { AuditEntry } from '../../src/vault/audit/entry.ts';
-import { UnansweredRequests } from '../../src/watch/unanswered.ts';
+import { PendingRequestBuffer } from '../../src/watch/unanswered.ts';
 
 const SOURCE = { log: 'audit.log' };
 const entry = (type: AuditEntry['type'], id: string, path = 'kv/a', more: object = {}): AuditEntry => ({
@@ -10,9 +10,9 @@ const entry = (type: AuditEntry['type'], id: string, path = 'kv/a', more: object
   ...more,
 });
 
-function start(): { requests: UnansweredRequests; evaluated: string[]; add: (one: AuditEntry) => void } {
+function start(): { requests: PendingRequestBuffer; evaluated: string[]; add: (one: AuditEntry) => void } {
   const evaluated: string[] = [];
-  const requests = new UnansweredRequests(({ entry: { type, request } }) => evaluated.push(`${type} ${request.id}`));
+  const requests = new PendingRequestBuffer(({ entry: { type, request } }) => evaluated.push(`${type} ${request.id}`));
   const add = (one: AuditEntry): void => {
     requests.add({ entry: one, at: 0 }, SOURCE, 0);
   };

@@ -1,21 +1,21 @@
 import { resolve } from 'node:path';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { findingLines } from '../../cli/finding-lines.ts';
-import { logIn } from '../../cli/log-in.ts';
+import { renderFindings } from '../../cli/finding-lines.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
-import { type Finding, hasFault, toFindingJson } from '../../core/finding.ts';
-import { loginPath } from '../../vault/setup/logins.ts';
-import { examineCertificate } from '../doctor/certificate.ts';
-import { examineEncryptionKey } from '../doctor/encryption-key.ts';
-import { readGiven } from '../doctor/given-login.ts';
-import { examineJob } from '../doctor/job.ts';
-import type { ExamineRequest, Patient } from '../doctor/request.ts';
-import { examineSsh } from '../doctor/ssh.ts';
-import { keyPath } from '../engines/encryption-key.ts';
-import { type AccessSetup, loadAccess } from '../schema.ts';
+import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding.ts';
+import { getAuthRolePath } from '../../vault/setup/logins.ts';
+import { checkPkiRole } from '../doctor/certificate.ts';
+import { checkTransitKey } from '../doctor/encryption-key.ts';
+import { parseTryOptions } from '../doctor/given-login.ts';
+import { checkAuthRole } from '../doctor/job.ts';
+import type { AccessDoctorRequest, RoleUnderTest } from '../doctor/request.ts';
+import { checkSshRole } from '../doctor/ssh.ts';
+import { transitKeyPath } from '../engines/encryption-key.ts';
+import { type AccessSetup, loadAccessSetup } from '../schema.ts';
 
-interface Examined {
+interface RoleFindings {
   readonly role: string;
   readonly path: string;
   readonly findings: readonly Finding[];
@@ -45,26 +45,26 @@ export const command = defineCommand({
     { command: 'quorate access doctor build.yaml ci web', text: 'only the roles ci and web' },
   ],
   async run(context, values, [file = '', ...wanted]) {
-    const loaded = await loadAccess(resolve(context.cwd, file));
+    const loaded = await loadAccessSetup(resolve(context.cwd, file));
     const { signal, output } = context;
     checkNames(loaded.setup, wanted);
-    const given = readGiven(values.try ?? [], loaded.setup, context);
-    const { session } = await logIn(context, values, { unchecked: true });
+    const given = parseTryOptions(values.try ?? [], loaded.setup, context);
+    const { session } = await logInToCluster(context, values, { unchecked: true });
     const { flavour } = await session.peer.sealStatus({ signal });
     const { run } = await context.programs();
-    const patients = patientsOf({ session, loaded, flavour, run, given, signal });
-    const examined: Examined[] = [];
+    const patients = listRolesUnderTest({ session, loaded, flavour, run, given, signal });
+    const examined: RoleFindings[] = [];
     for (const { name, path, examine } of patients.filter((one) => wanted.length === 0 || wanted.includes(one.name))) {
       const findings = await output.progress(`checking ${path}`, examine);
       if (signal.aborted) throw interrupted(findings);
       examined.push({ role: name, path, findings });
     }
-    const isBad = examined.some(({ findings }) => hasFault(findings));
+    const isBad = examined.some(({ findings }) => hasErrorFinding(findings));
     const { paint } = output;
     output.result({ roles: examined.map((role) => ({ ...role, findings: role.findings.map(toFindingJson) })) }, () => [
-      ...examined.flatMap(({ path, findings }) => [paint.strong(path), ...findingLines(findings, paint), '']),
+      ...examined.flatMap(({ path, findings }) => [paint.strong(path), ...renderFindings(findings, paint), '']),
       ...examined
-        .filter(({ findings }) => hasFault(findings))
+        .filter(({ findings }) => hasErrorFinding(findings))
         .map(({ role, path }) => paint.bad(`${role} (${path}) has problems.`)),
       ...(isBad ? [] : [paint.good('All roles passed the checks.')]),
     ]);
@@ -72,32 +72,32 @@ export const command = defineCommand({
   },
 });
 
-function patientsOf(request: ExamineRequest): readonly Patient[] {
+function listRolesUnderTest(request: AccessDoctorRequest): readonly RoleUnderTest[] {
   const { roles, certificates, ssh, 'encryption-keys': keys } = request.loaded.setup;
   return [
     ...roles.map((role) => ({
       name: role.name,
-      path: loginPath(role),
-      examine: () => examineJob(request, role),
+      path: getAuthRolePath(role),
+      examine: () => checkAuthRole(request, role),
     })),
     ...certificates.flatMap((engine) =>
       engine.roles.map((role) => ({
         name: role.name,
         path: `${engine.mount}/roles/${role.name}`,
-        examine: () => examineCertificate(request, engine, role),
+        examine: () => checkPkiRole(request, engine, role),
       })),
     ),
     ...ssh.flatMap((engine) =>
       engine.roles.map((role) => ({
         name: role.name,
         path: `${engine.mount}/roles/${role.name}`,
-        examine: () => examineSsh(request, engine, role),
+        examine: () => checkSshRole(request, engine, role),
       })),
     ),
     ...keys.map((key) => ({
       name: key.name,
-      path: keyPath(key),
-      examine: () => examineEncryptionKey(request, key),
+      path: transitKeyPath(key),
+      examine: () => checkTransitKey(request, key),
     })),
   ];
 }

@@ -1,22 +1,22 @@
 import { resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
-import { changeLines } from '../../cli/changes.ts';
+import { renderChange } from '../../cli/changes.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { logIn } from '../../cli/log-in.ts';
-import { lookForLeftovers, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { findChanges } from '../../vault/setup/changes.ts';
-import { announceSetup } from '../../watch/commands/announce.ts';
-import { findCertificateLogins } from '../certificate-logins.ts';
-import { findEngineChanges } from '../engines/changes.ts';
-import { engineSettings } from '../engines/others.ts';
-import { findMissedPaths } from '../missed-paths.ts';
-import { findLeftovers, refuseOthersLogins } from '../others.ts';
-import { type Abilities, resourcesOf } from '../resources.ts';
-import { type AccessSetup, loadAccess } from '../schema.ts';
-import { isOlderThan } from '../../vault/flavour.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { diffResources } from '../../vault/setup/changes.ts';
+import { recordPlannedSetupChanges } from '../../watch/commands/announce.ts';
+import { planCertAuthRoles } from '../certificate-logins.ts';
+import { planSecretsEngineChanges } from '../engines/changes.ts';
+import { buildMountSettings } from '../engines/others.ts';
+import { findInvalidKvPolicyPaths } from '../missed-paths.ts';
+import { findObsoleteAccessResources, assertNoUnmanagedRoleChanges } from '../others.ts';
+import { type ServerFeatures, buildAccessResources } from '../resources.ts';
+import { type AccessSetup, loadAccessSetup } from '../schema.ts';
+import { isVersionOlderThan } from '../../vault/flavour.ts';
 import type { SealStatus } from '../../vault/peer.ts';
 import { QuorateError } from '../../core/errors.ts';
 
@@ -38,14 +38,14 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [file = '']) {
-    const loaded = await loadAccess(resolve(context.cwd, file));
+    const loaded = await loadAccessSetup(resolve(context.cwd, file));
     const { setup } = loaded;
-    const { session } = await logIn(context, values, { unchecked: true });
+    const { session } = await logInToCluster(context, values, { unchecked: true });
     const { signal } = context;
     const server = await session.peer.sealStatus({ signal });
     const { flavour } = server;
-    const resources = resourcesOf(loaded, await abilitiesOf(context, session, setup, server));
-    const engines = await findEngineChanges(session, loaded, {
+    const resources = buildAccessResources(loaded, await detectServerFeatures(context, session, setup, server));
+    const engines = await planSecretsEngineChanges(session, loaded, {
       flavour,
       tell: (mount, publicKey) => {
         context.output.say(`SSH CA public key of ${mount}, for TrustedUserCAKeys on your servers:\n${publicKey}`);
@@ -53,27 +53,29 @@ export const command = defineCommand({
       signal,
     });
     const ready = engines.waiting.length === 0;
-    const certificates = await findCertificateLogins(session, setup, { flavour, ready, signal });
-    const changes = [...(await findChanges(session, resources, signal)), ...engines.changes, ...certificates.changes];
+    const certificates = await planCertAuthRoles(session, setup, { flavour, ready, signal });
+    const changes = [...(await diffResources(session, resources, signal)), ...engines.changes, ...certificates.changes];
     if (values['take-over'] !== true) {
       try {
-        await refuseOthersLogins(session, setup, changes, signal);
+        await assertNoUnmanagedRoleChanges(session, setup, changes, signal);
       } catch (error) {
         const differing = changes.filter(({ state }) => state === 'changed');
-        for (const line of differing.flatMap((one) => changeLines(context, one))) context.output.say(line);
+        for (const line of differing.flatMap((one) => renderChange(context, one))) context.output.say(line);
         throw error;
       }
     }
-    for (const { role, text } of await findMissedPaths(session, setup, setup.roles, signal)) {
+    for (const { role, text } of await findInvalidKvPolicyPaths(session, setup, setup.roles, signal)) {
       context.output.warn(`role ${role} grants access to ${text}`);
     }
     const target: SetupTarget = {
       session,
       changes,
-      leftovers: await lookForLeftovers(context, 'roles', () => findLeftovers(session, setup, signal)),
-      announce: (paths) => announceSetup(context, session, 'quorate access setup', paths),
+      leftovers: await findLeftoversIfPermitted(context, 'roles', () =>
+        findObsoleteAccessResources(session, setup, signal),
+      ),
+      announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate access setup', paths),
       also: (resource) => {
-        const data = engineSettings(setup, resource);
+        const data = buildMountSettings(setup, resource);
         return data === undefined ? undefined : { data, again: false };
       },
     };
@@ -90,12 +92,12 @@ export const command = defineCommand({
 const ROLE_QUOTAS_SINCE = '1.21';
 
 /** Says what the file wants and this server cannot do. */
-async function abilitiesOf(
-  context: Context,
-  session: Session,
+async function detectServerFeatures(
+  context: CommandContext,
+  session: PeerSession,
   setup: AccessSetup,
   server: SealStatus,
-): Promise<Abilities> {
+): Promise<ServerFeatures> {
   const { signal, output } = context;
   const live = (await session.read(readPath('readAclPolicy', { name: 'default' }), { signal })) as object | null;
   const checksPolicies = live !== null && 'cas_required' in live;
@@ -109,7 +111,7 @@ async function abilitiesOf(
     setup.roles
       .flatMap((one) => (one.method === method && one['logins-per-minute'] !== undefined ? [one.name] : []))
       .join(', ');
-  const isCurrentVault = flavour === 'vault' && !isOlderThan(version, ROLE_QUOTAS_SINCE);
+  const isCurrentVault = flavour === 'vault' && !isVersionOlderThan(version, ROLE_QUOTAS_SINCE);
   if (limited('jwt') !== '' && !isCurrentVault) {
     throw new QuorateError(
       'document-invalid',

@@ -1,23 +1,23 @@
-import { type AuthOf, parseLogin } from '../../config/logins.ts';
-import { defined } from '../../core/defined.ts';
+import { type AuthMethodSettings, parseLoginOption } from '../../config/logins.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Environment } from '../../vault/environment.ts';
-import { withJwt } from '../../vault/login/jwt.ts';
+import { loginWithJwt } from '../../vault/login/jwt.ts';
 import type { AccessSetup } from '../schema.ts';
-import { type Way, withCertificate } from './login.ts';
+import { type TestLoginMethod, createCertLoginAttempt } from './login.ts';
 
 const HINT =
   'For example --try cert,role=billing,certificate=billing.pem,key=billing.key, or jwt,role=ci,variable=ID_TOKEN.';
 
 /** How `--try` says to log in where quorate issues no keys, by the names of the roles. @throws QuorateError `usage`. */
-export function readGiven(
+export function parseTryOptions(
   lines: readonly string[],
   { network, roles }: Pick<AccessSetup, 'network' | 'roles'>,
   { cwd, env }: { readonly cwd: string; readonly env: Environment },
-): ReadonlyMap<string, Way> {
-  const given = new Map<string, Way>();
+): ReadonlyMap<string, TestLoginMethod> {
+  const given = new Map<string, TestLoginMethod>();
   for (const line of lines) {
-    const auth = parseLogin(line, cwd, '--try');
+    const auth = parseLoginOption(line, cwd, '--try');
     if (auth.method !== 'cert' && auth.method !== 'jwt') {
       throw new QuorateError('usage', '--try takes a client certificate or a JWT', { hint: HINT });
     }
@@ -47,18 +47,18 @@ export function readGiven(
 const ONCE = { repeatable: false };
 
 const withFiles =
-  ({ mount, certificate, key }: AuthOf<'cert'>, role: string): Way['attempt'] =>
+  ({ mount, certificate, key }: AuthMethodSettings<'cert'>, role: string): TestLoginMethod['attempt'] =>
   (peer, options) =>
-    withCertificate({ mount, role }, defined({ clientCertificate: certificate, clientKey: key }))(peer, {
+    createCertLoginAttempt({ mount, role }, omitUndefined({ clientCertificate: certificate, clientKey: key }))(peer, {
       ...options,
       ...ONCE,
     });
 
 const withToken =
-  (auth: AuthOf<'jwt'>, env: Environment, isBound: boolean): Way['attempt'] =>
+  (auth: AuthMethodSettings<'jwt'>, env: Environment, isBound: boolean): TestLoginMethod['attempt'] =>
   async (peer, options) => {
     try {
-      return await withJwt(peer, auth, { env, home: '' }, { ...options, ...ONCE });
+      return await loginWithJwt(peer, auth, { env, home: '' }, { ...options, ...ONCE });
     } catch (error) {
       // All that servers say of a wrong network is 403.
       if (isBound && isQuorateError(error, 'denied')) return 'elsewhere';

@@ -1,27 +1,27 @@
-import { isQuorateError, isUnanswered, QuorateError } from '../../core/errors.ts';
-import { type Finding, ok, warning } from '../../core/finding.ts';
+import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
+import { type Finding, okFinding, warningFinding } from '../../core/finding.ts';
 import type { Secret } from '../../core/secret.ts';
 import { writePath } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/connect.ts';
-import { sawNone, understandCertificate } from '../../vault/login/cert.ts';
-import { type Login, loginAt } from '../../vault/login/outcome.ts';
-import type { CallOptions, Peer } from '../../vault/peer.ts';
+import { isClientCertificateMissing, explainCertLoginFailure } from '../../vault/login/cert.ts';
+import { type LoginResult, sendLoginRequest } from '../../vault/login/outcome.ts';
+import type { VaultRequestOptions, Peer } from '../../vault/peer.ts';
 import type { PeerSettings } from '../../vault/settings.ts';
-import type { RoleAt } from '../keys.ts';
-import type { RoleKeys } from '../role-keys.ts';
-import type { MadeTokens } from './tokens.ts';
+import type { AuthRoleRef } from '../keys.ts';
+import type { RoleKeyManager } from '../role-keys.ts';
+import type { TestTokenTracker } from './tokens.ts';
 
-interface Tried {
+interface LoginTestResult {
   /** Undefined where there is no login. */
   readonly accessor?: string;
   readonly finding: Finding;
 }
 
 /** Gives no login where this machine is in none of the role's networks, or the server does not see the certificate. */
-type Attempt = (peer: Peer, options: CallOptions) => Promise<Login | 'elsewhere' | 'unseen'>;
+type Attempt = (peer: Peer, options: VaultRequestOptions) => Promise<LoginResult | 'elsewhere' | 'unseen'>;
 
 /** A way to log in for a role that is there. */
-export interface Way {
+export interface TestLoginMethod {
   /** For people: `the key`. */
   readonly what: string;
   /** Those of the role. */
@@ -30,66 +30,80 @@ export interface Way {
 }
 
 /** Logs in from this machine. @throws QuorateError as the attempt. */
-export async function tryLogin(peer: Peer, tokens: MadeTokens, { what, networks, attempt }: Way): Promise<Tried> {
+export async function testRoleLogin(
+  peer: Peer,
+  tokens: TestTokenTracker,
+  { what, networks, attempt }: TestLoginMethod,
+): Promise<LoginTestResult> {
   try {
     const login = await attempt(peer, tokens.options);
     if (login === 'unseen') {
       tokens.refused();
       const text = `not tested: client certificates sent to ${peer.address} do not reach the server`;
-      return { finding: warning('login', text, UNSEEN) };
+      return { finding: warningFinding('login', text, TLS_TERMINATED_HINT) };
     }
     if (login === 'elsewhere') {
       tokens.refused();
       const text = `login from this machine denied, as expected: the role is restricted to ${networks.join(', ')}`;
-      return { finding: ok('login', text) };
+      return { finding: okFinding('login', text) };
     }
     login.session.close();
     if (login.accessor === undefined)
       throw new QuorateError('server-response', 'the login response has no token accessor');
     tokens.add(login.accessor);
-    return { accessor: login.accessor, finding: ok('login', `${what} can log in from this machine`) };
+    return { accessor: login.accessor, finding: okFinding('login', `${what} can log in from this machine`) };
   } catch (error) {
-    if (isQuorateError(error) && !isUnanswered(error)) tokens.refused();
+    if (isQuorateError(error) && !isNoResponseError(error)) tokens.refused();
     throw error;
   }
 }
 
-const UNSEEN =
+const TLS_TERMINATED_HINT =
   "Jobs cannot log in at this address either, because a proxy terminates TLS. To test the role, pass the server's own address with --address.";
 
-/** With a key that quorate issued. @throws QuorateError as `loginAt` and `understandCertificate`. */
-export const withKey = ({ at, role: { networks, roleId } }: RoleKeys, secret: Secret): Way => ({
+/** With a key that quorate issued. @throws QuorateError as `sendLoginRequest` and `explainCertLoginFailure`. */
+export const createKeyLoginMethod = (
+  { at, role: { networks, roleId } }: RoleKeyManager,
+  secret: Secret,
+): TestLoginMethod => ({
   ...{ what: 'the key', networks },
-  attempt: roleId === undefined ? withCertificate(at, { clientIdentity: secret }) : withSecretId(at, roleId, secret),
+  attempt:
+    roleId === undefined ? createCertLoginAttempt(at, { clientIdentity: secret }) : withSecretId(at, roleId, secret),
 });
 
 const withSecretId =
-  ({ mount }: RoleAt, roleId: string, secret: Secret): Attempt =>
+  ({ mount }: AuthRoleRef, roleId: string, secret: Secret): Attempt =>
   async (peer, options) => {
     const seen = { isElsewhere: false };
     const body = { role_id: roleId, secret_id: secret };
     try {
-      return await loginAt(peer, writePath('approleLogin', { mount_point: mount }), body, options, ({ errors }) => {
-        seen.isElsewhere = errors.some((line) => line.includes('CIDR'));
-        return undefined;
-      });
+      return await sendLoginRequest(
+        peer,
+        writePath('approleLogin', { mount_point: mount }),
+        body,
+        options,
+        ({ errors }) => {
+          seen.isElsewhere = errors.some((line) => line.includes('CIDR'));
+          return undefined;
+        },
+      );
     } catch (error) {
       if (seen.isElsewhere && isQuorateError(error, 'denied')) return 'elsewhere';
       throw error;
     }
   };
 
-/** With the certificate that `shown` has a connection show. @throws QuorateError as `withKey`. */
-export const withCertificate =
-  ({ mount, role }: RoleAt, shown: Partial<PeerSettings>): Attempt =>
+/** With the certificate that `shown` has a connection show. @throws QuorateError as `createKeyLoginMethod`. */
+export const createCertLoginAttempt =
+  ({ mount, role }: AuthRoleRef, shown: Partial<PeerSettings>): Attempt =>
   async (peer, options) => {
     const own = connectPeer({ ...peer.settings, ...shown });
-    const understand = understandCertificate(own, { method: 'cert', mount, role });
+    const understand = explainCertLoginFailure(own, { method: 'cert', mount, role });
     const seen = { isUnseen: false };
     try {
       const path = writePath('certLoginAtMount', { mount_point: mount });
-      return await loginAt(own, path, { name: role }, options, (reply) => {
-        seen.isUnseen = sawNone(reply);
+      return await sendLoginRequest(own, path, { name: role }, options, (reply) => {
+        seen.isUnseen = isClientCertificateMissing(reply);
         return understand(reply);
       });
     } catch (error) {

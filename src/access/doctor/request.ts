@@ -1,26 +1,26 @@
 import { rethrowBug } from '../../core/errors.ts';
-import { fault, type Finding, ok, type CheckId } from '../../core/finding.ts';
-import type { RunProgram } from '../../core/programs/run.ts';
-import type { Flavour } from '../../vault/flavour.ts';
+import { errorFinding, type Finding, okFinding, type CheckId } from '../../core/finding.ts';
+import type { SubprocessRunner } from '../../core/programs/run.ts';
+import type { ServerProduct } from '../../vault/flavour.ts';
 import type { ClusterSession } from '../../vault/peer.ts';
-import { type Change, findChanges } from '../../vault/setup/changes.ts';
-import type { Resource } from '../../vault/setup/resource.ts';
-import type { LoadedAccess } from '../schema.ts';
-import type { Way } from './login.ts';
+import { type ResourceChange, diffResources } from '../../vault/setup/changes.ts';
+import type { VaultResource } from '../../vault/setup/resource.ts';
+import type { LoadedAccessSetup } from '../schema.ts';
+import type { TestLoginMethod } from './login.ts';
 
-export interface ExamineRequest {
+export interface AccessDoctorRequest {
   readonly session: ClusterSession;
-  readonly loaded: LoadedAccess;
-  readonly flavour: Flavour;
-  readonly run: RunProgram;
+  readonly loaded: LoadedAccessSetup;
+  readonly flavour: ServerProduct;
+  readonly run: SubprocessRunner;
   /** By role, the logins that the user has for them. */
-  readonly given: ReadonlyMap<string, Way>;
+  readonly given: ReadonlyMap<string, TestLoginMethod>;
   /** Ends the examination; what it made is ended all the same. */
   readonly signal: AbortSignal;
 }
 
 /** A role of the file, whatever it is for. */
-export interface Patient {
+export interface RoleUnderTest {
   readonly name: string;
   /** On the server. */
   readonly path: string;
@@ -28,33 +28,36 @@ export interface Patient {
 }
 
 /** Seconds that all lasts that a doctor makes: so long after it was killed, nothing of it works any more. */
-export const SHORT = 300;
+export const TEST_CREDENTIAL_TTL_SECONDS = 300;
 
 /** What `look` finds. What kept it from that is a fault, so that the rest is looked at too. Throws only bugs. */
-export async function attempt(about: CheckId, look: () => Promise<readonly Finding[]>): Promise<readonly Finding[]> {
+export async function runAccessCheck(
+  about: CheckId,
+  look: () => Promise<readonly Finding[]>,
+): Promise<readonly Finding[]> {
   try {
     return await look();
   } catch (error) {
     rethrowBug(error);
-    return [fault(about, error.message, error.hint)];
+    return [errorFinding(about, error.message, error.hint)];
   }
 }
 
 /**
  * Whether the server has these as the file says.
- * @param found changes that were found already. @throws as `findChanges`.
+ * @param found changes that were found already. @throws as `diffResources`.
  */
-export async function compare(
-  { session, signal }: ExamineRequest,
-  resources: readonly Resource[],
-  found: readonly Change[] = [],
+export async function compareWithSetupFile(
+  { session, signal }: AccessDoctorRequest,
+  resources: readonly VaultResource[],
+  found: readonly ResourceChange[] = [],
 ): Promise<readonly Finding[]> {
-  const changes = [...found, ...(await findChanges(session, resources, signal))].filter(
+  const changes = [...found, ...(await diffResources(session, resources, signal))].filter(
     ({ state }) => state !== 'same',
   );
-  if (changes.length === 0) return [ok('setup', 'the server matches the setup file')];
+  if (changes.length === 0) return [okFinding('setup', 'the server matches the setup file')];
   return changes.map(({ resource: { path }, state }) => {
     const text = state === 'new' ? `${path} is not on the server` : `${path} differs from the setup file`;
-    return fault('setup', text, 'Run quorate access setup to review and apply the changes.');
+    return errorFinding('setup', text, 'Run quorate access setup to review and apply the changes.');
   });
 }

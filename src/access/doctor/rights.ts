@@ -1,28 +1,28 @@
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
-import { counted } from '../../core/layout.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { formatCount } from '../../core/layout.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { payloadOf } from '../../vault/responses.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { getResponseData } from '../../vault/responses.ts';
 import type { AccessRole } from '../schema.ts';
 
 type Rules = AccessRole['allow'];
 
 /** Stands for whatever a wildcard does. */
-const ANY = 'quorate-doctor';
+const WILDCARD_SAMPLE = 'quorate-doctor';
 
 /** A path that a rule is for. */
-const pathFor = (pattern: string): string =>
+const buildSamplePath = (pattern: string): string =>
   pattern
-    .replace(/\*$/, ANY)
+    .replace(/\*$/, WILDCARD_SAMPLE)
     .split('/')
-    .map((segment) => (segment === '+' ? ANY : segment))
+    .map((segment) => (segment === '+' ? WILDCARD_SAMPLE : segment))
     .join('/');
 
 const hasPlus = (pattern: string): boolean => pattern.split('/').includes('+');
 
 /** Whether a rule is for a path: `+` is one segment, and `*` at the end is any rest. */
-function isFor(pattern: string, path: string): boolean {
+function matchesPolicyPath(pattern: string, path: string): boolean {
   const segments = pattern.replace(/\*$/, '').split('/');
   const there = path.split('/');
   const last = segments.length - 1;
@@ -37,12 +37,12 @@ function isFor(pattern: string, path: string): boolean {
 }
 
 /** By path to ask for, the capabilities that a file gives there; undefined where that takes more than the file to tell. */
-export function expectedRights(rules: Rules): ReadonlyMap<string, readonly string[] | undefined> {
+export function computeExpectedCapabilities(rules: Rules): ReadonlyMap<string, readonly string[] | undefined> {
   const patterns = Object.keys(rules);
   return new Map(
     Object.entries(rules).map(([pattern, capabilities]) => {
-      const path = pathFor(pattern);
-      const others = patterns.filter((one) => one !== pattern && isFor(one, path));
+      const path = buildSamplePath(pattern);
+      const others = patterns.filter((one) => one !== pattern && matchesPolicyPath(one, path));
       // A path without wildcards goes first, and of those that end with `*` the longest one, which is this.
       const isClear = path === pattern || others.length === 0 || ![pattern, ...others].some(hasPlus);
       const rights = capabilities.includes('deny') ? ['deny'] : [...new Set(capabilities)].toSorted();
@@ -52,13 +52,17 @@ export function expectedRights(rules: Rules): ReadonlyMap<string, readonly strin
 }
 
 /** What the server lets a token do, and what the file says. @throws QuorateError `denied`, `server-error`. */
-export async function compareRights(session: Session, accessor: string, rules: Rules): Promise<readonly Finding[]> {
-  const expected = expectedRights(rules);
+export async function compareCapabilities(
+  session: PeerSession,
+  accessor: string,
+  rules: Rules,
+): Promise<readonly Finding[]> {
+  const expected = computeExpectedCapabilities(rules);
   const [method, path] = apiCall('capabilitiesAccessor');
   const paths = [...expected.keys()];
   const reply = await session.request(method, path, { accessor, paths }, { repeatable: true });
-  if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
-  const live = payloadOf(reply);
+  if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
+  const live = getResponseData(reply);
   const findings: Finding[] = [];
   const unclear: string[] = [];
   for (const [one, wanted] of expected) {
@@ -67,15 +71,17 @@ export async function compareRights(session: Session, accessor: string, rules: R
     if (wanted === undefined) unclear.push(one);
     else if (has.join() !== wanted.join()) {
       const text = `the capabilities on ${one} are ${has.join(', ') || 'empty'}, but the setup file specifies ${wanted.join(', ')}`;
-      findings.push(fault('rights', text, 'Check whether the token gets other policies from its entity or groups.'));
+      findings.push(
+        errorFinding('rights', text, 'Check whether the token gets other policies from its entity or groups.'),
+      );
     }
   }
   const clear = expected.size - unclear.length;
   if (findings.length === 0 && clear > 0)
-    findings.push(ok('rights', `capabilities match the setup file on ${counted(clear, 'path', 'paths')}`));
+    findings.push(okFinding('rights', `capabilities match the setup file on ${formatCount(clear, 'path', 'paths')}`));
   if (unclear.length > 0) {
     const text = `paths with templates or overlapping rules were not compared: ${unclear.join(', ')}`;
-    findings.push(warning('rights', text));
+    findings.push(warningFinding('rights', text));
   }
   return findings;
 }

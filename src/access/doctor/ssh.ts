@@ -1,54 +1,64 @@
 import { createHash } from 'node:crypto';
-import { fault, type Finding, ok } from '../../core/finding.ts';
-import { inspectSshCertificate, signNewKey } from '../../credentials/providers/ssh-certificate.ts';
-import { sshResources } from '../engines/resources.ts';
-import type { SshEngine } from '../engines/schema.ts';
-import { publicKeyOf } from '../engines/ssh-authority.ts';
-import { attempt, compare, type ExamineRequest, SHORT } from './request.ts';
+import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
+import { inspectSshCertificate, signNewSshKey } from '../../credentials/providers/ssh-certificate.ts';
+import { buildSshRoleResources } from '../engines/resources.ts';
+import type { SshEngineConfig } from '../engines/schema.ts';
+import { readSshCaPublicKey } from '../engines/ssh-authority.ts';
+import {
+  runAccessCheck,
+  compareWithSetupFile,
+  type AccessDoctorRequest,
+  TEST_CREDENTIAL_TTL_SECONDS,
+} from './request.ts';
 
-type SshRole = SshEngine['roles'][number];
+type SshRole = SshEngineConfig['roles'][number];
 
 /** A role for SSH certificates: a key is signed as `quorate exec` does it, and the certificate checked. */
-export async function examineSsh(
-  request: ExamineRequest,
-  engine: SshEngine,
+export async function checkSshRole(
+  request: AccessDoctorRequest,
+  engine: SshEngineConfig,
   role: SshRole,
 ): Promise<readonly Finding[]> {
   const { session, run, signal } = request;
   const { mount } = engine;
-  const findings = await attempt('setup', () => compare(request, sshResources({ ...engine, roles: [role] })));
+  const findings = await runAccessCheck('setup', () =>
+    compareWithSetupFile(request, buildSshRoleResources({ ...engine, roles: [role] })),
+  );
   if (signal.aborted) return findings;
   const settings = new Map([
     ['principal', role.principals],
-    ['ttl', [`${Math.min(SHORT, role.ttl)}s`]],
+    ['ttl', [`${Math.min(TEST_CREDENTIAL_TTL_SECONDS, role.ttl)}s`]],
   ]);
   const examine = async (): Promise<readonly Finding[]> => {
-    const { key, certificate } = await signNewKey(session, { mount, role: role.name, settings }, { signal });
+    const { key, certificate } = await signNewSshKey(session, { mount, role: role.name, settings }, { signal });
     // Nothing can revoke an SSH certificate: it is of no use without its key.
     key.wipe();
     const { principals, authority, validFrom: from, expiresAt: until } = await inspectSshCertificate(run, certificate);
     const faults: Finding[] = [];
     if (principals.toSorted().join() !== role.principals.toSorted().join()) {
       const text = `the certificate is valid for ${principals.join(', ') || 'every user'}, but the setup file specifies ${role.principals.join(', ')}`;
-      faults.push(fault('certificate', text));
+      faults.push(errorFinding('certificate', text));
     }
-    if (authority !== fingerprintOf((await publicKeyOf(session, mount, signal)) ?? '')) {
+    if (authority !== computeSshFingerprint((await readSshCaPublicKey(session, mount, signal)) ?? '')) {
       faults.push(
-        fault('certificate', `the certificate is signed by ${authority}, which is not the CA key of ${mount}`),
+        errorFinding('certificate', `the certificate is signed by ${authority}, which is not the CA key of ${mount}`),
       );
     }
     if (from > Date.now() || until < Date.now()) {
       const text = `the certificate is valid only from ${new Date(from).toISOString()} to ${new Date(until).toISOString()}`;
-      faults.push(fault('certificate', text, "Compare this machine's clock with the server's."));
+      faults.push(errorFinding('certificate', text, "Compare this machine's clock with the server's."));
     }
-    const good = ok('certificate', `the server issued a valid certificate for ${principals.join(', ')}`);
-    return [...(faults.length > 0 ? faults : [good]), ok('end', "the test certificate's private key is deleted")];
+    const good = okFinding('certificate', `the server issued a valid certificate for ${principals.join(', ')}`);
+    return [
+      ...(faults.length > 0 ? faults : [good]),
+      okFinding('end', "the test certificate's private key is deleted"),
+    ];
   };
-  return [...findings, ...(await attempt('issue', examine))];
+  return [...findings, ...(await runAccessCheck('issue', examine))];
 }
 
 /** Of a public key in a line, as OpenSSH shows it. */
-const fingerprintOf = (line: string): string =>
+const computeSshFingerprint = (line: string): string =>
   `SHA256:${createHash('sha256')
     .update(Buffer.from(line.split(' ')[1] ?? '', 'base64'))
     .digest('base64')

@@ -1,14 +1,14 @@
 import { QuorateError } from '../../core/errors.ts';
 import { apiCall, listPath } from '../../vault/api/commands.ts';
-import type { CallOptions, ClusterSession } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { type Members, payloadOf } from '../../vault/responses.ts';
-import { serverCli } from '../../vault/server-cli.ts';
+import type { VaultRequestOptions, ClusterSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { type ResponseFields, getResponseData } from '../../vault/responses.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
 
-const AT_ONCE = 8;
+const MAX_CONCURRENT_LOOKUPS = 8;
 
 /** Tokens that are made to be looked at, and ended. They are known by their accessors, or by a mark in their metadata. */
-export class MadeTokens {
+export class TestTokenTracker {
   readonly #session: ClusterSession;
   /** In the metadata of each of them, and of no other token: `key`, or the serial number of a certificate. */
   readonly mark: string;
@@ -21,7 +21,7 @@ export class MadeTokens {
   }
 
   /** For the request that makes one. It may be sent again: a token whose reply is lost is found at the end. */
-  get options(): CallOptions {
+  get options(): VaultRequestOptions {
     return {
       repeatable: true,
       onSent: () => {
@@ -49,9 +49,9 @@ export class MadeTokens {
       const [method, path] = apiCall('tokenRevokeAccessor');
       const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });
       if ((await this.#metadataOf(accessor)) === undefined) continue;
-      if (reply.status >= 300) throw refusal('the server', `POST ${path}`, reply);
+      if (reply.status >= 300) throw toResponseError('the server', `POST ${path}`, reply);
       throw new QuorateError('lease-unrevoked', `token ${accessor} was revoked but still exists on the server`, {
-        hint: `Revoke it: ${serverCli()} token revoke -accessor ${accessor}`,
+        hint: `Revoke it: ${getVaultCliName()} token revoke -accessor ${accessor}`,
       });
     }
     return this.#accessors.size;
@@ -66,18 +66,18 @@ export class MadeTokens {
         if (key === this.mark || serial === this.mark) found.push(one);
       }
     };
-    await Promise.all(Array.from({ length: AT_ONCE }, look));
+    await Promise.all(Array.from({ length: MAX_CONCURRENT_LOOKUPS }, look));
     return found;
   }
 
   /** Undefined for a token that has ended. */
-  async #metadataOf(accessor: string): Promise<Members | undefined> {
+  async #metadataOf(accessor: string): Promise<ResponseFields | undefined> {
     const [method, path] = apiCall('tokenLookupAccessor');
     const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });
-    if (reply.status === 200) return (payloadOf(reply)['meta'] ?? {}) as Members;
+    if (reply.status === 200) return (getResponseData(reply)['meta'] ?? {}) as ResponseFields;
     // 400 `invalid accessor`; 403 `bad token` for an accessor whose token is gone (both servers).
     const isGone = reply.errors.some((line) => /invalid accessor|bad token/.test(line));
     if (reply.status === 404 || isGone) return undefined;
-    throw refusal('the server', `POST ${path}`, reply);
+    throw toResponseError('the server', `POST ${path}`, reply);
   }
 }

@@ -1,30 +1,30 @@
-import type { Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import type { Change } from '../../vault/setup/changes.ts';
-import { readBackFrom } from '../../vault/setup/read-back.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import type { ResourceChange } from '../../vault/setup/changes.ts';
+import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
 
 /**
  * What the one authority of an engine is called that quorate makes. A server gives a name once: a request that is sent
  * again, as its reply was lost, makes no second authority.
  */
-export const OWN = 'quorate';
+export const QUORATE_ISSUER_NAME = 'quorate';
 
 /** Something that is made by more than writing what a file says. */
-interface Making {
+interface CustomChangeSpec {
   readonly path: string;
   readonly lines: readonly string[];
   readonly state?: 'new' | 'changed';
-  readonly make: NonNullable<Change['make']>;
+  readonly make: NonNullable<ResourceChange['make']>;
 }
 
-export const toMake = ({ path, lines, state = 'new', make }: Making): Change => ({
+export const createCustomChange = ({ path, lines, state = 'new', make }: CustomChangeSpec): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state,
   lines,
   make,
 });
 
-export const isThere = (path: string): Change => ({
+export const markUnchanged = (path: string): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state: 'same',
   lines: [],
@@ -34,12 +34,12 @@ export const isThere = (path: string): Change => ({
  * Sends a request that does nothing the second time, and looks at what has come of it.
  * @throws QuorateError as `refusal`, where it is not there afterwards; `outcome-unknown`.
  */
-export async function makeOnce(
-  session: Session,
+export async function postAndVerify(
+  session: PeerSession,
   { path, body, look }: { readonly path: string; readonly body: object; readonly look: () => Promise<boolean> },
   signal: AbortSignal,
 ): Promise<void> {
   const reply = await session.request('POST', path, body, { signal, repeatable: true });
-  if (reply.status >= 300 && !(await look())) throw refusal(session.peer.name, `POST ${path}`, reply);
-  await readBackFrom(path, look, (found) => !found, { signal });
+  if (reply.status >= 300 && !(await look())) throw toResponseError(session.peer.name, `POST ${path}`, reply);
+  await waitUntilChangeVisible(path, look, (found) => !found, { signal });
 }

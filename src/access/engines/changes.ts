@@ -1,14 +1,14 @@
-import type { Flavour } from '../../vault/flavour.ts';
-import type { Session } from '../../vault/peer.ts';
-import { type Change, findChanges } from '../../vault/setup/changes.ts';
-import type { LoadedAccess } from '../schema.ts';
-import { findEncryptionKey } from './encryption-key.ts';
-import { certificateResources, mountOf, sshResources } from './resources.ts';
-import { findSshAuthority } from './ssh-authority.ts';
-import { findTlsAuthority } from './tls-authority.ts';
+import type { ServerProduct } from '../../vault/flavour.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { type ResourceChange, diffResources } from '../../vault/setup/changes.ts';
+import type { LoadedAccessSetup } from '../schema.ts';
+import { planTransitKey } from './encryption-key.ts';
+import { buildPkiResources, buildMountResource, buildSshRoleResources } from './resources.ts';
+import { planSshCa } from './ssh-authority.ts';
+import { planPkiCa } from './tls-authority.ts';
 
 interface EngineOptions {
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   /** Is given the public key of an SSH authority, once it is made. */
   readonly tell: (mount: string, publicKey: string) => void;
   readonly signal: AbortSignal;
@@ -16,38 +16,38 @@ interface EngineOptions {
 
 interface EngineChanges {
   /** In the order in which they are made. */
-  readonly changes: readonly Change[];
+  readonly changes: readonly ResourceChange[];
   /** What people have to do before all engines can issue certificates. */
   readonly waiting: readonly string[];
 }
 
-/** What the engines of a file need. @throws as `findChanges` and `findTlsAuthority`. */
-export async function findEngineChanges(
-  session: Session,
-  { setup, file }: LoadedAccess,
+/** What the engines of a file need. @throws as `diffResources` and `planPkiCa`. */
+export async function planSecretsEngineChanges(
+  session: PeerSession,
+  { setup, file }: LoadedAccessSetup,
   { flavour, tell, signal }: EngineOptions,
 ): Promise<EngineChanges> {
-  const changes: Change[] = [];
+  const changes: ResourceChange[] = [];
   const waiting: string[] = [];
   for (const engine of setup.certificates) {
-    changes.push(...(await findChanges(session, [mountOf(engine, 'pki')], signal)));
-    const authority = await findTlsAuthority(session, engine, file, signal);
+    changes.push(...(await diffResources(session, [buildMountResource(engine, 'pki')], signal)));
+    const authority = await planPkiCa(session, engine, file, signal);
     changes.push(...authority.changes);
     if (authority.waiting !== undefined) waiting.push(authority.waiting);
-    changes.push(...(await findChanges(session, certificateResources(engine, flavour), signal)));
+    changes.push(...(await diffResources(session, buildPkiResources(engine, flavour), signal)));
   }
   for (const engine of setup.ssh) {
     const { mount } = engine;
-    changes.push(...(await findChanges(session, [mountOf(engine, 'ssh')], signal)));
+    changes.push(...(await diffResources(session, [buildMountResource(engine, 'ssh')], signal)));
     const told = (publicKey: string): void => {
       tell(mount, publicKey);
     };
-    changes.push(await findSshAuthority(session, { mount, flavour, tell: told }, signal));
-    changes.push(...(await findChanges(session, sshResources(engine), signal)));
+    changes.push(await planSshCa(session, { mount, flavour, tell: told }, signal));
+    changes.push(...(await diffResources(session, buildSshRoleResources(engine), signal)));
   }
   const keys = setup['encryption-keys'];
-  const mounts = [...new Set(keys.map(({ mount }) => mount))].map((mount) => mountOf({ mount }, 'transit'));
-  changes.push(...(await findChanges(session, mounts, signal)));
-  for (const key of keys) changes.push(await findEncryptionKey(session, key, signal));
+  const mounts = [...new Set(keys.map(({ mount }) => mount))].map((mount) => buildMountResource({ mount }, 'transit'));
+  changes.push(...(await diffResources(session, mounts, signal)));
+  for (const key of keys) changes.push(await planTransitKey(session, key, signal));
   return { changes, waiting };
 }

@@ -1,9 +1,9 @@
-import { showDuration } from '../../core/duration.ts';
+import { formatDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Change } from '../../vault/setup/changes.ts';
-import { isThere, makeOnce, toMake } from './authority.ts';
-import type { EncryptionKey } from './schema.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { ResourceChange } from '../../vault/setup/changes.ts';
+import { markUnchanged, postAndVerify, createCustomChange } from './authority.ts';
+import type { TransitKeyConfig } from './schema.ts';
 
 interface LiveKey {
   readonly type: string;
@@ -14,28 +14,32 @@ interface LiveKey {
   readonly auto_rotate_period: number;
 }
 
-export const keyPath = ({ mount, name }: EncryptionKey): string => `${mount}/keys/${name}`;
+export const transitKeyPath = ({ mount, name }: TransitKeyConfig): string => `${mount}/keys/${name}`;
 
 const rotation = (seconds: number): string =>
-  seconds === 0 ? 'no automatic rotation' : `rotated every ${showDuration(seconds)}`;
+  seconds === 0 ? 'no automatic rotation' : `rotated every ${formatDuration(seconds)}`;
 
 /**
  * A key of the transit engine. One that is there keeps its type, and what is encrypted with it: only how often it is
  * rotated, and that it cannot be deleted, are brought to what the file says.
  * @throws QuorateError `preflight-failed` where it is of another type, or can leave the server, which cannot be undone.
  */
-export async function findEncryptionKey(session: Session, key: EncryptionKey, signal: AbortSignal): Promise<Change> {
-  const path = keyPath(key);
+export async function planTransitKey(
+  session: PeerSession,
+  key: TransitKeyConfig,
+  signal: AbortSignal,
+): Promise<ResourceChange> {
+  const path = transitKeyPath(key);
   const look = async (): Promise<LiveKey | null> => (await session.read(path, { signal })) as LiveKey | null;
   const { type, 'rotate-every': every = 0 } = key;
   const live = await look();
   if (live === null) {
-    return toMake({
+    return createCustomChange({
       path,
       lines: [`+ a non-exportable transit key: ${type}, ${rotation(every)}`],
       make: (ending) => {
         const body = { type, exportable: false, allow_plaintext_backup: false, auto_rotate_period: `${every}s` };
-        return makeOnce(session, { path, body, look: async () => (await look()) !== null }, ending);
+        return postAndVerify(session, { path, body, look: async () => (await look()) !== null }, ending);
       },
     });
   }
@@ -50,15 +54,15 @@ export async function findEncryptionKey(session: Session, key: EncryptionKey, si
     });
   }
   const isRight = (one: LiveKey | null): boolean => one?.auto_rotate_period === every && !one.deletion_allowed;
-  if (isRight(live)) return isThere(path);
+  if (isRight(live)) return markUnchanged(path);
   const deletable = live.deletion_allowed ? ', deletion allowed' : '';
-  return toMake({
+  return createCustomChange({
     path,
     state: 'changed',
     lines: [`- ${rotation(live.auto_rotate_period)}${deletable}`, `+ ${rotation(every)}`],
     make: (ending) => {
       const body = { auto_rotate_period: `${every}s`, deletion_allowed: false };
-      return makeOnce(session, { path: `${path}/config`, body, look: async () => isRight(await look()) }, ending);
+      return postAndVerify(session, { path: `${path}/config`, body, look: async () => isRight(await look()) }, ending);
     },
   });
 }

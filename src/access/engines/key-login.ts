@@ -1,19 +1,19 @@
-import { keyRole } from '../../credentials/providers/transit-token.ts';
+import { transitTokenRoleName } from '../../credentials/providers/transit-token.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import type { AccessSetup } from '../schema.ts';
-import type { EncryptionKey } from './schema.ts';
+import type { TransitKeyConfig } from './schema.ts';
 
 /** What a program does with a key that signs, and with one that encrypts. A hash that is chosen is in the path. */
 const USES = { sign: ['sign', 'verify'], encrypt: ['encrypt', 'decrypt', 'rewrap'] } as const;
 
-export const isSigning = ({ type }: EncryptionKey): boolean => /^(?:ed25519|ecdsa)/.test(type);
+export const isSigningKey = ({ type }: TransitKeyConfig): boolean => /^(?:ed25519|ecdsa)/.test(type);
 
 /** To use the key, and to keep the login by which that is done. */
-export function keyRules(key: EncryptionKey): readonly PolicyRule[] {
+export function buildTransitKeyRules(key: TransitKeyConfig): readonly PolicyRule[] {
   const { mount, name } = key;
   return [
-    ...(isSigning(key) ? USES.sign : USES.encrypt).map((how) => [`${mount}/${how}/${name}`, 'update'] as const),
-    ...(isSigning(key) ? USES.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const) : []),
+    ...(isSigningKey(key) ? USES.sign : USES.encrypt).map((how) => [`${mount}/${how}/${name}`, 'update'] as const),
+    ...(isSigningKey(key) ? USES.sign.map((how) => [`${mount}/${how}/${name}/*`, 'update'] as const) : []),
     // Its type, its versions and public keys.
     [`${mount}/keys/${name}`, 'read'],
     ['auth/token/renew-self', 'update'],
@@ -25,9 +25,9 @@ export function keyRules(key: EncryptionKey): readonly PolicyRule[] {
  * policy, and as an orphan none of the maker's identity, which a child would have. An orphan outlives its maker's login, and
  * is not bound to the maker's networks (OpenBao 2.7.2, Vault 1.14.0): so it has an end and networks of its own.
  */
-export function keyLogin(setup: AccessSetup, key: EncryptionKey): Readonly<Record<string, unknown>> {
+export function buildTransitTokenRole(setup: AccessSetup, key: TransitKeyConfig): Readonly<Record<string, unknown>> {
   return {
-    allowed_policies: [keyRole(key.mount, key.name)],
+    allowed_policies: [transitTokenRoleName(key.mount, key.name)],
     allowed_policies_glob: [],
     allowed_entity_aliases: [],
     orphan: true,
@@ -36,12 +36,12 @@ export function keyLogin(setup: AccessSetup, key: EncryptionKey): Readonly<Recor
     token_type: 'service',
     token_period: 0,
     token_explicit_max_ttl: key['login-ttl'],
-    token_bound_cidrs: networksOf(setup),
+    token_bound_cidrs: collectRoleNetworks(setup),
   };
 }
 
 /** Those of all roles of the file; none where one of them has none. */
-function networksOf({ network, roles }: AccessSetup): readonly string[] {
+function collectRoleNetworks({ network, roles }: AccessSetup): readonly string[] {
   const all = roles.map((one) => one.network ?? network);
   if (all.length === 0) return network;
   return all.some((some) => some.length === 0) ? [] : [...new Set(all.flat())];

@@ -1,29 +1,35 @@
-import type { Flavour } from '../../vault/flavour.ts';
-import { plain, type Resource } from '../../vault/setup/resource.ts';
-import type { CertificateEngine, SshEngine } from './schema.ts';
+import type { ServerProduct } from '../../vault/flavour.ts';
+import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
+import type { PkiEngineConfig, SshEngineConfig } from './schema.ts';
 
-export const mountOf = ({ mount }: { readonly mount: string }, type: 'pki' | 'ssh' | 'transit'): Resource => ({
+export const buildMountResource = (
+  { mount }: { readonly mount: string },
+  type: 'pki' | 'ssh' | 'transit',
+): VaultResource => ({
   path: `sys/mounts/${mount}`,
   data: { type },
   kind: 'mount',
 });
 
 /** What a PKI engine says in certificates, and its roles. All that could widen a role is named, so that it is compared. */
-export function certificateResources({ mount, urls, roles }: CertificateEngine, flavour: Flavour): readonly Resource[] {
+export function buildPkiResources(
+  { mount, urls, roles }: PkiEngineConfig,
+  flavour: ServerProduct,
+): readonly VaultResource[] {
   return [
     ...(urls === undefined
       ? []
       : [
-          plain(`${mount}/config/urls`, {
+          createPlainResource(`${mount}/config/urls`, {
             crl_distribution_points: urls.crl,
             issuing_certificates: urls.issuer,
             ocsp_servers: urls.ocsp,
           }),
           // Verifiers refuse a list that has expired, and without this a server renews it only when it revokes something.
-          plain(`${mount}/config/crl`, { auto_rebuild: true }),
+          createPlainResource(`${mount}/config/crl`, { auto_rebuild: true }),
         ]),
     ...roles.map((one) =>
-      plain(`${mount}/roles/${one.name}`, {
+      createPlainResource(`${mount}/roles/${one.name}`, {
         issuer_ref: 'default',
         allowed_domains: one.domains,
         allow_bare_domains: true,
@@ -56,9 +62,9 @@ export function certificateResources({ mount, urls, roles }: CertificateEngine, 
   ];
 }
 
-export const sshResources = ({ mount, roles }: SshEngine): readonly Resource[] =>
+export const buildSshRoleResources = ({ mount, roles }: SshEngineConfig): readonly VaultResource[] =>
   roles.map(({ name, principals, extensions, ttl }) =>
-    plain(`${mount}/roles/${name}`, {
+    createPlainResource(`${mount}/roles/${name}`, {
       key_type: 'ca',
       allow_user_certificates: true,
       allow_host_certificates: false,

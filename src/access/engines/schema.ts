@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { name, seconds, unique } from '../../vault/setup/login-schema.ts';
+import { resourceNameSchema, durationSecondsSchema, hasUniqueNames } from '../../vault/setup/login-schema.ts';
 
 const text = v.pipe(v.string(), v.minLength(1));
 const domain = v.pipe(
@@ -13,7 +13,7 @@ const urls = v.optional(v.array(v.pipe(v.string(), v.regex(/^https?:\/\/[^\s,@]+
 const roles = <const S extends v.GenericSchema<unknown, { readonly name: string }>>(role: S) =>
   v.pipe(
     v.array(role),
-    v.check((all) => unique(all.map((one) => one.name)), 'two roles have the same name'),
+    v.check((all) => hasUniqueNames(all.map((one) => one.name)), 'two roles have the same name'),
   );
 
 /** The common name of a certificate has 64 characters at most (RFC 5280, appendix A). */
@@ -29,7 +29,7 @@ const authority = v.pipe(
     'request': v.optional(text),
     'certificate': v.optional(text),
     /** How long a root lasts that is made on the server. */
-    'self-signed': v.optional(seconds),
+    'self-signed': v.optional(durationSecondsSchema),
   }),
   v.check(
     (one) => (one['self-signed'] === undefined) === (one.request !== undefined && one.certificate !== undefined),
@@ -43,34 +43,34 @@ const authority = v.pipe(
 
 /** A PKI engine, for `quorate exec --cert`, and for keys that are certificates. */
 const certificates = v.strictObject({
-  mount: v.optional(name, 'pki'),
+  mount: v.optional(resourceNameSchema, 'pki'),
   authority,
   /** Where verifiers find revocations and the authority's own certificate; they are in each certificate. */
   urls: v.optional(v.strictObject({ crl: urls, issuer: urls, ocsp: urls })),
   roles: v.optional(
     roles(
       v.strictObject({
-        name,
+        'name': resourceNameSchema,
         'domains': v.pipe(v.array(domain), v.minLength(1)),
         'subdomains': v.optional(v.boolean(), false),
         'ip-addresses': v.optional(v.boolean(), false),
         'key': v.optional(v.picklist(['ec', 'rsa'], 'ec or rsa'), 'ec'),
         /** At most. */
-        'ttl': seconds,
+        'ttl': durationSecondsSchema,
       }),
     ),
     [],
   ),
 });
-export type CertificateEngine = v.InferOutput<typeof certificates>;
+export type PkiEngineConfig = v.InferOutput<typeof certificates>;
 
 /** An SSH engine, for `quorate exec --ssh`. */
 const ssh = v.strictObject({
-  mount: v.optional(name, 'ssh'),
+  mount: v.optional(resourceNameSchema, 'ssh'),
   roles: v.pipe(
     roles(
       v.strictObject({
-        name,
+        name: resourceNameSchema,
         /** Users on the servers. */
         principals: v.pipe(
           v.array(v.pipe(v.string(), v.regex(/^[A-Za-z0-9_][A-Za-z0-9_.@-]*$/, 'a user name'))),
@@ -81,18 +81,18 @@ const ssh = v.strictObject({
           ['permit-pty'],
         ),
         /** At most. */
-        ttl: seconds,
+        ttl: durationSecondsSchema,
       }),
     ),
     v.minLength(1),
   ),
 });
-export type SshEngine = v.InferOutput<typeof ssh>;
+export type SshEngineConfig = v.InferOutput<typeof ssh>;
 
 /** A key of the transit engine, which encrypts or signs for programs and never leaves the server. */
 const encryptionKey = v.strictObject({
-  name,
-  'mount': v.optional(name, 'transit'),
+  'name': resourceNameSchema,
+  'mount': v.optional(resourceNameSchema, 'transit'),
   'type': v.optional(
     v.picklist(
       ['aes256-gcm96', 'chacha20-poly1305', 'rsa-4096', 'ed25519', 'ecdsa-p256'],
@@ -101,27 +101,30 @@ const encryptionKey = v.strictObject({
     'aes256-gcm96',
   ),
   /** The server makes a new version so often; what earlier ones have encrypted stays readable. */
-  'rotate-every': v.optional(v.pipe(seconds, v.minValue(3600, 'at least 1h'))),
+  'rotate-every': v.optional(v.pipe(durationSecondsSchema, v.minValue(3600, 'at least 1h'))),
   /** How long a program can use it that `quorate exec --transit` has started, at most. */
-  'login-ttl': v.optional(seconds, '24h'),
+  'login-ttl': v.optional(durationSecondsSchema, '24h'),
 });
-export type EncryptionKey = v.InferOutput<typeof encryptionKey>;
+export type TransitKeyConfig = v.InferOutput<typeof encryptionKey>;
 
 /** The parts of a setup file about engines. */
-export const engines = {
+export const secretsEngineSchemas = {
   'certificates': v.optional(v.array(certificates), []),
   'ssh': v.optional(v.array(ssh), []),
   'encryption-keys': v.pipe(
     v.optional(v.array(encryptionKey), []),
-    v.check((all) => unique(all.map((one) => `${one.mount}/${one.name}`)), 'two encryption keys have the same name'),
+    v.check(
+      (all) => hasUniqueNames(all.map((one) => `${one.mount}/${one.name}`)),
+      'two encryption keys have the same name',
+    ),
   ),
 };
 
 /** Where the engines of a file are, each once. */
-export const engineMounts = (setup: {
-  readonly 'certificates': readonly CertificateEngine[];
-  readonly 'ssh': readonly SshEngine[];
-  readonly 'encryption-keys': readonly EncryptionKey[];
+export const listEngineMounts = (setup: {
+  readonly 'certificates': readonly PkiEngineConfig[];
+  readonly 'ssh': readonly SshEngineConfig[];
+  readonly 'encryption-keys': readonly TransitKeyConfig[];
 }): readonly string[] => [
   ...[...setup.certificates, ...setup.ssh].map(({ mount }) => mount),
   ...new Set(setup['encryption-keys'].map(({ mount }) => mount)),

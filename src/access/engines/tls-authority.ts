@@ -1,58 +1,58 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { certificatesIn } from '../../core/certificates.ts';
+import { extractCertificates } from '../../core/certificates.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { createWhole, readBounded } from '../../core/files/files.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Change } from '../../vault/setup/changes.ts';
-import { readBackFrom } from '../../vault/setup/read-back.ts';
-import { isThere, makeOnce, OWN, toMake } from './authority.ts';
-import { currentIssuer, findIssuer, findOwnKey, type Issuer } from './issuers.ts';
-import type { CertificateEngine } from './schema.ts';
+import { createFileAtomically, readFileWithLimit } from '../../core/files/files.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { ResourceChange } from '../../vault/setup/changes.ts';
+import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
+import { markUnchanged, postAndVerify, QUORATE_ISSUER_NAME, createCustomChange } from './authority.ts';
+import { readDefaultIssuer, findIssuerByCertificate, findQuoratePkiKey, type PkiIssuer } from './issuers.ts';
+import type { PkiEngineConfig } from './schema.ts';
 
-export interface TlsAuthority {
-  readonly changes: readonly Change[];
+export interface PkiCaPlan {
+  readonly changes: readonly ResourceChange[];
   /** What people have to do before the engine can issue certificates. */
   readonly waiting?: string;
 }
 
-interface Place {
-  readonly session: Session;
+interface PkiCaContext {
+  readonly session: PeerSession;
   readonly mount: string;
   readonly name: string;
 }
 
-const KEY = { key_name: OWN, key_type: 'ec', key_bits: 256 } as const;
+const KEY = { key_name: QUORATE_ISSUER_NAME, key_type: 'ec', key_bits: 256 } as const;
 
 /**
  * The authority of a PKI engine. One that is there is never replaced by one with another key.
  * @param setupFile paths in it start from its folder.
  * @throws QuorateError `preflight-failed`, `file-exists`, `file-invalid`; `denied`, `server-error`.
  */
-export async function findTlsAuthority(
-  session: Session,
-  { mount, authority }: CertificateEngine,
+export async function planPkiCa(
+  session: PeerSession,
+  { mount, authority }: PkiEngineConfig,
   setupFile: string,
   signal: AbortSignal,
-): Promise<TlsAuthority> {
+): Promise<PkiCaPlan> {
   const { name, request = '', certificate = '', 'self-signed': lifetime } = authority;
   const place = { session, mount, name };
-  const current = await currentIssuer(session, mount, signal);
-  if (lifetime !== undefined) return { changes: [rootOf(place, lifetime, current)] };
+  const current = await readDefaultIssuer(session, mount, signal);
+  if (lifetime !== undefined) return { changes: [planRootCa(place, lifetime, current)] };
 
   const [requestFile, certificateFile] = [request, certificate].map((file) => resolve(dirname(setupFile), file));
-  const signed = await readSigned(certificateFile ?? '');
-  const key = await findOwnKey(session, mount, signal);
+  const signed = await readSignedCertificates(certificateFile ?? '');
+  const key = await findQuoratePkiKey(session, mount, signal);
   const isCurrent = signed.some((one) => one.fingerprint256 === current?.certificate.fingerprint256);
-  if (current !== undefined && !isCurrent && current.keyId !== key?.id) throw anotherAuthority(mount, current);
+  if (current !== undefined && !isCurrent && current.keyId !== key?.id) throw differentCaError(mount, current);
   if (isCurrent || (current !== undefined && signed.length === 0)) {
-    return { changes: [isThere(`${mount}/issuers/import/cert`)] };
+    return { changes: [markUnchanged(`${mount}/issuers/import/cert`)] };
   }
   if (signed.length > 0) {
     const own = signed.find((one) => one.ca && key?.isOf(one));
     if (own !== undefined && own.validToDate.getTime() > Date.now()) {
-      return { changes: importOf(place, own, signed, current) };
+      return { changes: planCaImport(place, own, signed, current) };
     }
     const what = own === undefined ? `no CA certificate for the key in ${mount}` : 'an expired CA certificate';
     throw new QuorateError('preflight-failed', `${certificate} contains ${what}`, {
@@ -61,36 +61,40 @@ export async function findTlsAuthority(
   }
   const file = { path: requestFile ?? '', shown: request };
   return {
-    changes: requestOf(place, file, key !== undefined),
+    changes: planIntermediateCsr(place, file, key !== undefined),
     waiting: `${mount} needs ${certificate}: have your root CA sign ${request}, then run this command again`,
   };
 }
 
-function rootOf({ session, mount, name }: Place, lifetime: number, current: Issuer | undefined): Change {
+function planRootCa(
+  { session, mount, name }: PkiCaContext,
+  lifetime: number,
+  current: PkiIssuer | undefined,
+): ResourceChange {
   const path = `${mount}/root/generate/internal`;
   if (current !== undefined) {
-    if (current.certificate.toLegacyObject().subject.CN === name) return isThere(path);
-    throw anotherAuthority(mount, current);
+    if (current.certificate.toLegacyObject().subject.CN === name) return markUnchanged(path);
+    throw differentCaError(mount, current);
   }
-  const body = { common_name: name, issuer_name: OWN, ...KEY, ttl: lifetime };
-  return toMake({
+  const body = { common_name: name, issuer_name: QUORATE_ISSUER_NAME, ...KEY, ttl: lifetime };
+  return createCustomChange({
     path,
     lines: [`+ a root CA whose private key is on this server: ${name}`],
     make: (signal) =>
-      makeOnce(
+      postAndVerify(
         session,
-        { path, body, look: async () => (await currentIssuer(session, mount, signal)) !== undefined },
+        { path, body, look: async () => (await readDefaultIssuer(session, mount, signal)) !== undefined },
         signal,
       ),
   });
 }
 
 /** The key, then the request for it. Where a request is lost, there is another for the same key. */
-function requestOf(
-  { session, mount, name }: Place,
+function planIntermediateCsr(
+  { session, mount, name }: PkiCaContext,
   { path: file, shown }: { readonly path: string; readonly shown: string },
   hasKey: boolean,
-): readonly Change[] {
+): readonly ResourceChange[] {
   const making = `${mount}/intermediate/generate/internal`;
   const asking = `${mount}/intermediate/generate/existing`;
   const isWritten = existsSync(file);
@@ -99,70 +103,74 @@ function requestOf(
       hint: 'Move the file away, or set request to another file name.',
     });
   }
-  const key = toMake({
+  const key = createCustomChange({
     path: making,
     lines: [`+ an intermediate CA key that stays on this server: ${name}`],
     make: (signal) =>
-      makeOnce(
+      postAndVerify(
         session,
         {
           path: making,
           body: { common_name: name, ...KEY },
-          look: async () => (await findOwnKey(session, mount, signal)) !== undefined,
+          look: async () => (await findQuoratePkiKey(session, mount, signal)) !== undefined,
         },
         signal,
       ),
   });
-  const request = toMake({
+  const request = createCustomChange({
     path: asking,
     lines: [`+ a CSR for your root CA to sign, in ${shown}`],
     async make(signal) {
-      const made = await session.write(asking, { common_name: name, key_ref: OWN }, { signal, repeatable: true });
+      const made = await session.write(
+        asking,
+        { common_name: name, key_ref: QUORATE_ISSUER_NAME },
+        { signal, repeatable: true },
+      );
       const { csr } = (made ?? {}) as { readonly csr?: unknown };
       if (typeof csr !== 'string')
         throw new QuorateError('server-response', `the response from ${asking} contains no CSR`);
-      await createWhole(file, `${csr.trim()}\n`);
+      await createFileAtomically(file, `${csr.trim()}\n`);
     },
   });
-  return [hasKey ? isThere(making) : key, isWritten ? isThere(asking) : request];
+  return [hasKey ? markUnchanged(making) : key, isWritten ? markUnchanged(asking) : request];
 }
 
 /** The signed certificate with those above it, and that it is the one to sign with. */
-function importOf(
-  { session, mount }: Place,
+function planCaImport(
+  { session, mount }: PkiCaContext,
   own: X509Certificate,
   signed: readonly X509Certificate[],
-  current: Issuer | undefined,
-): readonly Change[] {
+  current: PkiIssuer | undefined,
+): readonly ResourceChange[] {
   const importing = `${mount}/issuers/import/cert`;
   const choosing = `${mount}/config/issuers`;
   const state = current === undefined ? 'new' : 'changed';
   return [
-    toMake({
+    createCustomChange({
       path: importing,
       state,
       lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(own)}`],
       make: (signal) =>
-        makeOnce(
+        postAndVerify(
           session,
           {
             path: importing,
             body: { pem_bundle: signed.map(String).join('') },
-            look: async () => (await findIssuer(session, mount, own, signal)) !== undefined,
+            look: async () => (await findIssuerByCertificate(session, mount, own, signal)) !== undefined,
           },
           signal,
         ),
     }),
-    toMake({
+    createCustomChange({
       path: choosing,
       state,
       lines: ['+ set this certificate as the default issuer'],
       async make(signal) {
-        const issuer = await findIssuer(session, mount, own, signal);
+        const issuer = await findIssuerByCertificate(session, mount, own, signal);
         const options = { signal, repeatable: true };
         await session.write(choosing, { default: issuer?.id }, options);
-        const look = (): Promise<Issuer | undefined> => currentIssuer(session, mount, signal);
-        await readBackFrom(choosing, look, (now) => now?.id !== issuer?.id, { signal });
+        const look = (): Promise<PkiIssuer | undefined> => readDefaultIssuer(session, mount, signal);
+        await waitUntilChangeVisible(choosing, look, (now) => now?.id !== issuer?.id, { signal });
       },
     }),
   ];
@@ -172,10 +180,10 @@ const shown = ({ subject, validToDate }: X509Certificate): string =>
   `${subject.replaceAll('\n', ', ')}, expires ${validToDate.toISOString().slice(0, 10)}`;
 
 /** The certificates of a file; none where there is no such file. @throws QuorateError `file-invalid`. */
-export async function readSigned(file: string): Promise<readonly X509Certificate[]> {
+export async function readSignedCertificates(file: string): Promise<readonly X509Certificate[]> {
   let found: readonly string[];
   try {
-    found = certificatesIn(await readBounded(file));
+    found = extractCertificates(await readFileWithLimit(file));
   } catch (error) {
     if (isQuorateError(error, 'file-missing')) return [];
     throw error;
@@ -188,7 +196,7 @@ export async function readSigned(file: string): Promise<readonly X509Certificate
   throw new QuorateError('file-invalid', `${file} contains no certificate, or a malformed one`);
 }
 
-const anotherAuthority = (mount: string, { certificate }: Issuer): QuorateError =>
+const differentCaError = (mount: string, { certificate }: PkiIssuer): QuorateError =>
   new QuorateError('preflight-failed', `${mount} already has a different CA: ${shown(certificate)}`, {
     hint: "That CA was not changed. Use another mount in the setup file, or copy that CA's certificate into the file named by certificate.",
   });

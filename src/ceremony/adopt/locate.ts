@@ -1,33 +1,33 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { Answer } from './ask-peer.ts';
-import { nameByAddress, type Node } from './nodes.ts';
+import type { PeerProbeResult } from './ask-peer.ts';
+import { derivePeerName, type ClusterMember } from './nodes.ts';
 
 /** How to reach one peer, as quorate.yaml says it. */
-export interface Place {
+export interface PeerEndpoint {
   readonly 'address': string;
   readonly 'server-name'?: string | undefined;
   readonly 'pin'?: string | undefined;
 }
 
-export interface Located extends Place {
+export interface LocatedPeer extends PeerEndpoint {
   readonly name: string;
 }
 
-export interface Lost {
-  readonly node: Node;
+export interface UnreachablePeer {
+  readonly node: ClusterMember;
   readonly why: string;
 }
 
-interface Whereabouts {
-  readonly found: readonly Located[];
+interface PeerDiscoveryResult {
+  readonly found: readonly LocatedPeer[];
   /** Those that could not be reached where they say, or say nothing. */
-  readonly lost: readonly Lost[];
+  readonly lost: readonly UnreachablePeer[];
   /** What was given, and is no peer's address. */
   readonly refused: readonly { readonly address: string; readonly why: string }[];
 }
 
-type Asked = Answer & { readonly place: Place };
-type Usable = Extract<Asked, { readonly usable: true }>;
+type ProbedEndpoint = PeerProbeResult & { readonly place: PeerEndpoint };
+type UsableEndpoint = Extract<ProbedEndpoint, { readonly usable: true }>;
 
 /**
  * Finds an address for every node that this machine can use: one that people gave, else the one that it advertises,
@@ -36,30 +36,31 @@ type Usable = Extract<Asked, { readonly usable: true }>;
  * @param seed what the environment names: often a load balancer's.
  * @throws QuorateError `preflight-failed` where it cannot be told whose address one is.
  */
-export async function locate(
-  nodes: readonly Node[],
-  { given, seed }: { readonly given: readonly Place[]; readonly seed: readonly Place[] },
-  ask: (place: Place) => Promise<Asked>,
-): Promise<Whereabouts> {
-  const settled = new Map<Node, Located>();
+export async function locatePeers(
+  nodes: readonly ClusterMember[],
+  { given, seed }: { readonly given: readonly PeerEndpoint[]; readonly seed: readonly PeerEndpoint[] },
+  ask: (place: PeerEndpoint) => Promise<ProbedEndpoint>,
+): Promise<PeerDiscoveryResult> {
+  const settled = new Map<ClusterMember, LocatedPeer>();
   const refused: { address: string; why: string }[] = [];
-  const unclear: Usable[] = [];
-  const open = (): readonly Node[] => nodes.filter((node) => !settled.has(node));
-  const take = async (place: Place): Promise<void> => {
+  const unclear: UsableEndpoint[] = [];
+  const open = (): readonly ClusterMember[] => nodes.filter((node) => !settled.has(node));
+  const take = async (place: PeerEndpoint): Promise<void> => {
     const answer = await ask(place);
     if (!answer.usable) {
       refused.push({ address: place.address, why: answer.why });
       return;
     }
-    const node = whose(nodes, answer);
+    const node = findProbedMember(nodes, answer);
     if (node === undefined) unclear.push(answer);
     else if (!settled.has(node)) settled.set(node, { name: node.name, ...answer.place });
   };
 
   for (const place of given) await take(place);
-  const advertised = new Map<Node, Asked>();
+  const advertised = new Map<ClusterMember, ProbedEndpoint>();
   if (open().length !== unclear.length) {
-    for (const node of open()) if (isOwn(nodes, node)) advertised.set(node, await ask({ address: node.address }));
+    for (const node of open())
+      if (hasUniqueAddress(nodes, node)) advertised.set(node, await ask({ address: node.address }));
     matchByCertificate(unclear, advertised, settled);
     for (const [node, answer] of advertised) {
       if (!settled.has(node) && answer.usable) settled.set(node, { name: node.name, ...answer.place });
@@ -69,32 +70,38 @@ export async function locate(
     const known = new Set([...settled.values(), ...unclear.map(({ place }) => place)].map(({ address }) => address));
     for (const place of seed) if (!known.has(place.address)) await take(place);
   }
-  const extra = byElimination(open(), unclear, settled);
+  const extra = matchByElimination(open(), unclear, settled);
   return {
     found: [...nodes.flatMap((node) => settled.get(node) ?? []), ...extra],
-    lost: open().map((node) => ({ node, why: reason(nodes, node, advertised.get(node)) })),
+    lost: open().map((node) => ({ node, why: explainUnreachable(nodes, node, advertised.get(node)) })),
     refused,
   };
 }
 
-function whose(nodes: readonly Node[], { clusterAddress, leads, place }: Usable): Node | undefined {
+function findProbedMember(
+  nodes: readonly ClusterMember[],
+  { clusterAddress, leads, place }: UsableEndpoint,
+): ClusterMember | undefined {
   return (
     nodes.find((node) => node.clusterAddress === clusterAddress) ??
-    nodes.find((node) => node.address === place.address && isOwn(nodes, node)) ??
+    nodes.find((node) => node.address === place.address && hasUniqueAddress(nodes, node)) ??
     nodes.find((node) => leads && node.leads)
   );
 }
 
 /** Some clusters have every server advertise the load balancer. */
-function isOwn(nodes: readonly Node[], node: Node): node is Node & { readonly address: string } {
+function hasUniqueAddress(
+  nodes: readonly ClusterMember[],
+  node: ClusterMember,
+): node is ClusterMember & { readonly address: string } {
   return node.address !== undefined && nodes.filter(({ address }) => address === node.address).length === 1;
 }
 
 /** The same certificate at two addresses is the same server, where every server has one of its own. */
 function matchByCertificate(
-  unclear: Usable[],
-  advertised: ReadonlyMap<Node, Asked>,
-  settled: Map<Node, Located>,
+  unclear: UsableEndpoint[],
+  advertised: ReadonlyMap<ClusterMember, ProbedEndpoint>,
+  settled: Map<ClusterMember, LocatedPeer>,
 ): void {
   for (const one of unclear.splice(0)) {
     const same = [...advertised].filter(
@@ -119,7 +126,11 @@ function matchByCertificate(
 }
 
 /** As many addresses as nodes are left: they belong together, though with several nobody knows which to which. */
-function byElimination(open: readonly Node[], unclear: readonly Usable[], settled: Map<Node, Located>): Located[] {
+function matchByElimination(
+  open: readonly ClusterMember[],
+  unclear: readonly UsableEndpoint[],
+  settled: Map<ClusterMember, LocatedPeer>,
+): LocatedPeer[] {
   const [node] = open;
   const [only] = unclear;
   if (node !== undefined && only !== undefined && open.length === 1 && unclear.length === 1) {
@@ -128,7 +139,7 @@ function byElimination(open: readonly Node[], unclear: readonly Usable[], settle
   }
   const names = new Set([...settled.values()].map(({ name }) => name));
   const named = unclear.map(({ place }) => {
-    const name = nameByAddress(place.address, names);
+    const name = derivePeerName(place.address, names);
     names.add(name);
     return { name, ...place };
   });
@@ -142,9 +153,13 @@ function byElimination(open: readonly Node[], unclear: readonly Usable[], settle
   return named;
 }
 
-function reason(nodes: readonly Node[], node: Node, asked: Asked | undefined): string {
+function explainUnreachable(
+  nodes: readonly ClusterMember[],
+  node: ClusterMember,
+  asked: ProbedEndpoint | undefined,
+): string {
   if (node.address === undefined) return 'it is sealed or down, and advertises no API address';
-  if (!isOwn(nodes, node)) return `it advertises ${node.address}, which other peers also advertise`;
+  if (!hasUniqueAddress(nodes, node)) return `it advertises ${node.address}, which other peers also advertise`;
   return asked?.usable === false ? `${node.address}: ${asked.why}` : `${node.address} was not contacted`;
 }
 
@@ -152,7 +167,7 @@ function reason(nodes: readonly Node[], node: Node, asked: Asked | undefined): s
  * Where a server that tells no address is likely to listen, to be proposed to people: at the host where its peers reach it,
  * as far from that port as the others'.
  */
-export function likelyAddress(nodes: readonly Node[]): (node: Node) => string | undefined {
+export function createAddressGuesser(nodes: readonly ClusterMember[]): (node: ClusterMember) => string | undefined {
   const pattern = nodes.flatMap(({ address, clusterAddress }) => {
     const [, scheme, host, port] = /^(https?:\/\/)(.+):(\d+)$/.exec(address ?? '') ?? [];
     const [, clusterHost, clusterPort] = /^(.+):(\d+)$/.exec(clusterAddress) ?? [];

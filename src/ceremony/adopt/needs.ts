@@ -1,36 +1,37 @@
-import { roleData } from '../approle.ts';
-import type { Write } from '../first-writes.ts';
+import { buildAppRoleSettings } from '../approle.ts';
+import type { ApiWrite } from '../first-writes.ts';
 import type { InitScript } from '../kinds/init/script.ts';
-import { loadScript } from '../load.ts';
-import { LOCK_PLACE } from '../lock.ts';
+import { loadCeremonyScript } from '../load.ts';
+import { CEREMONY_LOCK_LOCATION } from '../lock.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { PolicyRule, Resource } from '../../vault/setup/resource.ts';
-import { readTemplate } from '../../core/files/templates.ts';
+import type { PolicyRule, VaultResource } from '../../vault/setup/resource.ts';
+import { readCeremonyTemplate } from '../../core/files/templates.ts';
 
 /** The login that ceremonies use, as `ceremonies/init.yaml` makes it. */
-export interface CeremonyRole {
+export interface CeremonyAppRole {
   readonly mount: string;
   /** Its API path. */
   readonly path: string;
 }
 
-export interface Needs {
+export interface CeremonyPrerequisites {
   /** Where the lock is; what a login may do in ceremonies. */
-  readonly common: readonly Resource[];
+  readonly common: readonly VaultResource[];
   /** The login itself. */
-  readonly login: readonly Resource[];
-  readonly role: CeremonyRole;
+  readonly login: readonly VaultResource[];
+  readonly role: CeremonyAppRole;
 }
 
 /** What ceremonies need on a cluster: the same that an init writes there, from the same reviewed script. */
-export async function ceremonyNeeds(): Promise<Needs> {
-  const { text, file } = await readTemplate('init');
-  const { 'first-writes': writes, 'ceremony-login': login } = (await loadScript(text, file)).script as InitScript;
+export async function loadCeremonyPrerequisites(): Promise<CeremonyPrerequisites> {
+  const { text, file } = await readCeremonyTemplate('init');
+  const { 'first-writes': writes, 'ceremony-login': login } = (await loadCeremonyScript(text, file))
+    .script as InitScript;
   const [policy] = login?.policies ?? [];
   if (login?.method !== 'approle' || policy === undefined) {
     throw new QuorateError('bug', 'the init script template has no AppRole for ceremonies');
   }
-  const find = (path: string): Write => {
+  const find = (path: string): ApiWrite => {
     const found = writes.find((one) => one.path === path);
     if (found === undefined) throw new QuorateError('bug', `the init script template does not write ${path}`);
     return found;
@@ -38,19 +39,22 @@ export async function ceremonyNeeds(): Promise<Needs> {
   const role = { mount: login.mount, path: `auth/${login.mount}/role/${login.role}` };
   return {
     common: [
-      { kind: 'mount', ...find(`sys/mounts/${LOCK_PLACE.mount}`) },
+      { kind: 'mount', ...find(`sys/mounts/${CEREMONY_LOCK_LOCATION.mount}`) },
       { kind: 'plain', ...find(`sys/policies/acl/${policy}`) },
     ],
     login: [
       { kind: 'mount', ...find(`sys/auth/${login.mount}`) },
-      { kind: 'plain', path: role.path, data: roleData(login.policies) },
+      { kind: 'plain', path: role.path, data: buildAppRoleSettings(login.policies) },
     ],
     role,
   };
 }
 
 /** What an administrator's login has to be allowed so that it can look at these things, and make them. */
-export function neededRules(resources: readonly Resource[], role: CeremonyRole | undefined): readonly PolicyRule[] {
+export function buildAdoptPolicyRules(
+  resources: readonly VaultResource[],
+  role: CeremonyAppRole | undefined,
+): readonly PolicyRule[] {
   const rules = resources.map(({ path }): PolicyRule => {
     if (!path.startsWith('sys/')) return [path, 'read', 'create', 'update'];
     return [path, 'read', 'update', ...(/^sys\/(?:auth|audit)\//.test(path) ? ['sudo'] : [])];
@@ -67,18 +71,18 @@ export function neededRules(resources: readonly Resource[], role: CeremonyRole |
 }
 
 /** What tells who belongs to the cluster. Without it people have to give the addresses. */
-export const PEER_RULES: readonly PolicyRule[] = [
+export const PEER_DISCOVERY_POLICY_RULES: readonly PolicyRule[] = [
   ['sys/ha-status', 'read'],
   ['sys/storage/raft/configuration', 'read'],
   ['sys/config/state/sanitized', 'read'],
 ];
 
 /** An audit device that writes to `file` on every server, for HashiCorp Vault. */
-export function auditDevice(file: string): Resource {
+export function buildFileAuditDevice(file: string): VaultResource {
   return { kind: 'plain', path: 'sys/audit/file', data: { type: 'file', options: { file_path: file } } };
 }
 
 /** The same for OpenBao, whose servers take audit devices from their configuration only. */
-export function auditStanza(file: string): readonly string[] {
+export function renderAuditStanza(file: string): readonly string[] {
   return ['audit "file" "main" {', '  options {', `    file_path = ${JSON.stringify(file)}`, '  }', '}'];
 }

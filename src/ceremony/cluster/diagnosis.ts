@@ -1,24 +1,30 @@
-import { isLeaderless, isOpen, isRemoved, type PeerSurvey, REMOVED } from '../survey.ts';
+import {
+  isLeaderless,
+  isPeerUnsealed,
+  isRemovedFromRaft,
+  type PeerStatus,
+  REMOVED_FROM_RAFT_MESSAGE,
+} from '../survey.ts';
 
 /** A reason why a cluster or a peer does not serve requests, with the next step. */
-export interface Remark {
+export interface ClusterDiagnosis {
   readonly code: 'no-active-node' | 'no-quorum' | 'removed' | 'not-replicating' | 'uninitialised' | 'auto-unseal';
   readonly text: string;
 }
 
 /** The API does not say whether such a peer was sealed by an operator or has lost its key service. */
-export const AUTO_UNSEAL_ADVICE =
+export const SEALED_AUTO_UNSEAL_HINT =
   'An auto-unseal server that was sealed by an operator stays sealed until it gets recovery key shares (quorate unseal) or ' +
   'is restarted. If it has been sealed since it started, its HSM or key service is failing: check its log, and do not ' +
   'restart any peer that is still unsealed.';
 
 /** The next step for peers without data in a cluster that was initialised. */
-export const adviseOnEmpty = (names: readonly string[]): string =>
+export const formatEmptyPeerHint = (names: readonly string[]): string =>
   `Do not initialise ${names.join(', ')}: that would create a second cluster. An empty server joins an unsealed one through ` +
   'retry_join in its configuration, or with `operator raft join`, and can then be unsealed.';
 
 /** The next step for peers that were removed. */
-export const adviseOnRemoved = (names: readonly string[]): string =>
+export const formatRemovedPeerHint = (names: readonly string[]): string =>
   `Delete ${names.join(', ')} from quorate.yaml. To bring a removed peer back, start it with an empty data folder and ` +
   'let it join the cluster.';
 
@@ -26,31 +32,37 @@ export const adviseOnRemoved = (names: readonly string[]): string =>
  * Explains the states of the peers where they do not speak for themselves.
  * @param options.isWhole the surveys are of all peers of the cluster.
  */
-export function diagnoseCluster(surveys: readonly PeerSurvey[], { isWhole }: { readonly isWhole: boolean }): Remark[] {
-  const namesOf = (test: (survey: PeerSurvey) => boolean): string[] =>
+export function diagnoseCluster(
+  surveys: readonly PeerStatus[],
+  { isWhole }: { readonly isWhole: boolean },
+): ClusterDiagnosis[] {
+  const namesOf = (test: (survey: PeerStatus) => boolean): string[] =>
     surveys.filter(test).map(({ peer }) => peer.name);
   const remarks = diagnoseLeadership(surveys, isWhole);
-  const removed = namesOf(isRemoved);
+  const removed = namesOf(isRemovedFromRaft);
   if (removed.length > 0) {
-    remarks.push({ code: 'removed', text: `${removed.join(', ')}: ${REMOVED}. ${adviseOnRemoved(removed)}` });
+    remarks.push({
+      code: 'removed',
+      text: `${removed.join(', ')}: ${REMOVED_FROM_RAFT_MESSAGE}. ${formatRemovedPeerHint(removed)}`,
+    });
   }
   const empty = namesOf(({ state }) => state === 'uninitialised');
   if (empty.length > 0 && surveys.some(({ seal }) => seal?.initialised === true)) {
-    remarks.push({ code: 'uninitialised', text: adviseOnEmpty(empty) });
+    remarks.push({ code: 'uninitialised', text: formatEmptyPeerHint(empty) });
   }
-  const isAutoSealed = (survey: PeerSurvey): boolean =>
+  const isAutoSealed = (survey: PeerStatus): boolean =>
     survey.state === 'sealed' &&
     survey.seal?.type !== 'shamir' &&
     survey.seal?.migration !== true &&
-    !isRemoved(survey);
-  if (surveys.some(isAutoSealed)) remarks.push({ code: 'auto-unseal', text: AUTO_UNSEAL_ADVICE });
+    !isRemovedFromRaft(survey);
+  if (surveys.some(isAutoSealed)) remarks.push({ code: 'auto-unseal', text: SEALED_AUTO_UNSEAL_HINT });
   return remarks;
 }
 
 /** Standbys go on naming an active node that is gone, so the peers' own states count where all of them were asked. */
-function diagnoseLeadership(surveys: readonly PeerSurvey[], isWhole: boolean): Remark[] {
-  const members = surveys.filter((survey) => !isRemoved(survey));
-  const open = members.filter(isOpen);
+function diagnoseLeadership(surveys: readonly PeerStatus[], isWhole: boolean): ClusterDiagnosis[] {
+  const members = surveys.filter((survey) => !isRemovedFromRaft(survey));
+  const open = members.filter(isPeerUnsealed);
   if (open.length === 0 || open.some(({ state }) => state === 'active')) return [];
   const isCertain = isLeaderless(members);
   if (!isCertain && !(isWhole && members.length > 1)) return [];

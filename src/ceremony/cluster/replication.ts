@@ -1,6 +1,6 @@
-import { assertFault } from '../../core/errors.ts';
-import type { PeerSurvey } from '../survey.ts';
-import type { Remark } from './diagnosis.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import type { PeerStatus } from '../survey.ts';
+import type { ClusterDiagnosis } from './diagnosis.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 const REPLICATION_TIMEOUT_MS = 3000;
@@ -10,14 +10,17 @@ const POLL_INTERVAL_MS = 100;
  * Finds standbys that are behind the active node and apply no Raft entry for some seconds. Without a token, this is the
  * only sign that OpenBao has removed a peer: the peer stays unsealed and goes on naming the active node (2.7.2).
  */
-export async function diagnoseReplication(surveys: readonly PeerSurvey[], signal: AbortSignal): Promise<Remark[]> {
+export async function diagnoseReplication(
+  surveys: readonly PeerStatus[],
+  signal: AbortSignal,
+): Promise<ClusterDiagnosis[]> {
   const target = surveys.find(({ state }) => state === 'active')?.leader?.appliedIndex;
   if (target === undefined) return [];
-  const isStalled = async ({ peer, state, leader }: PeerSurvey): Promise<boolean> => {
+  const isStalled = async ({ peer, state, leader }: PeerStatus): Promise<boolean> => {
     const start = leader?.appliedIndex;
     if (state !== 'standby' || start === undefined || start >= target) return false;
     const hasMoved = async (): Promise<boolean> =>
-      (await peer.leader({ signal }).catch(assertFault))?.appliedIndex !== start;
+      (await peer.leader({ signal }).catch(rethrowUnexpected))?.appliedIndex !== start;
     return !(await pollUntil(hasMoved, Boolean, {
       timeoutMs: REPLICATION_TIMEOUT_MS,
       intervalMs: POLL_INTERVAL_MS,

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertFault, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { rethrowUnexpected, QuorateError, rethrowBug } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Leader, Peer } from '../../vault/peer.ts';
-import { serverCli } from '../../vault/server-cli.ts';
-import { askUntil } from '../by-hand.ts';
-import { failed, faultsIn, type Finding, isAccepted } from '../findings.ts';
-import type { Run } from '../kind.ts';
-import { activePeer, onLeader, withActive } from '../leadership.ts';
-import { VOTERS, votersHealthy } from '../rotation/voters.ts';
+import type { LeaderStatus, Peer } from '../../vault/peer.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
+import { promptUntilDone } from '../by-hand.ts';
+import { failedCheck, toErrorDetails, type PreflightFinding, isFindingAccepted } from '../findings.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { requireActivePeer, withLeaderTracking, withActivePeerSession } from '../leadership.ts';
+import { VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/voters.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 import { pollUntil } from '../../core/retry.ts';
 
@@ -27,11 +27,14 @@ export const STEP_DOWN_TIMEOUT_MS = 25_000;
  * Reads `sys/leader`, which a peer answers in the middle of a seal migration too.
  * @returns undefined if the peer is sealed or unreachable.
  */
-export async function readLeader({ signal }: Pick<Run, 'signal'>, peer: Peer): Promise<Leader | undefined> {
+export async function readLeaderStatus(
+  { signal }: Pick<CeremonyContext, 'signal'>,
+  peer: Peer,
+): Promise<LeaderStatus | undefined> {
   try {
     return await peer.leader({ signal, timeout: REQUEST_TIMEOUT_MS });
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     return undefined;
   }
 }
@@ -49,13 +52,13 @@ interface Replication {
  * @param tolerated how many of them may stay behind.
  */
 export async function waitForReplication(
-  run: Pick<Run, 'cluster' | 'signal'>,
+  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   peers: readonly Peer[],
   { timeoutMs = CATCH_UP_TIMEOUT_MS, tolerated = 0 } = {},
 ): Promise<Replication> {
   const index = (await (await findActive(run)).leader({ signal: run.signal })).committedIndex;
   const findBehind = async (): Promise<readonly Peer[]> => {
-    const leaders = await Promise.all(peers.map((peer) => readLeader(run, peer)));
+    const leaders = await Promise.all(peers.map((peer) => readLeaderStatus(run, peer)));
     return peers.filter((_, at) => {
       const own = leaders[at];
       return own === undefined || (index !== undefined && (own.appliedIndex ?? 0) < index);
@@ -65,9 +68,9 @@ export async function waitForReplication(
   return { index, behind: await pollUntil(findBehind, ({ length }) => length <= tolerated, polling) };
 }
 
-async function findActive(run: Pick<Run, 'cluster' | 'signal'>): Promise<Peer> {
-  const leaders = await Promise.all(run.cluster.peers.map((peer) => readLeader(run, peer)));
-  return run.cluster.peers.find((_, at) => leaders[at]?.isSelf === true) ?? activePeer(run);
+async function findActive(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
+  const leaders = await Promise.all(run.cluster.peers.map((peer) => readLeaderStatus(run, peer)));
+  return run.cluster.peers.find((_, at) => leaders[at]?.isSelf === true) ?? requireActivePeer(run);
 }
 
 /**
@@ -75,19 +78,19 @@ async function findActive(run: Pick<Run, 'cluster' | 'signal'>): Promise<Peer> {
  * autopilot agrees. Does nothing if `peer` is down already, or if the `voters` check was accepted.
  * @throws QuorateError `preflight-failed`.
  */
-export async function assertSpare(run: Run, peer: Peer): Promise<void> {
-  if (isAccepted(run, VOTERS) || (await readLeader(run, peer)) === undefined) return;
+export async function assertPeerSafeToStop(run: CeremonyContext, peer: Peer): Promise<void> {
+  if (isFindingAccepted(run, VOTERS_CHECK_CODE) || (await readLeaderStatus(run, peer)) === undefined) return;
   const others = run.cluster.peers.filter((one) => one !== peer);
   const { index, behind } = await waitForReplication(run, others);
-  if (behind.length > 0) throw notSpare(peer, behind.map(describeLag));
-  const failures = await withActive(run, async (session) => {
+  if (behind.length > 0) throw unsafeToStopError(peer, behind.map(describeLag));
+  const failures = await withActivePeerSession(run, async (session) => {
     const isBlind = index === undefined && others.length > 0;
     if (isBlind && (await session.peer.sealStatus({ signal: run.signal })).storageType === 'raft') {
       await sleep(AUTOPILOT_LAG_MS, undefined, { signal: run.signal });
     }
-    return (await votersHealthy(run, session, CATCH_UP_TIMEOUT_MS, index)).filter(isErrorFinding);
+    return (await checkRaftVoters(run, session, CATCH_UP_TIMEOUT_MS, index)).filter(isErrorFinding);
   });
-  if (failures.length > 0) throw notSpare(peer, failures);
+  if (failures.length > 0) throw unsafeToStopError(peer, failures);
 }
 
 /**
@@ -95,25 +98,25 @@ export async function assertSpare(run: Run, peer: Peer): Promise<void> {
  * peers has no such majority, and passes.
  * @throws QuorateError `preflight-failed`.
  */
-export async function assertQuorumWithout(run: Run, peer: Peer): Promise<void> {
+export async function assertQuorumWithoutPeer(run: CeremonyContext, peer: Peer): Promise<void> {
   const others = run.cluster.peers.filter((one) => one !== peer);
   const tolerated = others.length - (Math.floor(run.cluster.peers.length / 2) + 1);
   if (tolerated < 0) return;
   const { behind } = await waitForReplication(run, others, { tolerated });
-  if (behind.length > tolerated) throw notSpare(peer, behind.map(describeLag));
+  if (behind.length > tolerated) throw unsafeToStopError(peer, behind.map(describeLag));
 }
 
-const describeLag = ({ name }: Peer): Finding =>
-  failed(
-    VOTERS,
+const describeLag = ({ name }: Peer): PreflightFinding =>
+  failedCheck(
+    VOTERS_CHECK_CODE,
     `${name} is sealed, unreachable or behind the active node`,
     'Start it if it is down, and run quorate unseal if it is sealed.',
   );
 
-function notSpare(peer: Peer, failures: readonly Finding[]): QuorateError {
+function unsafeToStopError(peer: Peer, failures: readonly PreflightFinding[]): QuorateError {
   const message = `cannot safely take ${peer.name} out of service now: ${failures[0]?.message ?? ''}`.slice(0, 390);
   return new QuorateError('preflight-failed', message, {
-    faults: faultsIn(failures),
+    faults: toErrorDetails(failures),
     hint: 'Fix these problems, then resume the ceremony.',
   });
 }
@@ -123,11 +126,15 @@ function notSpare(peer: Peer, failures: readonly Finding[]): QuorateError {
  * @param isDone whether the step-down has had the effect that the caller waits for.
  * @param only the peer that is meant. A standby would forward the request, and depose another peer.
  */
-export async function stepDown(run: Run, isDone: () => Promise<boolean>, only?: Peer): Promise<void> {
-  const refusing = await onLeader(run, async ({ peer, session }) => {
+export async function stepDownActiveNode(
+  run: CeremonyContext,
+  isDone: () => Promise<boolean>,
+  only?: Peer,
+): Promise<void> {
+  const refusing = await withLeaderTracking(run, async ({ peer, session }) => {
     if (only !== undefined && peer !== only) return undefined;
-    await assertSpare(run, peer);
-    if ((await readLeader(run, peer))?.isSelf !== true) return undefined;
+    await assertPeerSafeToStop(run, peer);
+    if ((await readLeaderStatus(run, peer))?.isSelf !== true) return undefined;
     const reply = await session.request(...apiCall('stepDownLeader'), {}).catch((error: unknown) => {
       // The caller checks which peer is active afterwards.
       rethrowBug(error);
@@ -143,8 +150,8 @@ export async function stepDown(run: Run, isDone: () => Promise<boolean>, only?: 
     return reply?.status === 403 ? peer.name : undefined;
   });
   if (refusing === undefined) return;
-  await askUntil(run, {
-    say: `The token is not permitted to make ${refusing} step down. With a token that is, run on that peer: ${serverCli()} operator step-down.`,
+  await promptUntilDone(run, {
+    say: `The token is not permitted to make ${refusing} step down. With a token that is, run on that peer: ${getVaultCliName()} operator step-down.`,
     why: async () => ((await isDone()) ? undefined : `${refusing} is still the active node`),
   });
 }

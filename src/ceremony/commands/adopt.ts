@@ -1,30 +1,35 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { describeCluster, type Description } from '../adopt/description.ts';
-import { ceremonyNeeds } from '../adopt/needs.ts';
-import type { Context } from '../../cli/context.ts';
+import { addClusterToConfig, type ClusterConfigEntry } from '../adopt/description.ts';
+import { loadCeremonyPrerequisites } from '../adopt/needs.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { diffLines } from '../../core/documents/difference.ts';
-import { hasEntry } from '../../core/documents/append.ts';
+import { hasYamlEntry } from '../../core/documents/append.ts';
 import { EXIT } from '../../core/errors.ts';
-import { readText, rewriteFile, writeExclusive } from '../../core/files/files.ts';
-import { shownPath } from '../../core/layout.ts';
-import { DRILL, enrollCommands, type Outcome, outcomeLines } from './adopt/closing.ts';
-import { applyToCluster, type ClusterSide, compareCluster, requireRights } from './adopt/cluster-side.ts';
+import { readTextFile, rewriteFile, writeExclusive } from '../../core/files/files.ts';
+import { formatRelativePath } from '../../core/layout.ts';
+import { DRILL_COMMAND, buildEnrollCommands, type AdoptOutcome, formatAdoptSummary } from './adopt/closing.ts';
+import {
+  applyClusterSetup,
+  type ClusterSetupPlan,
+  planClusterSetup,
+  assertAdoptCapabilities,
+} from './adopt/cluster-side.ts';
 import { kubernetesOptions } from './adopt/kubernetes.ts';
-import { findPeers } from './adopt/peers.ts';
-import { findRefusedLogin } from './adopt/refused-login.ts';
-import { addRemoteNeeds } from './adopt/remote.ts';
-import { findSubject, likelyName, logInAsAdministrator } from './adopt/subject.ts';
+import { discoverPeers } from './adopt/peers.ts';
+import { findRejectedAppRole } from './adopt/refused-login.ts';
+import { addTicketPrerequisites } from './adopt/remote.ts';
+import { resolveAdoptTarget, suggestClusterName, logInAsAdministrator } from './adopt/subject.ts';
 import { remoteCustodiansOption } from './remote-custodians-option.ts';
-import { agree, changeLines } from '../../cli/changes.ts';
+import { requireConfirmation, renderChange } from '../../cli/changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
-import { PLAINTEXT_NOTICE } from '../../vault/kubernetes/hints.ts';
-import { failed, type Finding } from '../findings.ts';
+import { POD_PLAINTEXT_NOTICE } from '../../vault/kubernetes/hints.ts';
+import { failedCheck, type PreflightFinding } from '../findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+const CLUSTER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
 /** `quorate adopt`: a cluster that lives already gets what ceremonies need, and quorate.yaml describes it. */
 export const command = defineCommand({
@@ -64,7 +69,7 @@ export const command = defineCommand({
     const { output } = context;
     const check = values.check === true;
     const yes = values.yes === true;
-    const subject = await findSubject(context, values);
+    const subject = await resolveAdoptTarget(context, values);
     const { existing, described, config, unwritten } = subject;
     const { file: configFile } = unwritten;
     const { kubernetes } = described;
@@ -75,20 +80,21 @@ export const command = defineCommand({
     output.say(
       existing === undefined
         ? `Inspecting the cluster ${location}`
-        : `Inspecting ${subject.name ?? ''}, as configured in ${shownPath(context.cwd, configFile)}`,
+        : `Inspecting ${subject.name ?? ''}, as configured in ${formatRelativePath(context.cwd, configFile)}`,
     );
-    if (kubernetes?.['accept-plaintext'] === true) output.warn(PLAINTEXT_NOTICE);
+    if (kubernetes?.['accept-plaintext'] === true) output.warn(POD_PLAINTEXT_NOTICE);
     const administrator = await logInAsAdministrator(context, subject, values);
     const { seal } = administrator;
     try {
-      const hasLogin = existing !== undefined && hasEntry(config?.text ?? '', ['clusters', subject.name ?? '', 'auth']);
-      const basic = await ceremonyNeeds();
+      const hasLogin =
+        existing !== undefined && hasYamlEntry(config?.text ?? '', ['clusters', subject.name ?? '', 'auth']);
+      const basic = await loadCeremonyPrerequisites();
       const refused =
         hasLogin && values['own-login'] !== true
-          ? await findRefusedLogin(context, administrator, existing.auth, basic.role)
+          ? await findRejectedAppRole(context, administrator, existing.auth, basic.role)
           : undefined;
       const makesLogin = refused !== undefined || (!hasLogin && values['own-login'] !== true);
-      const { needs, advice } = await addRemoteNeeds(context, administrator, {
+      const { needs, advice } = await addTicketPrerequisites(context, administrator, {
         needs: basic,
         answer: values['remote-custodians'],
         // Only the first run asks.
@@ -97,14 +103,14 @@ export const command = defineCommand({
         auth: existing?.auth,
       });
       const options = { needs, makesLogin, check, auditFile: values['audit-file'] };
-      await requireRights(context, administrator, options);
+      await assertAdoptCapabilities(context, administrator, options);
       const explicit = values.address !== undefined;
-      const { added, lost } = await findPeers(context, subject, administrator, { explicit, check });
-      const name = subject.name ?? (await chooseName(context, likelyName(subject, seal), check || yes));
+      const { added, lost } = await discoverPeers(context, subject, administrator, { explicit, check });
+      const name = subject.name ?? (await chooseName(context, suggestClusterName(subject, seal), check || yes));
 
       const folder = dirname(configFile);
       const near = (path: string | undefined): string | undefined =>
-        path === undefined ? undefined : shownPath(folder, path);
+        path === undefined ? undefined : formatRelativePath(folder, path);
       const connection = {
         kubernetes,
         'ca': near(described.ca),
@@ -112,7 +118,7 @@ export const command = defineCommand({
         'client-key': near(described['client-key']),
       };
       const several = Object.keys(config?.clusters ?? {}).some((other) => other !== name);
-      const description: Description = {
+      const description: ClusterConfigEntry = {
         name,
         peers: added,
         connection,
@@ -120,61 +126,61 @@ export const command = defineCommand({
         roster: several ? `${name}-roster.yaml` : 'roster.yaml',
         ...(values['own-login'] === true ? { auth: { method: 'token' } } : {}),
       };
-      const text = describeCluster(config?.text, description);
-      const file = await settleFile(context, configFile, config?.text, text, { check, yes });
+      const text = addClusterToConfig(config?.text, description);
+      const file = await confirmAndWriteConfig(context, configFile, config?.text, text, { check, yes });
 
       const whole = { ...described, peers: [...(existing?.peers ?? []), ...added] };
       const cluster = await unwritten.cluster(name, whole);
-      const side = await compareCluster(context, cluster, administrator, options);
+      const side = await planClusterSetup(context, cluster, administrator, options);
       const secretId = refused?.secretIdFile ?? join(folder, `${name}-login.secret-id`);
       const secretIdState = existsSync(secretId) ? 'changed' : 'new';
       const differing = showChanges(context, side, makesLogin ? { path: secretId, state: secretIdState } : undefined);
       if (!check && differing > 0) {
         const question = `Make ${differing === 1 ? 'this change' : `these ${differing} changes`}?`;
         const written = 'nothing was changed on the cluster; quorate.yaml has been written';
-        await agree(context, yes, question, file === 'same' ? undefined : written);
-        const roleId = await applyToCluster(context, side, makesLogin ? secretId : undefined, refused);
+        await requireConfirmation(context, yes, question, file === 'same' ? undefined : written);
+        const roleId = await applyClusterSetup(context, side, makesLogin ? secretId : undefined, refused);
         if (roleId !== undefined && refused === undefined) {
           const { mount } = side.needs.role;
           const auth = { 'method': 'approle', mount, 'role-id': roleId, 'secret-id-file': basename(secretId) } as const;
-          const now = await readText(configFile);
-          await rewriteFile(configFile, describeCluster(now, { ...description, peers: [], auth }));
+          const now = await readTextFile(configFile);
+          await rewriteFile(configFile, addClusterToConfig(now, { ...description, peers: [], auth }));
         }
       }
       await context.unwritten();
 
-      const missing: Finding[] = lost.map(({ node, why }) =>
-        failed(
+      const missing: PreflightFinding[] = lost.map(({ node, why }) =>
+        failedCheck(
           'peers',
           `the address of ${node.name} is unknown: ${why}`,
           'Run quorate adopt again once the peer is unsealed, or give its address with --address.',
         ),
       );
       const ready = !check || (file === 'same' && !makesLogin);
-      const left = [...missing, ...(ready ? await drillFindings(context, name) : [])];
+      const left = [...missing, ...(ready ? await runDrillPreflight(context, name) : [])];
       const hasRoster = existing?.roster !== undefined && existsSync(existing.roster);
       const enroll = left.some(({ code }) => code === 'roster') || (!ready && !hasRoster);
       const rosterFile = near(existing?.roster) ?? description.roster;
-      const outcome: Outcome = {
+      const outcome: AdoptOutcome = {
         cluster: name,
         peers: (kubernetes === undefined ? whole : cluster).peers.map((peer) => ({
           name: peer.name,
           address: peer.address,
         })),
-        file: { path: shownPath(context.cwd, configFile), state: file },
+        file: { path: formatRelativePath(context.cwd, configFile), state: file },
         changes: [
           ...side.changes.map(({ resource, state, lines }) => ({ path: resource.path, state, lines })),
-          ...(makesLogin ? [{ path: shownPath(context.cwd, secretId), state: secretIdState, lines: [] }] : []),
+          ...(makesLogin ? [{ path: formatRelativePath(context.cwd, secretId), state: secretIdState, lines: [] }] : []),
         ],
         applied: !check,
         left,
         stanza: side.stanza,
         next: [
-          ...(enroll ? enrollCommands(name, seal, rosterFile) : []),
-          several ? `${DRILL} --cluster ${name}` : DRILL,
+          ...(enroll ? buildEnrollCommands(name, seal, rosterFile) : []),
+          several ? `${DRILL_COMMAND} --cluster ${name}` : DRILL_COMMAND,
         ],
       };
-      output.result(outcome, () => outcomeLines(outcome, seal, output.paint));
+      output.result(outcome, () => formatAdoptSummary(outcome, seal, output.paint));
       for (const line of advice) output.say(line);
       if (check) return differing === 0 && file === 'same' && left.length === 0 ? EXIT.done : EXIT.unverified;
       if (left.length === 0) await offerDrill(context, await context.cluster({ cluster: name }), yes);
@@ -185,32 +191,32 @@ export const command = defineCommand({
   },
 });
 
-async function chooseName({ prompts }: Context, likely: string, silent: boolean): Promise<string> {
+async function chooseName({ prompts }: CommandContext, likely: string, silent: boolean): Promise<string> {
   if (silent || !prompts.interactive) return likely;
   return prompts.text('Name of the cluster in commands and records', {
     initial: likely,
-    check: (text) => NAME.test(text) || 'Use letters, digits, dots and dashes',
+    check: (text) => CLUSTER_NAME_PATTERN.test(text) || 'Use letters, digits, dots and dashes',
   });
 }
 
 /** Shows what quorate.yaml is to say, and writes it once that was agreed. */
-async function settleFile(
-  context: Context,
+async function confirmAndWriteConfig(
+  context: CommandContext,
   configFile: string,
   before: string | undefined,
   after: string,
   { check, yes }: { readonly check: boolean; readonly yes: boolean },
-): Promise<Outcome['file']['state']> {
+): Promise<AdoptOutcome['file']['state']> {
   if (before === after) return 'same';
   const { output, cwd } = context;
   const state = before === undefined ? 'new' : 'changed';
   if (output.format === 'table') {
     output.say();
-    output.say(output.paint.strong(`${shownPath(cwd, configFile)} (${state})`));
+    output.say(output.paint.strong(`${formatRelativePath(cwd, configFile)} (${state})`));
     for (const line of diffLines(before ?? '', after)) output.say(`  ${output.paint.good(line)}`);
   }
   if (check) return state;
-  await agree(context, yes, `Write ${shownPath(cwd, configFile)}?`);
+  await requireConfirmation(context, yes, `Write ${formatRelativePath(cwd, configFile)}?`);
   if (before === undefined) await writeExclusive(configFile, after);
   else await rewriteFile(configFile, after);
   return state;
@@ -218,44 +224,46 @@ async function settleFile(
 
 /** @returns how many things are to be changed. */
 function showChanges(
-  context: Context,
-  { changes }: ClusterSide,
+  context: CommandContext,
+  { changes }: ClusterSetupPlan,
   secretId: { readonly path: string; readonly state: string } | undefined,
 ): number {
   const { output, cwd } = context;
   const differing = changes.filter(({ state }) => state !== 'same');
   if (output.format === 'table') {
     if (differing.length > 0 || secretId !== undefined) output.say();
-    for (const line of differing.flatMap((one) => changeLines(context, one))) output.say(line);
+    for (const line of differing.flatMap((one) => renderChange(context, one))) output.say(line);
     if (secretId !== undefined) {
-      output.say(output.paint.strong(`${shownPath(cwd, secretId.path)} (${secretId.state}, readable only by you)`));
+      output.say(
+        output.paint.strong(`${formatRelativePath(cwd, secretId.path)} (${secretId.state}, readable only by you)`),
+      );
       output.say('  the AppRole secret ID that quorate.yaml refers to; do not commit it');
     }
   }
   return differing.length + (secretId === undefined ? 0 : 1);
 }
 
-async function drillScript(cluster: string): Promise<string> {
+async function renderDrillScript(cluster: string): Promise<string> {
   const { renderYaml } = await import('../../core/documents/document.ts');
   return renderYaml({ ceremony: 'drill', title: `Share drill of ${cluster}`, cluster });
 }
 
 /** What would stop a drill now, found with the login that ceremonies use. */
-async function drillFindings(context: Context, cluster: string): Promise<readonly Finding[]> {
-  const [{ loadScript }, { livePreflight }] = await Promise.all([
+async function runDrillPreflight(context: CommandContext, cluster: string): Promise<readonly PreflightFinding[]> {
+  const [{ loadCeremonyScript }, { runLivePreflight }] = await Promise.all([
     import('../load.ts'),
     import('./ceremony/preflight.ts'),
   ]);
-  const loaded = await loadScript(await drillScript(cluster), DRILL);
-  const findings = await livePreflight(context, loaded, context.cwd, new Map());
+  const loaded = await loadCeremonyScript(await renderDrillScript(cluster), DRILL_COMMAND);
+  const findings = await runLivePreflight(context, loaded, context.cwd, new Map());
   return findings.filter(isErrorFinding);
 }
 
 /** Until a drill has proved a share, the roster holds no more than a claim on it. */
-async function offerDrill(context: Context, cluster: ConnectedCluster, silent: boolean): Promise<void> {
+async function offerDrill(context: CommandContext, cluster: ConnectedCluster, silent: boolean): Promise<void> {
   const { prompts, output } = context;
   if (silent || !prompts.interactive || output.format !== 'table') return;
-  const [{ loadRosters }, { conductShort }] = await Promise.all([
+  const [{ loadRosters }, { runCeremonyCommand }] = await Promise.all([
     import('./ceremony/place.ts'),
     import('./short-ceremony.ts'),
   ]);
@@ -264,5 +272,5 @@ async function offerDrill(context: Context, cluster: ConnectedCluster, silent: b
   output.say();
   if (!(await prompts.confirm('Run a drill now, with the custodians who are present?'))) return;
   const flags = (name: string): Readonly<Record<string, unknown>> => ({ title: `Share drill of ${name}` });
-  await conductShort(context, 'drill', { cluster: cluster.name }, { flags });
+  await runCeremonyCommand(context, 'drill', { cluster: cluster.name }, { flags });
 }

@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
-import type { CeremonySetting } from '../engine.ts';
-import type { CeremonyTools } from '../tools.ts';
-import type { Context } from '../../cli/context.ts';
+import type { CeremonyEnvironment } from '../engine.ts';
+import type { CeremonyDependencies } from '../tools.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readBounded } from '../../core/files/files.ts';
+import { readFileWithLimit } from '../../core/files/files.ts';
 
 /** The adapters that ceremonies use, from the context. */
-export async function ceremonyTools(context: Context): Promise<CeremonyTools> {
+export async function createCeremonyTools(context: CommandContext): Promise<CeremonyDependencies> {
   const openpgp = await context.openpgp();
   return {
     now: () => new Date(),
@@ -17,13 +17,13 @@ export async function ceremonyTools(context: Context): Promise<CeremonyTools> {
 }
 
 /** What records say of the program that wrote them. */
-export async function quorateBuild(): Promise<CeremonySetting['quorate']> {
-  const { version, buildHash } = await import('../../core/build.ts');
-  const build = buildHash();
+export async function readQuorateBuildInfo(): Promise<CeremonyEnvironment['quorate']> {
+  const { version, readBuildHash } = await import('../../core/build.ts');
+  const build = readBuildHash();
   return { version, build: build === 'source' ? build : `sha256:${build}` };
 }
 
-export const acceptOptions = {
+export const acceptFailedCheckOptions = {
   'accept': { value: 'CODE', repeat: true, description: 'continue even if this check fails; requires --reason' },
   'reason': { value: 'TEXT', description: 'the reason for --accept, saved in the record' },
   'longest-wait': {
@@ -34,7 +34,7 @@ export const acceptOptions = {
 } as const;
 
 /** Where invitations and receipts lie, when custodians are not in the room. */
-export const remoteOption = {
+export const remoteFolderOption = {
   remote: {
     value: 'DIR',
     formerly: 'apart',
@@ -43,7 +43,7 @@ export const remoteOption = {
 } as const;
 
 /** The findings that may fail. @throws QuorateError `usage` when no reason is given for them. */
-export function acceptedFindings(values: {
+export function parseAcceptedFindings(values: {
   readonly accept?: readonly string[];
   readonly reason?: string;
 }): ReadonlyMap<string, string> {
@@ -63,7 +63,11 @@ interface Person {
 }
 
 /** Somebody who is named by a flag, as a script names them. @throws QuorateError `usage`, `key-unusable`. */
-export async function personOf(context: Context, flag: string, { keyless = false } = {}): Promise<Person> {
+export async function parsePersonOption(
+  context: CommandContext,
+  flag: string,
+  { keyless = false } = {},
+): Promise<Person> {
   if (keyless && !flag.includes('=')) return { name: flag };
   const [, name, file] = /^([^=]+)=(.+)$/.exec(flag) ?? [];
   if (name === undefined || file === undefined) {
@@ -72,6 +76,6 @@ export async function personOf(context: Context, flag: string, { keyless = false
   const path = resolve(context.cwd, file);
   const openpgp = await context.openpgp();
   const options = { now: new Date(), minimumValidityDays: 0 };
-  const { fingerprint } = await openpgp.checkPublicKey(await readBounded(path), options);
+  const { fingerprint } = await openpgp.checkPublicKey(await readFileWithLimit(path), options);
   return { name, pgp: { file: path, fingerprint } };
 }

@@ -1,10 +1,10 @@
 import { defineCommand } from '../../cli/command.ts';
-import { conductShort, quorumOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
 
 /** `quorate drill`: proves that custodians can open the cluster, and changes nothing. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed drill script' }],
-  options: quorumOptions,
+  options: shareCeremonyOptions,
   examples: [
     {
       command: 'quorate drill',
@@ -13,7 +13,7 @@ export const command = defineCommand({
     { command: 'quorate drill ceremonies/drill.yaml', text: 'from a reviewed script' },
   ],
   run: (context, values, [file]) =>
-    conductShort(context, 'drill', values, {
+    runCeremonyCommand(context, 'drill', values, {
       file,
       flags: (cluster) => ({ title: `Share drill of ${cluster}` }),
     }),

@@ -1,9 +1,9 @@
 import { dirname, resolve } from 'node:path';
-import { defined } from '../../core/defined.ts';
-import type { Context } from '../../cli/context.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
-import { acceptOptions, remoteOption, personOf } from './ceremony-setting.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import { acceptFailedCheckOptions, remoteFolderOption, parsePersonOption } from './ceremony-setting.ts';
 import { namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { askRemoteCustodians, remoteCustodiansOption } from './remote-custodians-option.ts';
@@ -21,8 +21,8 @@ const options = {
   'records': { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
   'insecure-plain-shares': { description: 'for testing only: write the shares and root token to plaintext files' },
   ...remoteCustodiansOption,
-  ...acceptOptions,
-  ...remoteOption,
+  ...acceptFailedCheckOptions,
+  ...remoteFolderOption,
 } as const;
 
 type Values = OptionValues<typeof options>;
@@ -54,7 +54,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [file]) {
-    const [{ loadScript }, { conductToEnd }] = await Promise.all([
+    const [{ loadCeremonyScript }, { runCeremonyWithSummary }] = await Promise.all([
       import('../load.ts'),
       import('./ceremony/closing.ts'),
     ]);
@@ -64,19 +64,19 @@ export const command = defineCommand({
       });
     }
     const { cluster: wanted, namespace } = values;
-    const choice = defined({ cluster: wanted, namespace });
+    const choice = omitUndefined({ cluster: wanted, namespace });
     const script =
       file === undefined
-        ? await scriptOfFlags(context, values, (await context.cluster(choice)).namespace)
-        : await readText(resolve(context.cwd, file));
-    const loaded = await loadScript(script, file ?? 'quorate init');
+        ? await buildScriptFromOptions(context, values, (await context.cluster(choice)).namespace)
+        : await readTextFile(resolve(context.cwd, file));
+    const loaded = await loadCeremonyScript(script, file ?? 'quorate init');
     const named = values.cluster ?? loaded.script.cluster;
     if (named !== loaded.script.cluster) {
       throw new QuorateError('usage', `the script is for ${loaded.script.cluster}, not for ${named}`);
     }
     const cluster = await context.cluster({ ...choice, cluster: named });
     const scriptFolder = file === undefined ? context.cwd : dirname(resolve(context.cwd, file));
-    return conductToEnd(context, {
+    return runCeremonyWithSummary(context, {
       loaded,
       scriptFile: file ?? 'quorate init',
       scriptFolder,
@@ -87,7 +87,11 @@ export const command = defineCommand({
 });
 
 /** The script that flags stand for: the shipped one's writes and login, with these people. */
-async function scriptOfFlags(context: Context, flags: Values, namespace: string | undefined): Promise<string> {
+async function buildScriptFromOptions(
+  context: CommandContext,
+  flags: Values,
+  namespace: string | undefined,
+): Promise<string> {
   const { custodian: custodians = [], threshold, administrator } = flags;
   const plain = flags['insecure-plain-shares'] === true;
   const rootless = plain || namespace !== undefined;
@@ -98,7 +102,7 @@ async function scriptOfFlags(context: Context, flags: Values, namespace: string 
       { hint: 'Recommended: run `quorate ceremony new init` to create a script, then edit and review it.' },
     );
   }
-  const [{ renderYaml, parseDocument }, { readTemplate }, { chooseCluster }] = await Promise.all([
+  const [{ renderYaml, parseYamlDocument }, { readCeremonyTemplate }, { chooseCluster }] = await Promise.all([
     import('../../core/documents/document.ts'),
     import('../../core/files/templates.ts'),
     import('../../config/config.ts'),
@@ -107,9 +111,9 @@ async function scriptOfFlags(context: Context, flags: Values, namespace: string 
   const { looseObject } = await import('valibot');
   const config = await context.config();
   const cluster = config === undefined ? 'server' : chooseCluster(config, flags.cluster).name;
-  const { text, file } = await readTemplate('init');
-  const template = parseDocument(text, looseObject({}), { file });
-  const people = await Promise.all(custodians.map((one) => personOf(context, one, { keyless: plain })));
+  const { text, file } = await readCeremonyTemplate('init');
+  const template = parseYamlDocument(text, looseObject({}), { file });
+  const people = await Promise.all(custodians.map((one) => parsePersonOption(context, one, { keyless: plain })));
   if (namespace !== undefined) {
     return renderYaml({
       'ceremony': 'init',
@@ -123,7 +127,8 @@ async function scriptOfFlags(context: Context, flags: Values, namespace: string 
       'insecure-plain-shares': plain ? true : undefined,
     });
   }
-  const admin = administrator === undefined ? undefined : await personOf(context, administrator, { keyless: plain });
+  const admin =
+    administrator === undefined ? undefined : await parsePersonOption(context, administrator, { keyless: plain });
   // Tickets are encrypted to the custodians' keys, so a lab without keys is not asked.
   const isRemote = await askRemoteCustodians(context, flags['remote-custodians'], !plain);
   if (isRemote === true) {

@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
+import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { conductShort, quorumOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
 
 /** `quorate migrate-seal`: another seal, peer by peer. */
 export const command = defineCommand({
@@ -12,7 +12,7 @@ export const command = defineCommand({
     'to': { value: 'TYPE', description: 'the new seal type, as named in its stanza, such as quorate-kms' },
     'stanza': { value: 'FILE', description: 'the new seal stanza, printed for the operator; must contain no secrets' },
     'old-stanza': { value: 'FILE', description: 'the current seal stanza; must contain no secrets' },
-    ...quorumOptions,
+    ...shareCeremonyOptions,
   },
   examples: [
     { command: 'quorate migrate-seal ceremonies/migrate-seal.yaml', text: 'from a reviewed script' },
@@ -32,10 +32,10 @@ export const command = defineCommand({
     }
     const text = async (name: 'stanza' | 'old-stanza'): Promise<Readonly<Record<string, string>>> => {
       const path = values[name];
-      return path === undefined ? {} : { [name]: await readText(resolve(context.cwd, path)) };
+      return path === undefined ? {} : { [name]: await readTextFile(resolve(context.cwd, path)) };
     };
     const stanzas = { ...(await text('stanza')), ...(await text('old-stanza')) };
-    return conductShort(context, 'migrate-seal', values, {
+    return runCeremonyCommand(context, 'migrate-seal', values, {
       file,
       flags: (cluster) => ({ title: `Seal migration of ${cluster}`, from, to, ...stanzas }),
     });

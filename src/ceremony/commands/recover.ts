@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { conductShort, wholeClusterOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from './short-ceremony.ts';
 
 /** `quorate recover`: restores a sealed cluster from a snapshot after a failed rotation. */
 export const command = defineCommand({
@@ -12,7 +12,7 @@ export const command = defineCommand({
     snapshot: { value: 'FILE', description: "the rotation's snapshot, if it was moved" },
     roster: { value: 'FILE', description: 'the roster of the old shares (default: from quorate.yaml)' },
     on: { value: 'PEER', description: 'the peer that starts with an empty data folder (default: the first)' },
-    ...wholeClusterOptions,
+    ...clusterWideCeremonyOptions,
   },
   examples: [
     {
@@ -31,14 +31,14 @@ export const command = defineCommand({
     }
     const path = (name: string, value: string | undefined): Readonly<Record<string, string>> =>
       value === undefined ? {} : { [name]: resolve(context.cwd, value) };
-    return conductShort(context, 'recover', values, {
+    return runCeremonyCommand(context, 'recover', values, {
       file,
       flags: (cluster) => ({
         title: `Recovery of ${cluster}`,
         ...path('record', record),
         ...path('snapshot', snapshot),
         ...path('roster', roster),
-        ...defined({ peer: on }),
+        ...omitUndefined({ peer: on }),
       }),
     });
   },

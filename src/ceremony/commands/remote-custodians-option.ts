@@ -1,4 +1,4 @@
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 
 /** The option of `init` and `adopt` that sets up tickets. */
 export const remoteCustodiansOption = {
@@ -11,7 +11,7 @@ export const remoteCustodiansOption = {
 
 /** Returns the option's answer, else the answer at the terminal; undefined if there is neither. */
 export async function askRemoteCustodians(
-  { prompts }: Pick<Context, 'prompts'>,
+  { prompts }: Pick<CommandContext, 'prompts'>,
   option: string | undefined,
   mayAsk: boolean,
 ): Promise<boolean | undefined> {

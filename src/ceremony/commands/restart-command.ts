@@ -1,9 +1,9 @@
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { exitStatus } from '../../core/programs/job.ts';
+import { toShellExitStatus } from '../../core/programs/job.ts';
 import type { RestartCommand } from '../people.ts';
 
-const TIMEOUT_MS = 30 * 60_000;
+const RESTART_COMMAND_TIMEOUT_MS = 30 * 60_000;
 /** Standard input may hold shares, and standard output belongs to the result. ssh and sudo ask at /dev/tty. */
 const REDIRECTIONS = 'exec </dev/null >&2';
 
@@ -13,7 +13,7 @@ const REDIRECTIONS = 'exec </dev/null >&2';
  * @throws QuorateError `program-failed`, `cancelled`.
  */
 export async function runRestartCommand(
-  context: Context,
+  context: CommandContext,
   peer: string,
   { line, host, folder }: RestartCommand,
 ): Promise<void> {
@@ -21,16 +21,18 @@ export async function runRestartCommand(
   context.prompts.quiet(false);
   try {
     const job = await context.startJob({ command: ['/bin/sh', '-c', `${REDIRECTIONS}\n${line}`], env, cwd: folder });
-    const limit = AbortSignal.any([context.signal, AbortSignal.timeout(TIMEOUT_MS)]);
+    const limit = AbortSignal.any([context.signal, AbortSignal.timeout(RESTART_COMMAND_TIMEOUT_MS)]);
     const terminate = (): void => {
       job.kill('SIGTERM');
     };
     limit.addEventListener('abort', terminate, { once: true });
-    const status = exitStatus(await job.ended);
+    const status = toShellExitStatus(await job.ended);
     limit.removeEventListener('abort', terminate);
     if (context.signal.aborted) throw new QuorateError('cancelled', 'interrupted during the restart command');
     if (status === 0) return;
-    const how = limit.aborted ? `did not exit within ${TIMEOUT_MS / 60_000} minutes` : `exited with status ${status}`;
+    const how = limit.aborted
+      ? `did not exit within ${RESTART_COMMAND_TIMEOUT_MS / 60_000} minutes`
+      : `exited with status ${status}`;
     throw new QuorateError('program-failed', `the restart command for ${peer} ${how}`, {
       hint: `Restart no other peer. Its output is above, and quorate status shows the state of ${peer}. Fix the cause and resume the ceremony.`,
     });

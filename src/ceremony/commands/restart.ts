@@ -1,6 +1,6 @@
 import { defineCommand } from '../../cli/command.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { conductShort, wholeClusterOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from './short-ceremony.ts';
 
 /** `quorate restart`: a rolling restart or upgrade. */
 export const command = defineCommand({
@@ -16,7 +16,7 @@ export const command = defineCommand({
     },
     'only': { value: 'PEER', repeat: true, description: 'restart only this peer (default: all)' },
     'timeout': { value: 'SECONDS', description: 'how long to wait for each peer to restart (default: 300)' },
-    ...wholeClusterOptions,
+    ...clusterWideCeremonyOptions,
   },
   examples: [
     { command: 'quorate restart', text: 'asks an operator to restart each server in turn' },
@@ -42,7 +42,7 @@ export const command = defineCommand({
         hint: 'Put the setting in the script, so that it is reviewed.',
       });
     }
-    return conductShort(context, 'restart', values, {
+    return runCeremonyCommand(context, 'restart', values, {
       file,
       flags: (cluster) => ({ title: `Rolling restart of ${cluster}`, ...flags }),
     });

@@ -1,15 +1,15 @@
 import { basename } from 'node:path';
-import { sayIndented } from '../../cli/terminal/say-indented.ts';
-import type { Context } from '../../cli/context.ts';
-import { showSlip } from '../../cli/terminal/key-prompts.ts';
+import { printIndented } from '../../cli/terminal/say-indented.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { showRecoverableError } from '../../cli/terminal/key-prompts.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { shownPath } from '../../core/layout.ts';
+import { formatRelativePath } from '../../core/layout.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { IssuedShare, ShareProof } from '../people.ts';
 import { quoteShellWord } from '../../core/shell-word.ts';
 
 /** Errors that asking again does not fix. */
-const FINAL = new Set<string>(['cancelled', 'bug', 'deadline-passed']);
+const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'bug', 'deadline-passed']);
 /** As `custodian decrypt --proof` prints it. */
 const PROOF_START = '{"proof":"share",';
 
@@ -21,23 +21,23 @@ const NO_REMOTE_ADVICE =
   'Submitting from their own machines requires an SSH key for every custodian in the script.';
 
 /** The proofs of custodians at the administrator's terminal. */
-export interface RoomProofs {
+export interface ShareProofPrompts {
   prove(issued: IssuedShare): Promise<ShareProof>;
   /** Advises holders who proved their share elsewhere, when they are among those asked to give it here. */
   adviseAbsent(holders: readonly string[]): void;
 }
 
 /** @param open decrypts an issued share, or returns one that a lab's init issued in plaintext. */
-export function createRoomProofs(
-  context: Context,
+export function createShareProofPrompts(
+  context: CommandContext,
   open: (issued: IssuedShare) => Promise<Secret>,
   options: { readonly isResumable: boolean; readonly isEncrypted: (message: Uint8Array) => boolean },
-): RoomProofs {
+): ShareProofPrompts {
   const { prompts, output } = context;
   const absent = new Set<string>();
   let advice: string | undefined;
   const explain = (text: string): void => {
-    sayIndented(output, text);
+    printIndented(output, text);
   };
 
   async function proveHere(issued: IssuedShare, how: string): Promise<ShareProof> {
@@ -63,7 +63,7 @@ export function createRoomProofs(
       expects: { start: PROOF_START },
     });
     if (line === '') return undefined;
-    const { x, salt, sha256 } = (await import('../proof.ts')).parseProof(line, issued);
+    const { x, salt, sha256 } = (await import('../proof.ts')).parseDecryptionProof(line, issued);
     return { x, salt, sha256, how: "proof from the custodian's own machine" };
   }
 
@@ -75,7 +75,7 @@ export function createRoomProofs(
       explain(`${NEXT_STEP} ${advice}`);
     }
     output.say();
-    output.say(`${issued.holder}   ${shownPath(context.cwd, issued.file)}`);
+    output.say(`${issued.holder}   ${formatRelativePath(context.cwd, issued.file)}`);
     const way = await prompts.choose<'here' | 'elsewhere' | 'stop'>(
       `${issued.holder}, where will you decrypt your share to verify it?`,
       [
@@ -106,8 +106,8 @@ export function createRoomProofs(
           if (!isHere) absent.add(issued.holder);
           return proof;
         } catch (error) {
-          if (!(error instanceof QuorateError) || FINAL.has(error.code)) throw error;
-          showSlip(context, error);
+          if (!(error instanceof QuorateError) || NON_RETRYABLE_CODES.has(error.code)) throw error;
+          showRecoverableError(context, error);
         }
       }
     },

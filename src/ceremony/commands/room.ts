@@ -1,17 +1,22 @@
-import { defined } from '../../core/defined.ts';
-import type { GivenShare, People, ShareRequest } from '../people.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import type { ShareInput, ParticipantInteraction, ShareRequest } from '../people.ts';
 import type { Roster } from '../roster/schema.ts';
-import type { Context } from '../../cli/context.ts';
-import { type KeyUse, retryAfterSlip, showSlip } from '../../cli/terminal/key-prompts.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { type KeyPromptSubject, retryOnConfirmation, showRecoverableError } from '../../cli/terminal/key-prompts.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Programs } from '../../core/programs/programs.ts';
+import type { ExternalPrograms } from '../../core/programs/programs.ts';
 import { Secret } from '../../core/secret.ts';
-import { shownPath, wrapLines } from '../../core/layout.ts';
-import { headLine, progressTable } from './progress-table.ts';
-import { createRoomProofs } from './room-proof.ts';
-import { quietTerminal, readNamedFile, readShareSource, type ShareSource } from './share-sources.ts';
+import { formatRelativePath, wrapLines } from '../../core/layout.ts';
+import { formatThresholdHeading, formatShareProgressTable } from './progress-table.ts';
+import { createShareProofPrompts } from './room-proof.ts';
+import {
+  suppressEchoExceptForGpg,
+  readShareFromTypedPath,
+  readShareSource,
+  type ShareSource,
+} from './share-sources.ts';
 
-interface RoomOptions {
+interface TerminalParticipantsOptions {
   readonly roster?: Roster;
   /** Shares that were named on the command line; they are given before anybody is asked. */
   readonly sources?: readonly ShareSource[];
@@ -24,21 +29,25 @@ interface RoomOptions {
 const DONE = { answers: ['yes', 'ok', 'done'] };
 const STOP = Symbol('stop');
 /** Not `undefined`, which the list would take for the choice to start on. */
-const ELSE = Symbol('somebody else');
+const OTHER_CUSTODIAN = Symbol('somebody else');
 
 /** The people at this terminal; where there is none, the shares that were named, and nobody to ask. */
-export function createRoom(context: Context, programs: Programs, options: RoomOptions = {}): People {
+export function createTerminalParticipants(
+  context: CommandContext,
+  programs: ExternalPrograms,
+  options: TerminalParticipantsOptions = {},
+): ParticipantInteraction {
   const { prompts, output, signal } = context;
   const sources = [...(options.sources ?? [])];
   prompts.quiet(true);
-  const gpgFor = (use: KeyUse): Programs['gpg'] =>
-    cancelAsSlip(context, withCustodianKey(context, quietTerminal(context, programs.gpg, use)));
+  const gpgFor = (use: KeyPromptSubject): ExternalPrograms['gpg'] =>
+    makeCancelRetryable(context, withCustodianKey(context, suppressEchoExceptForGpg(context, programs.gpg, use)));
   const gpgOptions = (who: string | undefined): { home?: string; signal: AbortSignal } => {
     const home = who === undefined ? undefined : options.homes?.get(who);
     return home === undefined ? { signal } : { home, signal };
   };
 
-  const proofs = createRoomProofs(
+  const proofs = createShareProofPrompts(
     context,
     ({ ciphertext, holder }) => open(ciphertext, { owner: holder, object: 'the new share' }, holder),
     // A rehearsal's cluster is gone once the rehearsal stops.
@@ -46,20 +55,20 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
   );
   let headed = false;
 
-  async function askShare(request: ShareRequest): Promise<GivenShare | null> {
+  async function askShare(request: ShareRequest): Promise<ShareInput | null> {
     output.say();
     if (!headed) {
-      output.say(output.paint.strong(headLine(request)));
+      output.say(output.paint.strong(formatThresholdHeading(request)));
       output.say();
     }
     headed = true;
-    if (request.peers.length > 0) for (const line of [...progressTable(request.peers), '']) output.say(line);
+    if (request.peers.length > 0) for (const line of [...formatShareProgressTable(request.peers), '']) output.say(line);
     const which = (request.wanted ?? 'the shares').replace(/^the /, '').replace(/(share|piece)s$/, '$1');
     const number = `${which.replace(/^./, (letter) => letter.toUpperCase())} ${Math.min(request.given + 1, request.needed)} of ${request.needed}`;
     for (;;) {
       const who = await askWho(request, number);
       if (who === STOP) return null;
-      const named = defined({ who });
+      const named = omitUndefined({ who });
       const text = await prompts.secret(
         `${who === undefined ? number : `${who}, your ${which}`} (hidden; leave it empty to give a file)`,
         { instead: '--share-file FILE' },
@@ -72,11 +81,11 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
           ? await prompts.text("File with the share, or the custodian's PGP file (empty: neither)", { expects })
           : await prompts.text(`File with the ${which.replace(/^.* /, '')}`, {
               expects,
-              initial: shownPath(context.cwd, issued),
+              initial: formatRelativePath(context.cwd, issued),
             });
       if (file !== '') {
         const gpg = gpgFor({ owner: who, object: `the ${which}` });
-        return { ...named, text: await readNamedFile(context, gpg, file, gpgOptions(who)) };
+        return { ...named, text: await readShareFromTypedPath(context, gpg, file, gpgOptions(who)) };
       }
       if (who === undefined && (await prompts.confirm('Stop here? The ceremony can be resumed'))) return null;
     }
@@ -89,16 +98,16 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
     const left = holders.filter((holder) => !request.present.includes(holder));
     if (left.length === 0) return undefined;
     proofs.adviseAbsent(left);
-    const chosen = await prompts.choose<string | typeof ELSE | typeof STOP>(`${number}: who submits it?`, [
+    const chosen = await prompts.choose<string | typeof OTHER_CUSTODIAN | typeof STOP>(`${number}: who submits it?`, [
       ...left.map((holder) => ({ name: holder, value: holder })),
-      { name: '(somebody else)', value: ELSE },
+      { name: '(somebody else)', value: OTHER_CUSTODIAN },
       { name: '(nobody: stop here)', value: STOP },
     ]);
-    return chosen === ELSE ? undefined : chosen;
+    return chosen === OTHER_CUSTODIAN ? undefined : chosen;
   }
 
   /** A lab's init issues in plaintext; everything else is for gpg. */
-  async function open(message: Uint8Array, use: KeyUse, who?: string): Promise<Secret> {
+  async function open(message: Uint8Array, use: KeyPromptSubject, who?: string): Promise<Secret> {
     return programs.gpg.isMessage(message) ? gpgFor(use).decrypt(message, gpgOptions(who)) : new Secret(message);
   }
 
@@ -120,7 +129,7 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
     refused(error) {
       // At a terminal the custodian tries again; an unattended run must not go on as if nothing were wrong.
       if (!prompts.interactive) return Promise.reject(error);
-      showSlip(context, error);
+      showRecoverableError(context, error);
       return Promise.resolve();
     },
 
@@ -129,7 +138,7 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
     async decrypt(what, message) {
       output.say(`  Reading ${what}`);
       const isSlip = ({ code }: QuorateError): boolean => code === 'share-undecryptable';
-      return retryAfterSlip(context, isSlip, () => open(message, { owner: 'the administrator', object: what }));
+      return retryOnConfirmation(context, isSlip, () => open(message, { owner: 'the administrator', object: what }));
     },
 
     async newPassword(question) {
@@ -186,7 +195,10 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
 }
 
 /** Cancel in pinentry's dialog returns to the question; only Ctrl-C stops the ceremony. */
-function cancelAsSlip({ prompts, signal }: Context, gpg: Programs['gpg']): Programs['gpg'] {
+function makeCancelRetryable(
+  { prompts, signal }: CommandContext,
+  gpg: ExternalPrograms['gpg'],
+): ExternalPrograms['gpg'] {
   return {
     ...gpg,
     decrypt: (message, options) =>
@@ -201,7 +213,7 @@ function cancelAsSlip({ prompts, signal }: Context, gpg: Programs['gpg']): Progr
 const fitsRecord = (text: string): true | string => text.length <= 400 || 'Use at most 400 characters.';
 
 /** Decrypts with this machine's key from `custodian init` if the message is for it. The key is locked again at once. */
-function withCustodianKey(context: Context, gpg: Programs['gpg']): Programs['gpg'] {
+function withCustodianKey(context: CommandContext, gpg: ExternalPrograms['gpg']): ExternalPrograms['gpg'] {
   return {
     ...gpg,
     async decrypt(message, options) {

@@ -1,14 +1,14 @@
 import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
+import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { conductShort, quorumOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
 
 /** `quorate root-token`: a root token by quorum for one plan, revoked however it ends. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed root-token script; otherwise use --plan' }],
   options: {
-    ...quorumOptions,
+    ...shareCeremonyOptions,
     'plan': { value: 'FILE', description: 'a YAML list of actions, in the format of `plan` in a script' },
     'unlisted-share': { description: 'accept a share that is not in the roster, after a typed confirmation' },
   },
@@ -34,7 +34,7 @@ export const command = defineCommand({
       });
     }
     const actions = planFile === undefined ? [] : await readPlan(resolve(context.cwd, planFile));
-    return conductShort(context, 'root-token', values, {
+    return runCeremonyCommand(context, 'root-token', values, {
       file,
       flags: (cluster) => ({
         'title': `Root token on ${cluster}`,
@@ -46,9 +46,9 @@ export const command = defineCommand({
 });
 
 async function readPlan(path: string): Promise<unknown> {
-  const [{ parseDocument }, { plan }] = await Promise.all([
+  const [{ parseYamlDocument }, { rootTokenPlanSchema }] = await Promise.all([
     import('../../core/documents/document.ts'),
     import('../plan/schema.ts'),
   ]);
-  return parseDocument(await readText(path), plan, { file: path });
+  return parseYamlDocument(await readTextFile(path), rootTokenPlanSchema, { file: path });
 }

@@ -1,5 +1,5 @@
 import { defineCommand } from '../../cli/command.ts';
-import { ceremonyOptions, conductShort } from './short-ceremony.ts';
+import { ceremonyOptions, runCeremonyCommand } from './short-ceremony.ts';
 
 /** `quorate rotate-keyring`: exactly one new term of the keyring. */
 export const command = defineCommand({
@@ -13,7 +13,7 @@ export const command = defineCommand({
     { command: 'quorate rotate-keyring ceremonies/rotate-keyring.yaml', text: 'from a reviewed script' },
   ],
   run: (context, values, [file]) =>
-    conductShort(context, 'rotate-keyring', values, {
+    runCeremonyCommand(context, 'rotate-keyring', values, {
       file,
       flags: (cluster) => ({ title: `New keyring term on ${cluster}` }),
     }),

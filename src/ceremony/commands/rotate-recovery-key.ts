@@ -1,5 +1,5 @@
 import { defineCommand } from '../../cli/command.ts';
-import { conductRotation, rotationOptions } from './rotation-flags.ts';
+import { runRotationCommand, rotationOptions } from './rotation-flags.ts';
 
 // The seals of namespaces are opened by shares.
 const { namespace: _, ...options } = rotationOptions;
@@ -18,5 +18,5 @@ export const command = defineCommand({
       text: 'from options; the generated script is saved in the record',
     },
   ],
-  run: (context, values, [file]) => conductRotation(context, 'rotate-recovery-key', values, file),
+  run: (context, values, [file]) => runRotationCommand(context, 'rotate-recovery-key', values, file),
 });

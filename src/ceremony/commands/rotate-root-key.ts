@@ -1,5 +1,5 @@
 import { defineCommand } from '../../cli/command.ts';
-import { conductRotation, rotationOptions } from './rotation-flags.ts';
+import { runRotationCommand, rotationOptions } from './rotation-flags.ts';
 
 /** `quorate rotate-root-key`: new unseal shares, verified before they take effect. */
 export const command = defineCommand({
@@ -21,5 +21,5 @@ export const command = defineCommand({
     },
     { command: 'quorate rotate-root-key --auto-unseal', text: 'for an auto-unseal cluster; verified by a restart' },
   ],
-  run: (context, values, [file]) => conductRotation(context, 'rotate-root-key', values, file),
+  run: (context, values, [file]) => runRotationCommand(context, 'rotate-root-key', values, file),
 });

@@ -1,7 +1,7 @@
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { personOf } from './ceremony-setting.ts';
-import { conductShort, quorumOptions } from './short-ceremony.ts';
+import { parsePersonOption } from './ceremony-setting.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
 import type { OptionValues } from '../../cli/command.ts';
 
 /** The options of both rotations that issue shares. */
@@ -12,19 +12,19 @@ export const rotationOptions = {
     description: 'a custodian and their OpenPGP public key; repeat for each new share',
   },
   threshold: { value: 'N', description: 'the number of new shares required (the threshold)' },
-  ...quorumOptions,
+  ...shareCeremonyOptions,
 } as const;
 
 type Values = OptionValues<typeof rotationOptions> & { readonly 'auto-unseal'?: boolean };
 
 /** Runs a rotation from a reviewed script, or from flags that make one. @throws QuorateError `usage`. */
-export async function conductRotation(
-  context: Context,
+export async function runRotationCommand(
+  context: CommandContext,
   verb: 'rotate-root-key' | 'rotate-recovery-key',
   values: Values,
   file: string | undefined,
 ): Promise<undefined> {
-  if (file !== undefined) return conductShort(context, verb, values, { file, flags: () => ({}) });
+  if (file !== undefined) return runCeremonyCommand(context, verb, values, { file, flags: () => ({}) });
   const { custodian: people = [], threshold } = values;
   if (values['auto-unseal'] === true) {
     if (people.length > 0 || threshold !== undefined) {
@@ -34,7 +34,7 @@ export async function conductRotation(
         { hint: 'To issue new recovery key shares, run quorate rotate-recovery-key.' },
       );
     }
-    return conductShort(context, verb, values, {
+    return runCeremonyCommand(context, verb, values, {
       flags: (cluster) => ({ title: `New root key of ${cluster}`, seal: 'auto' }),
     });
   }
@@ -43,8 +43,8 @@ export async function conductRotation(
       hint: `Recommended: run \`quorate ceremony new ${verb}\` to create a script, then edit and review it.`,
     });
   }
-  const custodians = await Promise.all(people.map((one) => personOf(context, one)));
-  return conductShort(context, verb, values, {
+  const custodians = await Promise.all(people.map((one) => parsePersonOption(context, one)));
+  return runCeremonyCommand(context, verb, values, {
     flags: (cluster) => ({
       title: `New shares of ${cluster}`,
       shares: custodians.length,

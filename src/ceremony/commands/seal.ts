@@ -1,11 +1,11 @@
 import { defineCommand } from '../../cli/command.ts';
-import { conductShort, quorumOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
 
 /** `quorate seal`: every peer, once an unseal quorum is seen to be at hand. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed seal script' }],
   options: {
-    ...quorumOptions,
+    ...shareCeremonyOptions,
     'without-quorum': {
       description: 'seal without checking that custodians can unseal again; asks for a typed confirmation',
     },
@@ -19,7 +19,7 @@ export const command = defineCommand({
     },
   ],
   run: (context, values, [file]) =>
-    conductShort(context, 'seal', values, {
+    runCeremonyCommand(context, 'seal', values, {
       file,
       flags: (cluster) => ({ 'title': `Seal of ${cluster}`, 'without-quorum': values['without-quorum'] ?? false }),
     }),

@@ -1,21 +1,21 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { shareAt } from '../share.ts';
-import type { Context } from '../../cli/context.ts';
-import { announceGpg, type KeyUse } from '../../cli/terminal/key-prompts.ts';
+import { selectShareByNumber } from '../share.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { announceGpgPrompt, type KeyPromptSubject } from '../../cli/terminal/key-prompts.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { readBounded, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
+import { readFileWithLimit, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
 import type { GpgOptions } from '../../core/programs/gpg.ts';
-import type { Programs } from '../../core/programs/programs.ts';
+import type { ExternalPrograms } from '../../core/programs/programs.ts';
 import { Secret } from '../../core/secret.ts';
-import { looksSecret } from '../../core/secret-shapes.ts';
+import { mayContainSecret } from '../../core/secret-shapes.ts';
 
 /** Where a share comes from, when nobody types it. */
 export type ShareSource =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'descriptor'; readonly descriptor: number };
 
-export const shareOptions = {
+export const shareInputOptions = {
   'share-file': {
     value: 'FILE',
     repeat: true,
@@ -25,10 +25,10 @@ export const shareOptions = {
 } as const;
 
 /** A binary PGP message can end with any byte; in text, blanks do not count. */
-const AS_GIVEN = { form: 'bytes' } as const;
+const RAW_BYTES = { form: 'bytes' } as const;
 
 /** The sources that the options name, in the order: files, descriptors. @throws QuorateError `usage`. */
-export function shareSources(values: {
+export function parseShareSources(values: {
   readonly 'share-file'?: readonly string[];
   readonly 'share-fd'?: readonly string[];
 }): readonly ShareSource[] {
@@ -47,19 +47,19 @@ export function shareSources(values: {
  *   `share-undecryptable`, `program-missing` (gpg).
  */
 export async function readShareSource(
-  { cwd }: Pick<Context, 'cwd'>,
-  gpg: Programs['gpg'],
+  { cwd }: Pick<CommandContext, 'cwd'>,
+  gpg: ExternalPrograms['gpg'],
   source: ShareSource,
   options: GpgOptions,
 ): Promise<Secret> {
   if (source.kind === 'descriptor') {
-    return decrypted(await readSecretDescriptor(source.descriptor, AS_GIVEN), gpg, options);
+    return decryptIfPgp(await readSecretDescriptor(source.descriptor, RAW_BYTES), gpg, options);
   }
-  const { path, number } = placeOf(resolve(cwd, source.path));
-  const given = await readSecretFile(path, AS_GIVEN).catch(async (error: unknown) => {
+  const { path, number } = parseSharePath(resolve(cwd, source.path));
+  const given = await readSecretFile(path, RAW_BYTES).catch(async (error: unknown) => {
     if (!isQuorateError(error, 'file-mode')) throw error;
     // A message that only its custodian can read may lie anywhere.
-    const bytes = await readBounded(path, 64 << 10);
+    const bytes = await readFileWithLimit(path, 64 << 10);
     try {
       if (gpg.isMessage(bytes)) return new Secret(bytes);
     } finally {
@@ -67,17 +67,17 @@ export async function readShareSource(
     }
     throw error;
   });
-  const text = await decrypted(given, gpg, options);
+  const text = await decryptIfPgp(given, gpg, options);
   if (number === undefined) return text;
   try {
-    return shareAt(text, number);
+    return selectShareByNumber(text, number);
   } finally {
     text.wipe();
   }
 }
 
 /** Takes over `text`, and gives back what is in it where it is a PGP message. */
-async function decrypted(text: Secret, gpg: Programs['gpg'], options: GpgOptions): Promise<Secret> {
+async function decryptIfPgp(text: Secret, gpg: ExternalPrograms['gpg'], options: GpgOptions): Promise<Secret> {
   if (!text.expose((bytes) => gpg.isMessage(bytes))) return text;
   try {
     return await text.expose((bytes) => gpg.decrypt(bytes, options));
@@ -87,7 +87,7 @@ async function decrypted(text: Secret, gpg: Programs['gpg'], options: GpgOptions
 }
 
 /** `init.json#2` is the second share in init.json, unless there is a file of that very name. */
-function placeOf(path: string): { readonly path: string; readonly number?: number } {
+function parseSharePath(path: string): { readonly path: string; readonly number?: number } {
   const [, file, number] = /^(.+)#([1-9]\d{0,2})$/.exec(path) ?? [];
   return file === undefined || existsSync(path) ? { path } : { path: file, number: Number(number) };
 }
@@ -96,16 +96,16 @@ function placeOf(path: string): { readonly path: string; readonly number?: numbe
  * Reads a share from the file that somebody named at a prompt. Who pastes the share itself there meant to give it: it was
  * hidden, and is taken. @throws QuorateError as `readShareSource`; a file that is not there is not called by its name.
  */
-export async function readNamedFile(
-  context: Pick<Context, 'cwd'>,
-  gpg: Programs['gpg'],
+export async function readShareFromTypedPath(
+  context: Pick<CommandContext, 'cwd'>,
+  gpg: ExternalPrograms['gpg'],
   file: string,
   options: GpgOptions,
 ): Promise<Secret> {
-  if (existsSync(placeOf(resolve(context.cwd, file)).path)) {
+  if (existsSync(parseSharePath(resolve(context.cwd, file)).path)) {
     return readShareSource(context, gpg, { kind: 'file', path: file }, options);
   }
-  if (looksSecret(file)) return Secret.fromText(file);
+  if (mayContainSecret(file)) return Secret.fromText(file);
   throw new QuorateError('file-missing', 'the share file does not exist', {
     hint: 'Check the path. It is not repeated here in case it was a secret; the prompt only shows input that matches an existing path.',
   });
@@ -116,17 +116,17 @@ export async function readNamedFile(
  * must not see it on the screen. The gpg that is returned may ask at this terminal meanwhile, after a line that names
  * the key and its use.
  */
-export function quietTerminal(
-  context: Pick<Context, 'prompts' | 'output'>,
-  gpg: Programs['gpg'],
-  use: KeyUse = { object: 'your share' },
-): Programs['gpg'] {
+export function suppressEchoExceptForGpg(
+  context: Pick<CommandContext, 'prompts' | 'output'>,
+  gpg: ExternalPrograms['gpg'],
+  use: KeyPromptSubject = { object: 'your share' },
+): ExternalPrograms['gpg'] {
   const { prompts } = context;
   prompts.quiet(true);
   return {
     ...gpg,
     async decrypt(message, options) {
-      announceGpg(context, use);
+      announceGpgPrompt(context, use);
       prompts.quiet(false);
       try {
         return await gpg.decrypt(message, options);

@@ -1,12 +1,12 @@
 import { dirname, resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
-import { acceptOptions, remoteOption } from './ceremony-setting.ts';
-import { clusterChoice, clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from './ceremony-setting.ts';
+import { pickClusterOptions, clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { loadRosters, placeName } from './ceremony/place.ts';
-import { shareOptions } from './share-sources.ts';
+import { loadRosters, formatTargetName } from './ceremony/place.ts';
+import { shareInputOptions } from './share-sources.ts';
 
 /** The options of short commands that run a ceremony on the whole cluster, without and with custodians. */
 export const ceremonyOptions = {
@@ -17,24 +17,24 @@ export const ceremonyOptions = {
   ...namespaceOption,
   as: { value: 'NAME', description: 'your name, so that you can sign the record; only without a script' },
   records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
-  ...acceptOptions,
+  ...acceptFailedCheckOptions,
 } as const;
 
-export const quorumOptions = { ...ceremonyOptions, ...shareOptions, ...remoteOption } as const;
+export const shareCeremonyOptions = { ...ceremonyOptions, ...shareInputOptions, ...remoteFolderOption } as const;
 
-const { namespace: _, ...withoutNamespace } = quorumOptions;
+const { namespace: _, ...withoutNamespace } = shareCeremonyOptions;
 /** For ceremonies that concern the servers, and so all namespaces. */
-export const wholeClusterOptions = withoutNamespace;
+export const clusterWideCeremonyOptions = withoutNamespace;
 
-type Values = OptionValues<typeof quorumOptions>;
+type Values = OptionValues<typeof shareCeremonyOptions>;
 
 /**
  * Runs a reviewed script to its end, or the one that `flags` make for the cluster that is meant, which is then kept in the
  * record.
  * @throws QuorateError `usage` when the script is for another cluster, or names people beside `--as`; whatever the ceremony throws.
  */
-export async function conductShort(
-  context: Context,
+export async function runCeremonyCommand(
+  context: CommandContext,
   verb: string,
   values: Values,
   script: {
@@ -42,13 +42,13 @@ export async function conductShort(
     readonly flags: (cluster: string) => Readonly<Record<string, unknown>>;
   },
 ): Promise<undefined> {
-  const [{ loadScript, withKnownKeys }, { renderYaml }, { conductToEnd }] = await Promise.all([
+  const [{ loadCeremonyScript, addRosterSshKeys }, { renderYaml }, { runCeremonyWithSummary }] = await Promise.all([
     import('../load.ts'),
     import('../../core/documents/document.ts'),
     import('./ceremony/closing.ts'),
   ]);
   const path = script.file === undefined ? undefined : resolve(context.cwd, script.file);
-  const reviewed = path === undefined ? undefined : await loadScript(await readText(path), path);
+  const reviewed = path === undefined ? undefined : await loadCeremonyScript(await readTextFile(path), path);
   if (reviewed !== undefined && reviewed.kind.name !== verb) {
     throw new QuorateError('usage', `the script is for another kind of ceremony: ${reviewed.kind.name}`, {
       hint: `Run it with: quorate ceremony run ${script.file ?? ''}`,
@@ -59,7 +59,7 @@ export async function conductShort(
       hint: 'Name the administrator in the script instead.',
     });
   }
-  const choice = clusterChoice(values);
+  const choice = pickClusterOptions(values);
   const named =
     Object.keys(choice).length > 0 || reviewed === undefined ? choice : { cluster: reviewed.script.cluster };
   const cluster = await context.cluster(named);
@@ -67,7 +67,7 @@ export async function conductShort(
     throw new QuorateError('usage', `the script is for ${reviewed.script.cluster}, not for ${cluster.name}`);
   }
   const name = `quorate ${verb}`;
-  const place = placeName(cluster.name, cluster.namespace);
+  const place = formatTargetName(cluster.name, cluster.namespace);
   const write = async (): Promise<string> => {
     const made = {
       ceremony: verb,
@@ -76,10 +76,10 @@ export async function conductShort(
       administrator: values.as === undefined ? undefined : { name: values.as },
       ...script.flags(place),
     };
-    return renderYaml(withKnownKeys(made, (await loadRosters(context, place)).roster));
+    return renderYaml(addRosterSshKeys(made, (await loadRosters(context, place)).roster));
   };
-  const loaded = reviewed ?? (await loadScript(await write(), name));
-  return conductToEnd(context, {
+  const loaded = reviewed ?? (await loadCeremonyScript(await write(), name));
+  return runCeremonyWithSummary(context, {
     loaded,
     scriptFile: script.file ?? name,
     scriptFolder: path === undefined ? context.cwd : dirname(path),

@@ -1,8 +1,8 @@
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { listSwapDevices } from '../../core/platform/memory.ts';
 
 /** Warns if a share may be swapped to a disk, because Node cannot lock memory. */
-export function warnOfSwap({ output }: Pick<Context, 'output'>): Promise<void> {
+export function warnIfSwapEnabled({ output }: Pick<CommandContext, 'output'>): Promise<void> {
   const devices = listSwapDevices();
   if (devices === undefined)
     output.warn('cannot check swap and core dumps on this system: a share may be written to disk');

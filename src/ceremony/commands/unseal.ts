@@ -1,27 +1,27 @@
 import { relative } from 'node:path';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { diagnoseCluster } from '../cluster/diagnosis.ts';
-import { electedPeer, unsealedFollower } from '../leadership.ts';
-import { isOpen, type PeerSurvey } from '../survey.ts';
-import { assertFault, isQuorateError, EXIT } from '../../core/errors.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../leadership.ts';
+import { isPeerUnsealed, type PeerStatus } from '../survey.ts';
+import { rethrowUnexpected, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/layout.ts';
-import { acceptOptions, remoteOption } from './ceremony-setting.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from './ceremony-setting.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
-import { findDescription, placeName } from './ceremony/place.ts';
+import { findTargetNameByAddress, formatTargetName } from './ceremony/place.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { namespaceSurveys } from './namespace-surveys.ts';
-import { progressTable } from './progress-table.ts';
-import { shareOptions } from './share-sources.ts';
+import { fetchNamespaceSealStatuses } from './namespace-surveys.ts';
+import { formatShareProgressTable } from './progress-table.ts';
+import { shareInputOptions } from './share-sources.ts';
 
-interface Shown {
+interface PeerStateRow {
   readonly name: string;
-  readonly state: PeerSurvey['state'];
+  readonly state: PeerStatus['state'];
   readonly detail: string;
 }
 
-function stateLines(peers: readonly Shown[], label: string): readonly string[] {
-  const rows = peers.map((peer) => ({ name: peer.name, status: isOpen(peer) ? 'unsealed' : peer.detail }));
-  return ['', ...progressTable(rows, label)];
+function formatPeerStates(peers: readonly PeerStateRow[], label: string): readonly string[] {
+  const rows = peers.map((peer) => ({ name: peer.name, status: isPeerUnsealed(peer) ? 'unsealed' : peer.detail }));
+  return ['', ...formatShareProgressTable(rows, label)];
 }
 
 /** `quorate unseal`: every share to every sealed peer, checked before it is sent. */
@@ -29,12 +29,12 @@ export const command = defineCommand({
   options: {
     ...clusterOptions,
     ...namespaceOption,
-    ...shareOptions,
+    ...shareInputOptions,
     'unlisted-share': { description: 'accept a share that is not in the roster, after a typed confirmation' },
     'reset': { description: 'discard the shares submitted earlier, and start again' },
     'records': { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
-    ...acceptOptions,
-    ...remoteOption,
+    ...acceptFailedCheckOptions,
+    ...remoteFolderOption,
   },
   examples: [
     { command: 'quorate unseal', text: 'custodians enter their unseal key shares at a hidden prompt' },
@@ -53,23 +53,29 @@ export const command = defineCommand({
     },
   ],
   async run(context, values) {
-    const [cluster, { loadScript }, { renderYaml }, { conduct }, { describeState, surveyPeers }] = await Promise.all([
+    const [
+      cluster,
+      { loadCeremonyScript },
+      { renderYaml },
+      { runOrResumeCeremony },
+      { describePeerState, fetchPeerStatuses },
+    ] = await Promise.all([
       context.cluster(values),
       import('../load.ts'),
       import('../../core/documents/document.ts'),
       import('./ceremony/conduct.ts'),
       import('../survey.ts'),
     ]);
-    const shown = (survey: PeerSurvey): Shown => ({
+    const shown = (survey: PeerStatus): PeerStateRow => ({
       name: survey.peer.name,
       state: survey.state,
-      detail: describeState(survey),
+      detail: describePeerState(survey),
     });
     // A server that is named by the address of a peer in quorate.yaml is unsealed under that cluster's roster.
-    const name = (await findDescription(context, cluster, undefined)) ?? cluster.name;
+    const name = (await findTargetNameByAddress(context, cluster, undefined)) ?? cluster.name;
     const text = renderYaml({
       'ceremony': 'unseal',
-      'title': `Unseal of ${placeName(name, cluster.namespace)}`,
+      'title': `Unseal of ${formatTargetName(name, cluster.namespace)}`,
       'cluster': name,
       'namespace': cluster.namespace,
       'peers': values.peer,
@@ -78,8 +84,8 @@ export const command = defineCommand({
     let record: string | undefined;
     let left: { readonly why: string; readonly next: string } | undefined;
     try {
-      await conduct(context, {
-        loaded: await loadScript(text, 'quorate unseal'),
+      await runOrResumeCeremony(context, {
+        loaded: await loadCeremonyScript(text, 'quorate unseal'),
         scriptFile: 'quorate unseal',
         scriptFolder: context.cwd,
         cluster: { ...cluster, name },
@@ -99,27 +105,27 @@ export const command = defineCommand({
       const run = { cluster: { name: cluster.name, peers: cluster.peers }, signal };
       // The unseal is complete. The table below shows a peer that fails now.
       await context.output.progress('waiting for an active node', () =>
-        electedPeer(run, unsealedFollower).catch(assertFault),
+        waitForActivePeer(run, hasUnsealedStandby).catch(rethrowUnexpected),
       );
     }
-    const outer = cluster.namespace === undefined ? await surveyPeers(cluster.peers, { signal }) : [];
+    const outer = cluster.namespace === undefined ? await fetchPeerStatuses(cluster.peers, { signal }) : [];
     const remarks = isWhole && left === undefined ? diagnoseCluster(outer, { isWhole }) : [];
     const peers = outer.map(shown);
     const named = values.peer === undefined ? (cluster.config?.namespaces ?? []).map(({ path }) => path) : [];
-    const namespaces = await namespaceSurveys(
+    const namespaces = await fetchNamespaceSealStatuses(
       context,
       cluster,
       cluster.namespace === undefined ? named : [cluster.namespace],
     );
     const inner = namespaces.map(({ namespace, surveys }) => ({ name: namespace, peers: surveys.map(shown) }));
     const all = [...peers, ...inner.flatMap((one) => one.peers)];
-    const open = peers.filter(isOpen).length;
+    const open = peers.filter(isPeerUnsealed).length;
     const unsealed =
       cluster.namespace === undefined
         ? `${open} of ${peers.length} peers unsealed.`
-        : `${cluster.namespace}: ${all.every(isOpen) ? 'unsealed' : 'sealed'}.`;
+        : `${cluster.namespace}: ${all.every(isPeerUnsealed) ? 'unsealed' : 'sealed'}.`;
     // Whatever this has opened may have gone down again meanwhile.
-    left ??= all.every(isOpen)
+    left ??= all.every(isPeerUnsealed)
       ? undefined
       : {
           why: unsealed,
@@ -133,11 +139,11 @@ export const command = defineCommand({
         ...(inner.length === 0 ? {} : { namespaces: inner }),
         ...(left ?? {}),
         ...(remarks.length === 0 ? {} : { remarks }),
-        ...defined({ record }),
+        ...omitUndefined({ record }),
       },
       () => [
-        ...(cluster.namespace === undefined ? stateLines(peers, 'state') : []),
-        ...inner.flatMap((one) => stateLines(one.peers, one.name)),
+        ...(cluster.namespace === undefined ? formatPeerStates(peers, 'state') : []),
+        ...inner.flatMap((one) => formatPeerStates(one.peers, one.name)),
         '',
         ...(left === undefined ? [unsealed] : [...wrapLines(left.why), ...wrapLines(left.next)]),
         ...remarks.flatMap(({ text }) => wrapLines(text)),

@@ -1,8 +1,8 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { EvaluatedShare, Inventory } from './share-state.ts';
-import { isListed } from './share-store.ts';
+import type { StoredShareWithState, ShareInventory } from './share-state.ts';
+import { matchesRosterEntry } from './share-store.ts';
 
-export interface ShareChoice {
+export interface StoredShareSelector {
   readonly cluster?: string | undefined;
   /** Without it, and without an ID, the live share is meant. */
   readonly generation?: number | undefined;
@@ -15,7 +15,10 @@ const LIST_HINT = '`quorate custodian shares` lists your shares and their IDs.';
  * Picks one stored share, and never guesses between two.
  * @throws QuorateError `share-not-stored`; `usage` when the choice fits several.
  */
-export function chooseShare({ shares, damaged }: Inventory, { cluster, generation, id }: ShareChoice): EvaluatedShare {
+export function selectStoredShare(
+  { shares, damaged }: ShareInventory,
+  { cluster, generation, id }: StoredShareSelector,
+): StoredShareWithState {
   const ofCluster = shares.filter((one) => (cluster ?? one.cluster) === one.cluster && (id ?? one.id) === one.id);
   const clusters = [...new Set(ofCluster.map((one) => one.cluster))];
   if (clusters.length > 1) {
@@ -29,16 +32,16 @@ export function chooseShare({ shares, damaged }: Inventory, { cluster, generatio
   });
   // The same share may be stored twice, after a restore from paper: the later copy is encrypted to the later key.
   const latest = fitting.at(-1);
-  if (latest === undefined) throw notStored(ofCluster, generation, damaged);
+  if (latest === undefined) throw createNotStoredError(ofCluster, generation, damaged);
   const fingerprints = latest.fingerprints.map((fingerprint) => ({ fingerprint }));
-  if (fitting.every((one) => isListed(one, fingerprints))) return latest;
+  if (fitting.every((one) => matchesRosterEntry(one, fingerprints))) return latest;
   throw new QuorateError('usage', `${fitting.length} different stored shares of ${latest.cluster} match`, {
     hint: `Name one with --id. ${LIST_HINT}`,
   });
 }
 
-function notStored(
-  ofCluster: readonly EvaluatedShare[],
+function createNotStoredError(
+  ofCluster: readonly StoredShareWithState[],
   generation: number | undefined,
   damaged: readonly string[],
 ): QuorateError {

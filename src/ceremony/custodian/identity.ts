@@ -2,12 +2,12 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { parseDocument, renderYaml } from '../../core/documents/document.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/document.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { readText, syncFolder, writeExclusive } from '../../core/files/files.ts';
-import { makeFolder } from '../../core/files/make-folder.ts';
-import { personName } from '../script.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { readTextFile, syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import { personNameSchema } from '../script.ts';
 
 const FOLDER = 'identity';
 const DESCRIPTION_FILE = 'identity.yaml';
@@ -15,7 +15,7 @@ const PUBLIC_KEY_FILE = 'public.asc';
 const SECRET_KEY_FILES = { passphrase: 'secret.asc', age: 'secret.asc.age' } as const;
 
 const descriptionSchema = v.object({
-  'name': personName,
+  'name': personNameSchema,
   'pgp': v.pipe(v.string(), v.regex(/^[0-9A-F]{40}$/)),
   'ssh': v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/)),
   'protection': v.picklist(['passphrase', 'age']),
@@ -32,15 +32,15 @@ export interface CustodianIdentity extends IdentityDescription {
 }
 
 /** @returns undefined when there is none. @throws QuorateError `document-invalid`, `file-missing`, `file-invalid`. */
-export async function loadIdentity(home: string): Promise<CustodianIdentity | undefined> {
+export async function loadCustodianIdentity(home: string): Promise<CustodianIdentity | undefined> {
   const folder = join(home, FOLDER);
   if (!existsSync(folder)) return undefined;
   const file = join(folder, DESCRIPTION_FILE);
-  return withFiles(folder, parseDocument(await readText(file), descriptionSchema, { file }));
+  return withFiles(folder, parseYamlDocument(await readTextFile(file), descriptionSchema, { file }));
 }
 
 /** @throws QuorateError `file-exists`. */
-export function assertNoIdentity(home: string): void {
+export function assertNoCustodianIdentity(home: string): void {
   if (!existsSync(join(home, FOLDER))) return;
   throw new QuorateError('file-exists', `there is already a custodian key in ${home}`, {
     hint: 'The key is never overwritten, because your shares are encrypted to it. Run `quorate custodian check` to see it. For a second key, set QUORATE_CUSTODIAN_HOME to another folder.',
@@ -51,15 +51,15 @@ export function assertNoIdentity(home: string): void {
  * Stores an identity completely or not at all. `keys.secretKey` is already encrypted.
  * @throws QuorateError `file-exists`, `file-invalid`.
  */
-export async function saveIdentity(
+export async function saveCustodianIdentity(
   home: string,
   description: IdentityDescription,
   keys: { readonly publicKey: string; readonly secretKey: Uint8Array },
 ): Promise<CustodianIdentity> {
-  await makeFolder(home);
+  await ensurePrivateFolder(home);
   const folder = join(home, FOLDER);
   const draft = await mkdtemp(`${folder}.new-`).catch((error: unknown) => {
-    throw fileError(home, error);
+    throw toFileError(home, error);
   });
   try {
     const { publicKeyFile, secretKeyFile } = withFiles(draft, description);
@@ -68,8 +68,8 @@ export async function saveIdentity(
     await writeExclusive(join(draft, DESCRIPTION_FILE), renderYaml(description));
     // A rename never replaces a folder that has files in it.
     await rename(draft, folder).catch((error: unknown) => {
-      assertNoIdentity(home);
-      throw fileError(folder, error);
+      assertNoCustodianIdentity(home);
+      throw toFileError(folder, error);
     });
   } finally {
     await rm(draft, { recursive: true, force: true });

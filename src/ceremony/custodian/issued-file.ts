@@ -1,12 +1,12 @@
 import { basename, dirname, join } from 'node:path';
-import { linesOf, type RecordLine } from '../record/events.ts';
+import { filterRecordLines, type RecordLine } from '../record/events.ts';
 import { RECORD_FILE } from '../record/folder.ts';
-import { issuedSets } from '../record/issued-sets.ts';
+import { listIssuedShareSets } from '../record/issued-sets.ts';
 import { sha256 } from '../record/line.ts';
 import { readRecord } from '../record/read.ts';
 
 /** Facts about an issued share, from the record in whose folder its file is. */
-export interface IssuedFile {
+export interface IssuedShareFileInfo {
   readonly cluster?: string | undefined;
   readonly ceremony?: string | undefined;
   readonly holder?: string | undefined;
@@ -16,15 +16,15 @@ export interface IssuedFile {
 }
 
 /** Returns no facts for a file that was copied out of its ceremony's folder. */
-export async function describeIssuedFile(path: string, message: Uint8Array): Promise<IssuedFile> {
+export async function readIssuedShareFileInfo(path: string, message: Uint8Array): Promise<IssuedShareFileInfo> {
   const folder = dirname(path);
   const { lines } = await readRecord(join(folder, '..', RECORD_FILE)).catch(() => ({ lines: [] }));
   const replacement = findReplacement(lines, basename(folder));
-  const [opening] = linesOf(lines, 'ceremony.opened');
-  const issued = linesOf(lines, 'share.issued').find(({ ciphertext }) => ciphertext === sha256(message));
+  const [opening] = filterRecordLines(lines, 'ceremony.opened');
+  const issued = filterRecordLines(lines, 'share.issued').find(({ ciphertext }) => ciphertext === sha256(message));
   if (opening === undefined || issued === undefined) return { replacement };
   const { cluster, namespace, id, kind } = opening;
-  const proved = linesOf(lines, 'share.proved').find(({ seq }) => seq > issued.seq);
+  const proved = filterRecordLines(lines, 'share.proved').find(({ seq }) => seq > issued.seq);
   return {
     cluster: namespace === undefined ? cluster : `${cluster}/${namespace}`,
     ceremony: id,
@@ -35,7 +35,7 @@ export async function describeIssuedFile(path: string, message: Uint8Array): Pro
 }
 
 function findReplacement(lines: readonly RecordLine[], set: string): string | undefined {
-  const sets = issuedSets(lines);
+  const sets = listIssuedShareSets(lines);
   if (sets.find(({ folder }) => folder === set)?.state !== 'void') return undefined;
   const newest = sets.at(-1);
   return newest === undefined || newest.state === 'void'

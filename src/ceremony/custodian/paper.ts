@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { joined } from '../../core/bytes.ts';
+import { concatBytes } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { decodeHex, hexText, hexValue } from '../../core/hex.ts';
+import { decodeHex, encodeSecretHex, parseHexDigit } from '../../core/hex.ts';
 import { Secret } from '../../core/secret.ts';
-import { withoutBlanks } from '../share-text.ts';
+import { stripWhitespaceBytes } from '../share-text.ts';
 
 /*
  * A paper copy is the share in hexadecimal, on four lines such as `2: 0123 4567 89ab cdef (a1b2)`. The checksum in
@@ -11,7 +11,7 @@ import { withoutBlanks } from '../share-text.ts';
  * mistyped line, and lines in the wrong order or from another sheet fail too.
  */
 
-export const PAPER_LINES = 4;
+export const PAPER_COPY_LINE_COUNT = 4;
 /** The last line also has the two digits of the x-coordinate. */
 const LINE_DIGITS = 16;
 const GROUP_DIGITS = 4;
@@ -24,7 +24,7 @@ interface PaperLine {
 }
 
 /** Renders the sheet to print. The caller wipes it. */
-export function renderPaper(
+export function renderPaperCopy(
   share: Secret,
   facts: { readonly cluster: string; readonly generation: number; readonly holder: string },
 ): Secret {
@@ -50,11 +50,11 @@ export function renderPaper(
     'A checksum is the start of the SHA-256 of all digits from line 1 up to it.',
     '',
   );
-  const text = share.expose((bytes) => hexText(bytes));
+  const text = share.expose((bytes) => encodeSecretHex(bytes));
   const parts = [head];
   text.expose((digits) => {
-    for (let line = 1; line <= PAPER_LINES; line += 1) {
-      const end = line === PAPER_LINES ? digits.length : line * LINE_DIGITS;
+    for (let line = 1; line <= PAPER_COPY_LINE_COUNT; line += 1) {
+      const end = line === PAPER_COPY_LINE_COUNT ? digits.length : line * LINE_DIGITS;
       parts.push(encode('', `    ${line}:`));
       for (let at = (line - 1) * LINE_DIGITS; at < end; at += GROUP_DIGITS) {
         parts.push(encode(' '), digits.slice(at, at + GROUP_DIGITS));
@@ -62,7 +62,7 @@ export function renderPaper(
       parts.push(encode('  ('), computeChecksum([digits.subarray(0, end)]), encode(')'));
     }
   });
-  const sheet = joined([...parts, foot]);
+  const sheet = concatBytes([...parts, foot]);
   try {
     return new Secret(sheet);
   } finally {
@@ -76,13 +76,13 @@ export function renderPaper(
  * @returns the share's bytes, which the caller wipes; undefined when the text is not from a paper copy.
  * @throws QuorateError `share-invalid` that names the first line that is mistyped or missing.
  */
-export function readPaper(text: Uint8Array): Uint8Array | undefined {
+export function parsePaperCopy(text: Uint8Array): Uint8Array | undefined {
   return withLines(text, (lines) => {
     if (!lines.some(isPlausible)) return undefined;
     const correct = countCorrect(lines);
     if (correct < lines.length) throw mistypedLine(correct + 1);
-    const digits = joined(lines.map((line) => line.digits));
-    const share = correct === PAPER_LINES ? decodeHex(digits, digits.length >> 1) : undefined;
+    const digits = concatBytes(lines.map((line) => line.digits));
+    const share = correct === PAPER_COPY_LINE_COUNT ? decodeHex(digits, digits.length >> 1) : undefined;
     digits.fill(0);
     if (share !== undefined) return share;
     throw new QuorateError('share-invalid', `line ${correct + 1} of the paper copy is missing, or has no checksum`, {
@@ -92,7 +92,7 @@ export function readPaper(text: Uint8Array): Uint8Array | undefined {
 }
 
 /** Counts the correct lines at the start of a paper copy; undefined when the text is not from one. */
-export function countPaperLines(text: Uint8Array): number | undefined {
+export function countValidPaperCopyLines(text: Uint8Array): number | undefined {
   return withLines(text, (lines) => (lines.some(isPlausible) ? countCorrect(lines) : undefined));
 }
 
@@ -118,7 +118,7 @@ function computeChecksum(digits: readonly Uint8Array[]): Uint8Array {
 
 /** Tells a line with a few typing errors from prose with parentheses, which may surround a share in a mail. */
 function isPlausible({ digits, checksum }: PaperLine): boolean {
-  const hexadecimal = digits.reduce((count, character) => count + (hexValue(character) < 0 ? 0 : 1), 0);
+  const hexadecimal = digits.reduce((count, character) => count + (parseHexDigit(character) < 0 ? 0 : 1), 0);
   return hexadecimal >= LINE_DIGITS - 3 && digits.length <= LINE_DIGITS + 5 && checksum.length <= CHECKSUM_DIGITS + 1;
 }
 
@@ -142,7 +142,7 @@ function withLines<T>(text: Uint8Array, use: (lines: readonly PaperLine[]) => T)
 
 /** Returns a copy in lower case, without whitespace. */
 function normalise(text: Uint8Array): Uint8Array {
-  const dense = withoutBlanks(text);
-  for (const [at, character] of dense.entries()) if (hexValue(character) >= 10) dense[at] = character | 0x20;
+  const dense = stripWhitespaceBytes(text);
+  for (const [at, character] of dense.entries()) if (parseHexDigit(character) >= 10) dense[at] = character | 0x20;
   return dense;
 }

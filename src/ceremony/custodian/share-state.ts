@@ -1,41 +1,47 @@
-import { lastProved } from '../roster/roster.ts';
+import { getLastShareVerificationTime } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
-import { isListed, type MarkedRoster, readMarkedRoster, readStore, type StoreEntry } from './share-store.ts';
+import {
+  matchesRosterEntry,
+  type LastCeremonyRoster,
+  readLastCeremonyRoster,
+  readCustodianShareStore,
+  type ShareStoreEntry,
+} from './share-store.ts';
 
 /** `pending`: issued by a ceremony that is not known to have completed. `void`: issued, and never in effect. */
-export type ShareState = 'live' | 'old' | 'pending' | 'void' | 'unknown';
+export type StoredShareState = 'live' | 'old' | 'pending' | 'void' | 'unknown';
 
 interface Evaluation {
-  readonly state: ShareState;
+  readonly state: StoredShareState;
   /** Why the state is unknown, and how to find it out. */
   readonly reason?: string;
 }
 
-export type EvaluatedShare = StoreEntry & Evaluation;
+export type StoredShareWithState = ShareStoreEntry & Evaluation;
 
-export interface Inventory {
+export interface ShareInventory {
   /** In the order in which they were stored. */
-  readonly shares: readonly EvaluatedShare[];
+  readonly shares: readonly StoredShareWithState[];
   readonly damaged: readonly string[];
 }
 
 /** Lists the stored shares with their states. @param reviewed the rosters that quorate.yaml names. */
-export async function takeInventory(home: string, reviewed: readonly Roster[]): Promise<Inventory> {
-  const { entries, damaged } = await readStore(home);
-  const shares: EvaluatedShare[] = [];
+export async function buildShareInventory(home: string, reviewed: readonly Roster[]): Promise<ShareInventory> {
+  const { entries, damaged } = await readCustodianShareStore(home);
+  const shares: StoredShareWithState[] = [];
   for (const entry of entries) {
     const own = reviewed.find(({ cluster }) => cluster === entry.cluster);
-    const marked = await readMarkedRoster(home, entry.cluster);
+    const marked = await readLastCeremonyRoster(home, entry.cluster);
     shares.push({ ...entry, ...evaluate(entry, entries, own, marked) });
   }
   return { shares, damaged };
 }
 
 function evaluate(
-  entry: StoreEntry,
-  entries: readonly StoreEntry[],
+  entry: ShareStoreEntry,
+  entries: readonly ShareStoreEntry[],
   reviewed: Roster | undefined,
-  marked: MarkedRoster | undefined,
+  marked: LastCeremonyRoster | undefined,
 ): Evaluation {
   if (reviewed !== undefined && marked !== undefined) {
     const roster = chooseRoster(reviewed, marked);
@@ -48,25 +54,25 @@ function evaluate(
 }
 
 /** Returns the roster that is in effect; undefined when the two contradict each other. */
-function chooseRoster(reviewed: Roster, { roster: marked, markedAt }: MarkedRoster): Roster | undefined {
+function chooseRoster(reviewed: Roster, { roster: marked, markedAt }: LastCeremonyRoster): Roster | undefined {
   if (hasSameShares(marked.shares, reviewed.shares)) return reviewed;
   if (hasSameShares(marked.previous ?? [], reviewed.shares)) return marked;
   // The reviewed roster is a later generation, or that of a new cluster with this name. If its shares are older than the
   // mark, a snapshot was restored or the cluster was initialised again since.
-  return lastProved(reviewed) > Date.parse(markedAt) ? reviewed : undefined;
+  return getLastShareVerificationTime(reviewed) > Date.parse(markedAt) ? reviewed : undefined;
 }
 
-function evaluateByRoster(entry: StoreEntry, entries: readonly StoreEntry[], roster: Roster): Evaluation {
+function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEntry[], roster: Roster): Evaluation {
   const previous = roster.previous ?? [];
-  if (isListed(entry, roster.shares)) return { state: 'live' };
-  if (isListed(entry, previous)) return { state: 'old' };
+  if (matchesRosterEntry(entry, roster.shares)) return { state: 'live' };
+  if (matchesRosterEntry(entry, previous)) return { state: 'old' };
   if (entry.inEffectAt !== undefined) {
-    return Date.parse(entry.inEffectAt) < firstProved(roster)
+    return Date.parse(entry.inEffectAt) < findEarliestProofTime(roster)
       ? { state: 'old' }
       : unknown('a newer roster lists it. Pull the current roster.');
   }
   if (entry.generation > roster.generation) {
-    return Date.parse(entry.storedAt) > firstProved(roster)
+    return Date.parse(entry.storedAt) > findEarliestProofTime(roster)
       ? { state: 'pending' }
       : unknown('it is older than the roster, which does not list it. The cluster may have been initialised again.');
   }
@@ -78,11 +84,11 @@ function evaluateByRoster(entry: StoreEntry, entries: readonly StoreEntry[], ros
   if (peers.some(({ x }) => x === entry.x)) {
     return unknown(`the roster may list it with another salt. To find out: quorate custodian add-share ${entry.file}`);
   }
-  const isBeforeRoster = Date.parse(entry.storedAt) < lastProved(roster);
+  const isBeforeRoster = Date.parse(entry.storedAt) < getLastShareVerificationTime(roster);
   // Proof that the share is from this cluster's history, and not from another cluster that had its name.
   const isSameHistory = entries.some(
     (other) =>
-      isListed(other, [...roster.shares, ...previous]) &&
+      matchesRosterEntry(other, [...roster.shares, ...previous]) &&
       ((other.ceremony !== undefined && other.ceremony === entry.ceremony) ||
         (other.generation < entry.generation && other.storedAt < entry.storedAt && isBeforeRoster)),
   );
@@ -100,7 +106,7 @@ const hasSameShares = (a: Listed, b: Listed): boolean =>
   a.some((one) => b.some(({ fingerprint }) => fingerprint.sha256 === one.fingerprint.sha256));
 
 /** Returns the oldest proof of the current shares, in milliseconds since 1970; 0 when all are only claimed. */
-function firstProved({ shares }: Roster): number {
+function findEarliestProofTime({ shares }: Roster): number {
   const times = shares.flatMap(({ 'proved-at': time }) => (time === undefined ? [] : [Date.parse(time)]));
   return times.length === 0 ? 0 : Math.min(...times);
 }

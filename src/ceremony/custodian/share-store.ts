@@ -4,13 +4,13 @@ import { readdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { ifThere, readBounded, readText, replaceFile, syncFolder } from '../../core/files/files.ts';
-import { makeFolder } from '../../core/files/make-folder.ts';
-import { parseJson } from '../remote/armour.ts';
-import { lastProved } from '../roster/roster.ts';
-import { CLUSTER_NAME, type Roster, type RosterEntry, rosterSchema } from '../roster/schema.ts';
-import { fileNameOf } from '../script.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { ignoreMissingFile, readFileWithLimit, readTextFile, replaceFile, syncFolder } from '../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import { parseJsonOrUndefined } from '../remote/armour.ts';
+import { getLastShareVerificationTime } from '../roster/roster.ts';
+import { CLUSTER_NAME_PATTERN, type Roster, type RosterEntry, rosterSchema } from '../roster/schema.ts';
+import { slugifyPersonName } from '../script.ts';
 
 /*
  * shares/CLUSTER/generation-N-ID.pgp   the OpenPGP message, as it was issued
@@ -26,7 +26,7 @@ const ROSTER_FILE = 'in-effect.json';
 
 type ShareFingerprint = RosterEntry['fingerprint'];
 
-export interface StoredShare {
+export interface StoredCustodianShare {
   /** `prod-eu`, or `prod-eu/team/a` for a namespace. */
   readonly cluster: string;
   readonly generation: number;
@@ -39,7 +39,7 @@ export interface StoredShare {
 }
 
 const descriptionSchema = v.object({
-  cluster: v.pipe(v.string(), v.regex(CLUSTER_NAME)),
+  cluster: v.pipe(v.string(), v.regex(CLUSTER_NAME_PATTERN)),
   generation: v.pipe(v.number(), v.integer(), v.minValue(1)),
   holder: v.string(),
   ceremony: v.optional(v.string()),
@@ -51,28 +51,28 @@ const descriptionSchema = v.object({
   inEffectAt: v.optional(v.pipe(v.string(), v.isoTimestamp())),
 });
 
-export type StoreEntry = v.InferOutput<typeof descriptionSchema> & { readonly id: string; readonly file: string };
+export type ShareStoreEntry = v.InferOutput<typeof descriptionSchema> & { readonly id: string; readonly file: string };
 
 const markSchema = v.object({ markedAt: v.pipe(v.string(), v.isoTimestamp()), roster: rosterSchema });
 
-export type MarkedRoster = v.InferOutput<typeof markSchema>;
+export type LastCeremonyRoster = v.InferOutput<typeof markSchema>;
 
 /**
  * Stores an encrypted share, syncs it and reads it back. Saving it again changes nothing, and it never replaces another.
  * @throws QuorateError `file-invalid`.
  */
-export async function saveShare(
+export async function saveCustodianShare(
   home: string,
-  share: Omit<StoredShare, 'file'>,
+  share: Omit<StoredCustodianShare, 'file'>,
   message: Uint8Array,
-): Promise<StoredShare> {
+): Promise<StoredCustodianShare> {
   const { fingerprint, ...facts } = share;
   const folder = clusterFolder(home, share.cluster);
-  await makeFolder(folder);
+  await ensurePrivateFolder(folder);
   const id = createHash('sha256').update(message).digest('hex').slice(0, ID_LENGTH);
   const file = join(folder, `generation-${share.generation}-${id}.pgp`);
   const isStored = async (): Promise<boolean> =>
-    Buffer.from(message).equals((await ifThere(readBounded(file))) ?? new Uint8Array());
+    Buffer.from(message).equals((await ignoreMissingFile(readFileWithLimit(file))) ?? new Uint8Array());
   // Other bytes under this name can only be a damaged copy of this message.
   if (!(await isStored())) await replaceFile(file, message);
   if (!(await isStored())) {
@@ -81,7 +81,7 @@ export async function saveShare(
     });
   }
   const known = await readEntry(descriptionPath(file), id).catch(() => undefined);
-  if (known === undefined || !isListed(known, [share])) {
+  if (known === undefined || !matchesRosterEntry(known, [share])) {
     const entry = known ?? { ...facts, id, file, storedAt: new Date().toISOString() };
     await writeEntry({ ...entry, fingerprints: [...(known?.fingerprints ?? []), fingerprint] });
   }
@@ -91,45 +91,49 @@ export async function saveShare(
 }
 
 /** Finds the stored share that is the roster's current one for `holder`; the latest copy, if there are several. */
-export async function findShare(home: string, roster: Roster, holder: string): Promise<StoredShare | undefined> {
-  const listed = roster.shares.find((one) => fileNameOf(one.holder) === fileNameOf(holder));
+export async function findCustodianShare(
+  home: string,
+  roster: Roster,
+  holder: string,
+): Promise<StoredCustodianShare | undefined> {
+  const listed = roster.shares.find((one) => slugifyPersonName(one.holder) === slugifyPersonName(holder));
   if (listed === undefined) return undefined;
-  const { entries } = await readStore(home);
-  const entry = entries.findLast((one) => isListed(one, [listed]));
+  const { entries } = await readCustodianShareStore(home);
+  const entry = entries.findLast((one) => matchesRosterEntry(one, [listed]));
   if (entry === undefined) return undefined;
   const { cluster, generation, ceremony, x, file } = entry;
   return { cluster, generation, holder: entry.holder, ceremony, x, fingerprint: listed.fingerprint, file };
 }
 
 /** Records that a ceremony has completed with this roster in effect. The reviewed roster may be older for a while. */
-export async function markLive(home: string, roster: Roster): Promise<void> {
+export async function saveLastCeremonyRoster(home: string, roster: Roster): Promise<void> {
   const folder = clusterFolder(home, roster.cluster);
-  await makeFolder(folder);
+  await ensurePrivateFolder(folder);
   await writeJson(join(folder, ROSTER_FILE), { markedAt: new Date().toISOString(), roster });
-  await markListedShares(home, roster);
+  await markSharesInEffect(home, roster);
 }
 
 /** Notes which shares a roster lists, so that they are still known as old when the cluster is initialised again. */
-export async function markListedShares(home: string, roster: Roster): Promise<void> {
+export async function markSharesInEffect(home: string, roster: Roster): Promise<void> {
   const listed = [...roster.shares, ...(roster.previous ?? [])];
-  const inEffectAt = new Date(lastProved(roster) || Date.now()).toISOString();
-  for (const entry of (await readStore(home)).entries) {
-    if (entry.inEffectAt === undefined && isListed(entry, listed)) await writeEntry({ ...entry, inEffectAt });
+  const inEffectAt = new Date(getLastShareVerificationTime(roster) || Date.now()).toISOString();
+  for (const entry of (await readCustodianShareStore(home)).entries) {
+    if (entry.inEffectAt === undefined && matchesRosterEntry(entry, listed)) await writeEntry({ ...entry, inEffectAt });
   }
 }
 
-/** Returns the roster that `markLive` was last given for a cluster. @throws QuorateError `file-invalid`. */
-export async function readMarkedRoster(home: string, cluster: string): Promise<MarkedRoster | undefined> {
-  const mark = await ifThere(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), markSchema));
+/** Returns the roster that `saveLastCeremonyRoster` was last given for a cluster. @throws QuorateError `file-invalid`. */
+export async function readLastCeremonyRoster(home: string, cluster: string): Promise<LastCeremonyRoster | undefined> {
+  const mark = await ignoreMissingFile(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), markSchema));
   // Two names that differ in case share a folder on macOS.
   return mark?.roster.cluster === cluster ? mark : undefined;
 }
 
 /** Lists the shares in the order in which they were stored. One damaged file does not hide the others. */
-export async function readStore(
+export async function readCustodianShareStore(
   home: string,
-): Promise<{ readonly entries: readonly StoreEntry[]; readonly damaged: readonly string[] }> {
-  const entries: StoreEntry[] = [];
+): Promise<{ readonly entries: readonly ShareStoreEntry[]; readonly damaged: readonly string[] }> {
+  const entries: ShareStoreEntry[] = [];
   const damaged: string[] = [];
   const root = resolve(home, 'shares');
   for (const cluster of await listFolder(root)) {
@@ -146,24 +150,27 @@ export async function readStore(
   return { entries: entries.toSorted((a, b) => a.storedAt.localeCompare(b.storedAt)), damaged };
 }
 
-export async function deleteShare({ file }: StoreEntry): Promise<void> {
+export async function deleteCustodianShare({ file }: ShareStoreEntry): Promise<void> {
   for (const path of [file, descriptionPath(file)]) {
     await rm(path, { force: true }).catch((error: unknown) => {
-      throw fileError(path, error);
+      throw toFileError(path, error);
     });
   }
   await syncFolder(dirname(file));
 }
 
 /** Tells whether one of a roster's entries has a fingerprint of this share. */
-export function isListed(entry: StoreEntry, listed: readonly { readonly fingerprint: ShareFingerprint }[]): boolean {
+export function matchesRosterEntry(
+  entry: ShareStoreEntry,
+  listed: readonly { readonly fingerprint: ShareFingerprint }[],
+): boolean {
   return listed.some(({ fingerprint }) =>
     entry.fingerprints.some(({ salt, sha256 }) => salt === fingerprint.salt && sha256 === fingerprint.sha256),
   );
 }
 
 function clusterFolder(home: string, cluster: string): string {
-  if (!CLUSTER_NAME.test(cluster)) throw new QuorateError('usage', "the cluster's name has invalid characters");
+  if (!CLUSTER_NAME_PATTERN.test(cluster)) throw new QuorateError('usage', "the cluster's name has invalid characters");
   return resolve(home, 'shares', cluster.replaceAll('/', '+'));
 }
 
@@ -172,23 +179,23 @@ const descriptionPath = (file: string): string => file.replace(/\.pgp$/, '.json'
 async function listFolder(folder: string): Promise<readonly string[]> {
   return readdir(folder).catch((error: unknown) => {
     if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
-    throw fileError(folder, error);
+    throw toFileError(folder, error);
   });
 }
 
-async function readEntry(path: string, id: string): Promise<StoreEntry> {
+async function readEntry(path: string, id: string): Promise<ShareStoreEntry> {
   const file = path.replace(/\.json$/, '.pgp');
-  const message = await readBounded(file);
+  const message = await readFileWithLimit(file);
   if (!createHash('sha256').update(message).digest('hex').startsWith(id)) throw damagedFile(file);
   return { ...(await readJson(path, descriptionSchema)), id, file };
 }
 
-async function writeEntry({ id: _, file, ...description }: StoreEntry): Promise<void> {
+async function writeEntry({ id: _, file, ...description }: ShareStoreEntry): Promise<void> {
   await writeJson(descriptionPath(file), v.parse(descriptionSchema, description));
 }
 
 async function readJson<S extends v.GenericSchema>(path: string, schema: S): Promise<v.InferOutput<S>> {
-  const parsed = v.safeParse(schema, parseJson(await readText(path)));
+  const parsed = v.safeParse(schema, parseJsonOrUndefined(await readTextFile(path)));
   if (!parsed.success) throw damagedFile(path);
   return parsed.output;
 }

@@ -1,59 +1,62 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import type { Kind, Run, Step } from '../kind.ts';
-import { onLeader } from '../leadership.ts';
-import { freeingOnError, unlockStep } from '../lock-steps.ts';
-import { shareDrill } from '../rotation/drill.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
+import { withLeaderTracking } from '../leadership.ts';
+import { withLockReleaseOnError, releaseLockStep } from '../lock-steps.ts';
+import { runShareDrill } from '../rotation/drill.ts';
 import { RotationOperation, type RotationPurpose } from '../rotation/operation.ts';
-import { purposeOf, rotationPreflight } from '../rotation/preflight.ts';
-import { presentShares } from '../quorum/share-set.ts';
-import { checksOf } from '../record/events.ts';
-import { openStep } from '../rotation/steps.ts';
-import { keepRoster } from '../roster/keep.ts';
-import { withProved } from '../roster/roster.ts';
-import { COMMON, participantFaults } from '../script.ts';
-import { surveyCluster } from '../survey.ts';
+import { detectRotationPurpose, runRotationPreflight } from '../rotation/preflight.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { createRotationLockStep } from '../rotation/steps.ts';
+import { saveRosterWithRecord } from '../roster/keep.ts';
+import { markSharesVerified } from '../roster/roster.ts';
+import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../script.ts';
+import { fetchClusterStatus } from '../survey.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import { payloadOf } from '../../vault/responses.ts';
+import { getResponseData } from '../../vault/responses.ts';
 
-const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON });
+const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON_SCRIPT_FIELDS });
 
 type DrillScript = v.InferOutput<typeof drillScript>;
 
 /** Proves that the custodians who are there can open the cluster, and changes nothing on it. */
-export const drill: Kind<DrillScript> = {
+export const drillCeremony: CeremonyKind<DrillScript> = {
   name: 'drill',
   schema: drillScript,
-  faults: (script) => participantFaults(script),
-  preflight: (_script, run) => rotationPreflight(run, { takesEffect: false }),
+  faults: (script) => validateParticipants(script),
+  preflight: (_script, run) => runRotationPreflight(run, { takesEffect: false }),
   remoteNeeds: (_script, seal) => ({
     usesRoster: true,
     operation: seal?.recoverySeal === true ? 'rotate-recovery-key' : 'rotate-root-key',
   }),
-  steps: () => [...[openStep(), drillStep(), rosterStep()].map((step) => freeingOnError(step)), unlockStep],
+  steps: () => [
+    ...[createRotationLockStep(), drillStep(), rosterStep()].map((step) => withLockReleaseOnError(step)),
+    releaseLockStep,
+  ],
 };
 
-const PROVED = 'drill';
+const DRILL_CHECK = 'drill';
 
-function proved(run: Run): readonly string[] | undefined {
-  const found = checksOf(run.events, PROVED).findLast(({ ok }) => ok);
+function readVerifiedCustodians(run: CeremonyContext): readonly string[] | undefined {
+  const found = findRecordedChecks(run.events, DRILL_CHECK).findLast(({ ok }) => ok);
   if (found === undefined) return undefined;
   return String(found.facts?.['givers'] ?? '')
     .split(', ')
     .filter((name) => name !== '');
 }
 
-function drillStep(): Step {
+function drillStep(): CeremonyStep {
   return {
     id: 'drill',
     title: 'custodians submit their shares; the servers verify and then discard them',
     who: 'custodians',
-    done: (run) => proved(run) !== undefined,
+    done: (run) => readVerifiedCustodians(run) !== undefined,
     async run(run) {
-      const purpose = purposeOf(await surveyCluster(run));
-      const before = await shape(run, purpose);
-      const { givers } = await shareDrill(run, purpose, presentShares(run, 'the shares'));
-      const after = await shape(run, purpose);
+      const purpose = detectRotationPurpose(await fetchClusterStatus(run));
+      const before = await describeKeyState(run, purpose);
+      const { givers } = await runShareDrill(run, purpose, getCurrentShareSet(run, 'the shares'));
+      const after = await describeKeyState(run, purpose);
       if (before !== after) {
         throw new QuorateError('server-response', "the cluster's key state changed during the drill", {
           hint: `Before: ${before}. After: ${after}. Check which other operation ran at the same time.`,
@@ -61,7 +64,7 @@ function drillStep(): Step {
       }
       await run.record({
         event: 'check',
-        code: PROVED,
+        code: DRILL_CHECK,
         ok: true,
         finding: `these custodians' shares are valid: ${givers.join(', ')}`.slice(0, 390),
         facts: { givers: givers.join(', ').slice(0, 390), unchanged: after },
@@ -71,12 +74,12 @@ function drillStep(): Step {
 }
 
 /** What a drill must not change, in words. */
-async function shape(run: Run, purpose: RotationPurpose): Promise<string> {
-  return onLeader(run, async (leadership) => {
+async function describeKeyState(run: CeremonyContext, purpose: RotationPurpose): Promise<string> {
+  return withLeaderTracking(run, async (leadership) => {
     const { required, started } = await (await RotationOperation.on(leadership.session, purpose)).status();
     const { shares, threshold } = await leadership.peer.sealStatus({ signal: run.signal });
     const reply = await leadership.session.request(...apiCall('readKeyStatus'), undefined, { signal: run.signal });
-    const { term } = payloadOf(reply);
+    const { term } = getResponseData(reply);
     return (
       `${threshold} of ${shares} shares, ${required} required, ` +
       `${started ? 'a rotation' : 'no rotation'} in progress, keyring term ${typeof term === 'number' ? term.toString() : 'not readable'}`
@@ -84,7 +87,7 @@ async function shape(run: Run, purpose: RotationPurpose): Promise<string> {
   });
 }
 
-function rosterStep(): Step {
+function rosterStep(): CeremonyStep {
   return {
     id: 'roster',
     title: 'update the roster with the verified shares',
@@ -96,7 +99,7 @@ function rosterStep(): Step {
         await run.record({ event: 'note', text: 'this cluster has no roster' });
         return;
       }
-      await keepRoster(run, withProved(roster, proved(run) ?? [], run.tools.now()));
+      await saveRosterWithRecord(run, markSharesVerified(roster, readVerifiedCustodians(run) ?? [], run.tools.now()));
     },
   };
 }

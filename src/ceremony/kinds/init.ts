@@ -1,23 +1,28 @@
-import type { Kind, PreflightRun, Step } from '../kind.ts';
-import type { ScriptKeys } from '../keys.ts';
-import { freeingOnError, lockStep, unlockStep } from '../lock-steps.ts';
-import { clocksAgree, reachable, sameVersion, withinPolicy } from '../preflight.ts';
-import { participantFaults, sizeFaults } from '../script.ts';
-import { type PeerSurvey, surveyPeers } from '../survey.ts';
-import { type InitScript, initScript } from './init/script.ts';
-import { initialiseStep } from './init/initialise.ts';
-import { innerWritesStep, namespaceFaults, namespaceLock } from './init/namespace.ts';
-import { proveStep } from './init/prove.ts';
-import { remoteFaults, warnOfMissingTickets } from './init/remote.ts';
-import { rosterStep } from './init/roster.ts';
-import { KnownPassword } from './init/login-session.ts';
-import { RootAccess } from './init/root-access.ts';
-import { auditStep, revokeStep, wayBackStep, writesStep } from './init/first-use.ts';
-import { unsealStep } from './init/unseal.ts';
-import { failed, type Finding, passed } from '../findings.ts';
+import type { CeremonyKind, PreflightContext, CeremonyStep } from '../kind.ts';
+import type { PgpKeysByHolder } from '../keys.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../lock-steps.ts';
+import { checkClockSkew, checkPeersReachable, checkSameVersion, checkThresholdPolicy } from '../preflight.ts';
+import { validateParticipants, validateShareCounts } from '../script.ts';
+import { type PeerStatus, fetchPeerStatuses } from '../survey.ts';
+import { type InitScript, initScriptSchema } from './init/script.ts';
+import { initialiseClusterStep } from './init/initialise.ts';
+import { namespaceWritesStep, validateNamespaceInit, checkLockForNamespaceInit } from './init/namespace.ts';
+import { verifyIssuedSharesStep } from './init/prove.ts';
+import { validateRemoteCustodians, warnIfTicketRoleMissing } from './init/remote.ts';
+import { writeInitialRosterStep } from './init/roster.ts';
+import { CachedPassword } from './init/login-session.ts';
+import { RootTokenSession } from './init/root-access.ts';
+import {
+  verifyAuditDeviceStep,
+  revokeRootTokenStep,
+  verifyBreakGlassStep,
+  initialWritesStep,
+} from './init/first-use.ts';
+import { unsealNewClusterStep } from './init/unseal.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
 
 /** Either everybody has a key, or the script says in so many words that nobody has. */
-function keyFaults(script: InitScript): string[] {
+function validatePgpKeys(script: InitScript): string[] {
   const keyless = script.custodians.filter(({ pgp }) => pgp === undefined).map(({ name }) => name);
   if (script['insecure-plain-shares']) {
     const keyed = keyless.length < script.custodians.length || script['root-token'] !== undefined;
@@ -30,10 +35,10 @@ function keyFaults(script: InitScript): string[] {
 }
 
 /** What is certain to stop the ceremony at its end is said before anybody acts. */
-function hasWayBack(script: InitScript): Finding[] {
+function checkBreakGlassAccess(script: InitScript): PreflightFinding[] {
   if (script['ceremony-login'] !== undefined || script.namespace !== undefined) return [];
   return [
-    failed(
+    failedCheck(
       'way-back',
       'the script has no ceremony-login, so the ceremony would stop before revoking the root token',
       'Generate a script that has one with `quorate ceremony new init`.',
@@ -45,11 +50,15 @@ function hasWayBack(script: InitScript): Finding[] {
  * A server that lost its disk looks like a new one. Where a roster says that the cluster had keys, those that do not
  * answer may still have its data, and an init would make a second cluster beside it.
  */
-function mayHaveData(script: InitScript, surveys: readonly PeerSurvey[], { roster }: PreflightRun): Finding[] {
+function checkUnreachablePeers(
+  script: InitScript,
+  surveys: readonly PeerStatus[],
+  { roster }: PreflightContext,
+): PreflightFinding[] {
   const silent = surveys.filter(({ state }) => state === 'unreachable').map(({ peer }) => peer.name);
   if (roster === undefined || script.namespace !== undefined || silent.length === 0) return [];
   return [
-    failed(
+    failedCheck(
       'uninitialised',
       `the roster shows that this cluster was already initialised, and ${silent.join(', ')} may still have its data`,
       'Start and unseal those peers, so that empty servers join them. For a new cluster, remove the old roster from quorate.yaml.',
@@ -58,11 +67,11 @@ function mayHaveData(script: InitScript, surveys: readonly PeerSurvey[], { roste
 }
 
 /** OpenBao reads its audit devices from its configuration, where they cannot be seen before it is initialised. */
-function hasAudit(script: InitScript, surveys: readonly PeerSurvey[]): Finding[] {
+function checkAuditDevice(script: InitScript, surveys: readonly PeerStatus[]): PreflightFinding[] {
   if (script.audit === 'none' || !surveys.some(({ seal }) => seal?.flavour === 'vault')) return [];
   if (script['first-writes'].some(({ path }) => path.startsWith('sys/audit/'))) return [];
   return [
-    failed(
+    failedCheck(
       'audit',
       'the script enables no audit device, and HashiCorp Vault has none by default',
       'Add to first-writes: { path: sys/audit/file, data: { type: file, options: { file_path: /var/log/vault/audit.log } } }',
@@ -74,15 +83,19 @@ function hasAudit(script: InitScript, surveys: readonly PeerSurvey[]): Finding[]
  * After a restart OpenBao 2.7.2 cannot unseal a namespace again in which another one has a seal of its own: it reads the
  * inner one's mounts with the outer one's key. Both are lost then.
  */
-async function nestedSeals(script: InitScript, signal: AbortSignal, enter: PreflightRun['enter']): Promise<Finding[]> {
+async function checkNestedSeals(
+  script: InitScript,
+  signal: AbortSignal,
+  enter: PreflightContext['enter'],
+): Promise<PreflightFinding[]> {
   const parents = (script.namespace ?? '').split('/').slice(0, -1);
   for (const depth of parents.keys()) {
     const parent = parents.slice(0, depth + 1).join('/');
     const { cluster } = (await enter?.(parent)) ?? {};
-    const surveys = await surveyPeers(cluster?.peers ?? [], { signal });
+    const surveys = await fetchPeerStatuses(cluster?.peers ?? [], { signal });
     if (!surveys.some(({ seal }) => seal?.initialised === true)) continue;
     return [
-      failed(
+      failedCheck(
         'nested-seals',
         `the parent namespace ${parent} has its own seal: with nested seals, OpenBao 2.7.2 cannot unseal it after a restart`,
         'Create the namespace under a parent that is not sealable.',
@@ -96,28 +109,28 @@ async function nestedSeals(script: InitScript, signal: AbortSignal, enter: Prefl
  * Takes an empty cluster to an unsealed one whose shares all custodians can read, with a way back in and no root token.
  * Everything that can fail for a reason known beforehand fails in `preflight`, while starting over costs nothing.
  */
-export const init: Kind<InitScript> = {
+export const initCeremony: CeremonyKind<InitScript> = {
   name: 'init',
-  schema: initScript,
+  schema: initScriptSchema,
 
   faults: (script) => [
-    ...participantFaults(script, script.custodians),
-    ...sizeFaults(script),
-    ...keyFaults(script),
-    ...namespaceFaults(script),
-    ...remoteFaults(script),
+    ...validateParticipants(script, script.custodians),
+    ...validateShareCounts(script),
+    ...validatePgpKeys(script),
+    ...validateNamespaceInit(script),
+    ...validateRemoteCustodians(script),
   ],
 
   async preflight(script, run) {
     const { cluster, policy, signal, enter } = run;
-    const surveys = await surveyPeers(cluster.peers, { signal });
+    const surveys = await fetchPeerStatuses(cluster.peers, { signal });
     const used = surveys.filter(({ state }) => state !== 'uninitialised' && state !== 'unreachable');
-    const unasked = mayHaveData(script, surveys, run);
+    const unasked = checkUnreachablePeers(script, surveys, run);
     const seals = new Set(surveys.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type])));
     return [
-      ...reachable(surveys),
+      ...checkPeersReachable(surveys),
       ...used.map(({ peer, state }) =>
-        failed(
+        failedCheck(
           'uninitialised',
           peer.namespace === ''
             ? `${peer.name} is already initialised (${state})`
@@ -130,7 +143,7 @@ export const init: Kind<InitScript> = {
       ...unasked,
       ...(used.length + unasked.length === 0
         ? [
-            passed(
+            passedCheck(
               'uninitialised',
               script.namespace === undefined
                 ? 'no peer is initialised'
@@ -138,42 +151,47 @@ export const init: Kind<InitScript> = {
             ),
           ]
         : []),
-      ...sameVersion(surveys),
+      ...checkSameVersion(surveys),
       ...(seals.size > 1
         ? [
-            failed(
+            failedCheck(
               'seal',
               `the peers have different seal types: ${[...seals].sort().join(', ')}`,
               'Configure the same seal stanza on all peers.',
             ),
           ]
         : []),
-      ...clocksAgree(surveys, policy),
-      ...withinPolicy(script.shares, script.threshold, policy),
-      ...hasWayBack(script),
-      ...hasAudit(script, surveys),
-      ...warnOfMissingTickets(script, run),
-      ...(await nestedSeals(script, signal, enter)),
-      ...(script.namespace === undefined ? [] : await namespaceLock(run)),
+      ...checkClockSkew(surveys, policy),
+      ...checkThresholdPolicy(script.shares, script.threshold, policy),
+      ...checkBreakGlassAccess(script),
+      ...checkAuditDevice(script, surveys),
+      ...warnIfTicketRoleMissing(script, run),
+      ...(await checkNestedSeals(script, signal, enter)),
+      ...(script.namespace === undefined ? [] : await checkLockForNamespaceInit(run)),
     ];
   },
 
   remoteNeeds: () => ({ usesRoster: false }),
 
-  steps(script: InitScript, keys: ScriptKeys): readonly Step[] {
-    const made = [initialiseStep(script, keys), proveStep(script), unsealStep(script), rosterStep(script)];
+  steps(script: InitScript, keys: PgpKeysByHolder): readonly CeremonyStep[] {
+    const made = [
+      initialiseClusterStep(script, keys),
+      verifyIssuedSharesStep(script),
+      unsealNewClusterStep(script),
+      writeInitialRosterStep(script),
+    ];
     if (script.namespace !== undefined) {
-      const locked = [...made, innerWritesStep(script)].map((step) => freeingOnError(step));
-      return [lockStep, ...locked, unlockStep];
+      const locked = [...made, namespaceWritesStep(script)].map((step) => withLockReleaseOnError(step));
+      return [acquireLockStep, ...locked, releaseLockStep];
     }
-    const root = new RootAccess(script);
-    const known = new KnownPassword();
+    const root = new RootTokenSession(script);
+    const known = new CachedPassword();
     return [
       ...made,
-      writesStep(script, root, known),
-      auditStep(script, root),
-      wayBackStep(script, root, known),
-      revokeStep(script, root, known),
+      initialWritesStep(script, root, known),
+      verifyAuditDeviceStep(script, root),
+      verifyBreakGlassStep(script, root, known),
+      revokeRootTokenStep(script, root, known),
     ];
   },
 };

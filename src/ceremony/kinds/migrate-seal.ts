@@ -1,73 +1,92 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { blocksOf, parseHcl } from '../../core/documents/hcl.ts';
-import type { Kind, Step } from '../kind.ts';
-import { freeingOnError, holdsLock, unlockStep } from '../lock-steps.ts';
-import { withActive } from '../leadership.ts';
-import { keepRoster } from '../roster/keep.ts';
-import { waitUntilApplied } from '../rotation/applied.ts';
-import { rotationPreflight } from '../rotation/preflight.ts';
-import { openStep } from '../rotation/steps.ts';
-import { sweep } from '../rotation/sweep.ts';
-import { participantFaults } from '../script.ts';
-import { assertOneCluster } from '../unseal/identity.ts';
-import { type MigrateSealScript, migrateSealScript, SHAMIR, sharesOf } from './migrate-seal/script.ts';
-import { NOT_REMOTE } from './migrate-seal/bring-over.ts';
-import { finalStep, isUnderWay, restStep, snapshotStep, standbysStep, stepDownStep } from './migrate-seal/steps.ts';
-import { NEW_SEAL, trySeal, trySealFaults, untriedSealWarning } from './migrate-seal/try-seal.ts';
-import { failed, type Finding, notice } from '../findings.ts';
-import { surveyCluster } from '../survey.ts';
-import { note } from '../acts.ts';
+import { findHclBlocks, parseHcl } from '../../core/documents/hcl.ts';
+import type { CeremonyKind, CeremonyStep } from '../kind.ts';
+import { withLockReleaseOnError, holdsCeremonyLock, releaseLockStep } from '../lock-steps.ts';
+import { withActivePeerSession } from '../leadership.ts';
+import { saveRosterWithRecord } from '../roster/keep.ts';
+import { waitForRaftReplication } from '../rotation/applied.ts';
+import { runRotationPreflight } from '../rotation/preflight.ts';
+import { createRotationLockStep } from '../rotation/steps.ts';
+import { cancelStaleOperations } from '../rotation/sweep.ts';
+import { validateParticipants } from '../script.ts';
+import { assertSameClusterId } from '../unseal/identity.ts';
+import {
+  type MigrateSealScript,
+  migrateSealScriptSchema,
+  SHAMIR_SEAL_TYPE,
+  getShareTypeForSeal,
+} from './migrate-seal/script.ts';
+import { REMOTE_MIGRATION_UNSUPPORTED } from './migrate-seal/bring-over.ts';
+import {
+  verifyNewSealStep,
+  hasMigrationStarted,
+  migrateRemainingPeersStep,
+  preMigrationSnapshotStep,
+  migrateStandbysStep,
+  stepDownStep,
+} from './migrate-seal/steps.ts';
+import {
+  NEW_SEAL_CHECK,
+  checkTransitSeal,
+  validateSealTestSettings,
+  formatUntestedSealWarning,
+} from './migrate-seal/try-seal.ts';
+import { failedCheck, type PreflightFinding, preflightNotice } from '../findings.ts';
+import { fetchClusterStatus } from '../survey.ts';
+import { recordAndShowNote } from '../acts.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
-import { isOlderThan } from '../../vault/flavour.ts';
+import { isVersionOlderThan } from '../../vault/flavour.ts';
 
 /**
  * Puts the cluster's keys under another seal, peer by peer, while it serves: Shamir to an auto-unseal seal, back, or
  * from one of these to another. What opened it before authorises it: unseal shares become recovery shares, or back.
  */
-export const migrateSeal: Kind<MigrateSealScript> = {
+export const migrateSealCeremony: CeremonyKind<MigrateSealScript> = {
   name: 'migrate-seal',
-  schema: migrateSealScript,
+  schema: migrateSealScriptSchema,
 
   faults(script) {
     const { from, to } = script;
-    const faults = [...participantFaults(script)];
-    if (from === SHAMIR && to === SHAMIR)
+    const faults = [...validateParticipants(script)];
+    if (from === SHAMIR_SEAL_TYPE && to === SHAMIR_SEAL_TYPE)
       faults.push('from and to are both shamir: to issue new shares, use rotate-root-key');
-    if (to === SHAMIR && script.stanza !== undefined)
+    if (to === SHAMIR_SEAL_TYPE && script.stanza !== undefined)
       faults.push('stanza: a Shamir seal has no stanza; remove this setting');
-    if (from === SHAMIR && script['old-stanza'] !== undefined)
+    if (from === SHAMIR_SEAL_TYPE && script['old-stanza'] !== undefined)
       faults.push('old-stanza: a Shamir seal has no stanza; remove this setting');
-    const inStanza = to === SHAMIR ? [] : stanzaFaults('stanza', to, script.stanza);
+    const inStanza = to === SHAMIR_SEAL_TYPE ? [] : validateStanza('stanza', to, script.stanza);
     faults.push(
-      ...(inStanza.length > 0 || (to === SHAMIR && script.stanza !== undefined) ? inStanza : trySealFaults(script)),
+      ...(inStanza.length > 0 || (to === SHAMIR_SEAL_TYPE && script.stanza !== undefined)
+        ? inStanza
+        : validateSealTestSettings(script)),
     );
-    if (from !== SHAMIR) faults.push(...stanzaFaults('old-stanza', from, script['old-stanza']));
+    if (from !== SHAMIR_SEAL_TYPE) faults.push(...validateStanza('old-stanza', from, script['old-stanza']));
     if (script.namespace !== undefined)
       faults.push('namespace: not supported, because a seal migration applies to the whole cluster');
     return faults;
   },
 
   async preflight(script, run) {
-    if (run.remote !== undefined) return [together()];
-    const surveys = await surveyCluster(run);
-    const tooOld = surveys.find(({ seal }) => seal?.flavour === 'vault' && isOlderThan(seal.version, '1.15'));
-    if (tooOld?.seal !== undefined) return [unseen(tooOld.seal.version)];
-    const warning = untriedSealWarning(script);
+    if (run.remote !== undefined) return [remoteUnsupportedFinding()];
+    const surveys = await fetchClusterStatus(run);
+    const tooOld = surveys.find(({ seal }) => seal?.flavour === 'vault' && isVersionOlderThan(seal.version, '1.15'));
+    if (tooOld?.seal !== undefined) return [oldVaultFinding(tooOld.seal.version)];
+    const warning = formatUntestedSealWarning(script);
     return [
-      ...(warning === undefined ? await trySeal(script, run) : [notice(NEW_SEAL, warning)]),
-      ...(await rotationPreflight(run, {
-        purpose: script.from === SHAMIR ? 'rotate-root-key' : 'rotate-recovery-key',
+      ...(warning === undefined ? await checkTransitSeal(script, run) : [preflightNotice(NEW_SEAL_CHECK, warning)]),
+      ...(await runRotationPreflight(run, {
+        purpose: script.from === SHAMIR_SEAL_TYPE ? 'rotate-root-key' : 'rotate-recovery-key',
         takesEffect: false,
         also: [
           [endpointPath('downloadSnapshot'), 'read'],
           [endpointPath('stepDownLeader'), 'update', 'sudo'],
         ],
       })),
-      ...surveys.flatMap(({ peer, seal }): Finding[] =>
+      ...surveys.flatMap(({ peer, seal }): PreflightFinding[] =>
         seal === undefined || seal.type === script.from
           ? []
           : [
-              failed(
+              failedCheck(
                 'seal-type',
                 `${peer.name} has the seal type ${seal.type}, but the script has from: ${script.from}`,
                 'If a ceremony has already begun this migration, resume it. Otherwise correct the script.',
@@ -77,24 +96,24 @@ export const migrateSeal: Kind<MigrateSealScript> = {
     ];
   },
 
-  steps: (script): readonly Step[] => [
+  steps: (script): readonly CeremonyStep[] => [
     ...[
       // The lock stays, as anything that is kept in the cluster does, while its seal is changed.
-      { ...openStep(), done: isUnderWay },
-      snapshotStep(script),
-      standbysStep(script),
+      { ...createRotationLockStep(), done: hasMigrationStarted },
+      preMigrationSnapshotStep(script),
+      migrateStandbysStep(script),
       stepDownStep(script),
-      restStep(script),
-      finalStep(script),
+      migrateRemainingPeersStep(script),
+      verifyNewSealStep(script),
       retireStep(script),
-    ].map((step) => freeingOnError(step, (run) => !isUnderWay(run))),
-    unlockStep,
+    ].map((step) => withLockReleaseOnError(step, (run) => !hasMigrationStarted(run))),
+    releaseLockStep,
   ],
 };
 
-function stanzaFaults(key: string, type: string, text = `seal "${type}" {}`): readonly string[] {
+function validateStanza(key: string, type: string, text = `seal "${type}" {}`): readonly string[] {
   try {
-    const seals = blocksOf(parseHcl(text, key), 'seal', 1).map(({ labels }) => labels[0]);
+    const seals = findHclBlocks(parseHcl(text, key), 'seal', 1).map(({ labels }) => labels[0]);
     return seals.includes(type) ? [] : [`${key}: contains no seal "${type}" block`];
   } catch (error) {
     if (!isQuorateError(error, 'document-invalid')) throw error;
@@ -102,18 +121,18 @@ function stanzaFaults(key: string, type: string, text = `seal "${type}" {}`): re
   }
 }
 
-function together(): Finding {
+function remoteUnsupportedFinding(): PreflightFinding {
   return {
     code: 'apart',
     severity: 'error',
-    message: NOT_REMOTE,
+    message: REMOTE_MIGRATION_UNSUPPORTED,
     fix: 'Omit --remote, and have a threshold of custodians enter their shares at the administrator’s terminal.',
     error: 'usage',
   };
 }
 
 /** Vault 1.14.0 reports the old seal's type throughout a migration, so that no stage of it can be checked. */
-function unseen(version: string): Finding {
+function oldVaultFinding(version: string): PreflightFinding {
   return {
     code: 'flavour',
     severity: 'error',
@@ -123,19 +142,19 @@ function unseen(version: string): Finding {
   };
 }
 
-function retireStep(script: MigrateSealScript): Step {
-  const shares = sharesOf(script.to);
+function retireStep(script: MigrateSealScript): CeremonyStep {
+  const shares = getShareTypeForSeal(script.to);
   return {
     id: 'retire',
     title: `verify that existing data is readable and the peers form one cluster; mark the roster as ${shares} shares`,
     who: 'administrator',
     done: (run) => run.events.some(({ event }) => event === 'roster'),
     async run(run) {
-      await waitUntilApplied(run, true);
-      await sweep(run);
-      await assertOneCluster(run, run.cluster.peers, run.roster?.['cluster-id']);
+      await waitForRaftReplication(run, true);
+      await cancelStaleOperations(run);
+      await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       // The lock was written under the old seal.
-      if (!(await withActive(run, (session) => holdsLock(run, session)))) {
+      if (!(await withActivePeerSession(run, (session) => holdsCeremonyLock(run, session)))) {
         throw new QuorateError(
           'server-response',
           'the ceremony lock taken before the migration is no longer held by this ceremony',
@@ -150,17 +169,17 @@ function retireStep(script: MigrateSealScript): Step {
         ok: true,
         finding: 'data written under the old seal is readable',
       });
-      for (const text of notes(script)) await note(run, text);
+      for (const text of notes(script)) await recordAndShowNote(run, text);
       const { roster } = run;
       if (roster === undefined) return;
-      await keepRoster(run, { ...roster, seal: script.to === SHAMIR ? 'shamir' : 'recovery' });
+      await saveRosterWithRecord(run, { ...roster, seal: script.to === SHAMIR_SEAL_TYPE ? 'shamir' : 'recovery' });
     },
   };
 }
 
 function notes({ from, to }: MigrateSealScript): readonly string[] {
-  const snapshot = `This snapshot and all older ones need ${from === SHAMIR ? 'the shares and a Shamir seal' : `the old seal's key (${from})`}: keep that as long as you keep the snapshots.`;
-  if (to === SHAMIR)
+  const snapshot = `This snapshot and all older ones need ${from === SHAMIR_SEAL_TYPE ? 'the shares and a Shamir seal' : `the old seal's key (${from})`}: keep that as long as you keep the snapshots.`;
+  if (to === SHAMIR_SEAL_TYPE)
     return ['The shares are now unseal key shares: a restarted peer stays sealed until they are submitted.', snapshot];
   return [
     `The shares are now recovery key shares. They authorise operations but cannot decrypt the root key: without the seal's key (${to}) the cluster stays sealed. Keep a second key, or a backup if the key allows one.`,

@@ -1,43 +1,43 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { waitForReplication } from '../cluster/rolling.ts';
-import { isAccepted } from '../findings.ts';
-import type { Kind, Step } from '../kind.ts';
-import { freeingOnError, lockStep, unlockStep } from '../lock-steps.ts';
-import { takeSnapshot } from '../rotation/snapshot.ts';
-import { VOTERS } from '../rotation/voters.ts';
-import { participantFaults } from '../script.ts';
-import { assertOneCluster } from '../unseal/identity.ts';
-import { restartPreflight } from './restart/preflight.ts';
-import { hasBegun, isRestarted } from './restart/progress.ts';
+import { isFindingAccepted } from '../findings.ts';
+import type { CeremonyKind, CeremonyStep } from '../kind.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../lock-steps.ts';
+import { takeCeremonySnapshot } from '../rotation/snapshot.ts';
+import { VOTERS_CHECK_CODE } from '../rotation/voters.ts';
+import { validateParticipants } from '../script.ts';
+import { assertSameClusterId } from '../unseal/identity.ts';
+import { runRestartPreflight } from './restart/preflight.ts';
+import { hasRestartBegun, isPeerRestarted } from './restart/progress.ts';
 import { RollingRestart } from './restart/rolling-restart.ts';
-import { type RestartScript, restartScript } from './restart/script.ts';
+import { type RestartScript, restartScriptSchema } from './restart/script.ts';
 
 /** Restarts or upgrades the peers one at a time, while the cluster serves. */
-export const restart: Kind<RestartScript> = {
+export const restartCeremony: CeremonyKind<RestartScript> = {
   name: 'restart',
-  schema: restartScript,
+  schema: restartScriptSchema,
   faults: (script) => [
-    ...participantFaults(script),
+    ...validateParticipants(script),
     ...(script.namespace === undefined
       ? []
       : ['namespace: not supported, because a restart applies to the whole cluster']),
   ],
-  preflight: restartPreflight,
+  preflight: runRestartPreflight,
   // The shares are proved by a drill.
   remoteNeeds: (_script, seal) =>
     seal?.type === 'shamir' ? { usesRoster: true, operation: 'rotate-root-key' } : undefined,
 
-  steps(script): readonly Step[] {
+  steps(script): readonly CeremonyStep[] {
     const rolling = new RollingRestart(script);
     const { 'to-version': target, 'restart-command': command } = script;
     const how = `${target === undefined ? 'restarted' : `upgraded to ${target}`} by ${command === undefined ? 'an operator' : "the script's command"}`;
-    const restarts: readonly Step[] = [
+    const restarts: readonly CeremonyStep[] = [
       {
         id: 'prove',
         title: 'enter the shares once and verify them with a drill; with auto-unseal, test the seal instead',
         who: 'custodians',
-        done: hasBegun,
+        done: hasRestartBegun,
         run: (run) => rolling.proveUnseal(run),
       },
       ...(target === undefined && script.snapshot === undefined ? [] : [snapshotStep(script)]),
@@ -58,33 +58,35 @@ export const restart: Kind<RestartScript> = {
     ];
     return [
       // An interrupted restart may have left no active node. The lock is taken again before the next peer is stopped.
-      { ...lockStep, done: hasBegun },
-      ...rolling.held.during(restarts.map((step) => freeingOnError(step))),
-      freeingOnError(confirmStep),
-      unlockStep,
+      { ...acquireLockStep, done: hasRestartBegun },
+      ...rolling.held.during(restarts.map((step) => withLockReleaseOnError(step))),
+      withLockReleaseOnError(confirmStep),
+      releaseLockStep,
     ];
   },
 };
 
-function snapshotStep({ snapshot }: RestartScript): Step {
+function snapshotStep({ snapshot }: RestartScript): CeremonyStep {
   return {
     id: 'snapshot',
     title: 'save a snapshot, which is the only way to roll back to the old version',
     who: 'administrator',
-    done: (run) => run.events.some(({ event }) => event === 'snapshot') || hasBegun(run),
-    run: (run) => takeSnapshot(run, defined({ snapshot })),
+    done: (run) => run.events.some(({ event }) => event === 'snapshot') || hasRestartBegun(run),
+    run: (run) => takeCeremonySnapshot(run, omitUndefined({ snapshot })),
   };
 }
 
-const confirmStep: Step = {
+const confirmStep: CeremonyStep = {
   id: 'confirm',
   title: 'verify that all peers are unsealed, belong to one cluster, and have caught up',
   who: 'administrator',
   done: () => false,
   async run(run) {
-    const peers = run.cluster.peers.filter((peer) => isRestarted(run, peer) || !isAccepted(run, VOTERS));
+    const peers = run.cluster.peers.filter(
+      (peer) => isPeerRestarted(run, peer) || !isFindingAccepted(run, VOTERS_CHECK_CODE),
+    );
     const { behind } = await waitForReplication(run, peers);
-    await assertOneCluster(run, run.cluster.peers, run.roster?.['cluster-id']);
+    await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
     if (behind.length === 0) return;
     const names = behind.map(({ name }) => name).join(', ');
     throw new QuorateError('not-ready', `sealed, unreachable or behind the active node: ${names}`, {

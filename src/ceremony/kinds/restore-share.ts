@@ -1,24 +1,29 @@
 import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { readBackupFile, readManifest, SHARES_FILE } from '../../wallet/backup/manifest.ts';
-import { openBackup } from '../../wallet/backup/pieces.ts';
-import { inspectRestore, restoreShare, type RestoreState, stageBackup } from '../../wallet/backup/restore.ts';
-import { verifyCommitment } from '../../wallet/shares/commitment.ts';
-import { withoutSalt } from '../../wallet/shares/envelope.ts';
-import { failed, type Finding, notice, passed } from '../findings.ts';
-import type { Kind, PreflightRun, Run, Step, WalletNode } from '../kind.ts';
-import { checksOf } from '../record/events.ts';
-import { participantFaults } from '../script.ts';
-import { collectPieces, type Source } from './restore-share/collect.ts';
-import { type RestoreShareScript, restoreShareScript } from './restore-share/script.ts';
+import { readBackupFile, readBackupManifest, BACKUP_SHARES_FILE } from '../../wallet/backup/manifest.ts';
+import { decryptBackup } from '../../wallet/backup/pieces.ts';
+import {
+  inspectRestore,
+  restoreShare,
+  type BackupRestoreState,
+  stageShareFromBackup,
+} from '../../wallet/backup/restore.ts';
+import { verifyShareCommitment } from '../../wallet/shares/commitment.ts';
+import { stripShareSalt } from '../../wallet/shares/envelope.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../findings.ts';
+import type { CeremonyKind, PreflightContext, CeremonyContext, CeremonyStep, WalletNode } from '../kind.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { validateParticipants } from '../script.ts';
+import { collectBackupPieces, type ShareBackupSource } from './restore-share/collect.ts';
+import { type RestoreShareScript, restoreShareScriptSchema } from './restore-share/script.ts';
 
 /** Restores one node's share from its backup, on that node. No other node's share is involved. */
-export const restoreShareKind: Kind<RestoreShareScript> = {
+export const restoreShareCeremony: CeremonyKind<RestoreShareScript> = {
   name: 'restore-share',
-  schema: restoreShareScript,
+  schema: restoreShareScriptSchema,
   faults: (script) => [
-    ...participantFaults(script),
+    ...validateParticipants(script),
     ...(script.namespace === undefined
       ? []
       : ["namespace: not supported here; the node's namespace is set in quorate.yaml"]),
@@ -31,13 +36,13 @@ export const restoreShareKind: Kind<RestoreShareScript> = {
 const OPENED = 'backup-opened';
 const READ_BACK = 'share-read-back';
 
-type Subject = Source & WalletNode & RestoreState & { readonly shares: Uint8Array };
+type RestoreTarget = ShareBackupSource & WalletNode & BackupRestoreState & { readonly shares: Uint8Array };
 
 /** Verifies the backup, and compares it with the node. It is repeated in every step, because a ceremony can be resumed. */
-async function inspect(script: RestoreShareScript, run: PreflightRun): Promise<Subject> {
+async function inspect(script: RestoreShareScript, run: PreflightContext): Promise<RestoreTarget> {
   if (run.walletNode === undefined) throw new QuorateError('usage', 'this ceremony must run on the MPC node itself');
   const folder = resolve(run.scriptFolder, script.backup);
-  const signed = await readManifest(folder);
+  const signed = await readBackupManifest(folder);
   const home = script.home && resolve(run.scriptFolder, script.home);
   const opened = await run.walletNode({ wallet: script.wallet, node: script.node, home });
   const state = await inspectRestore(opened.wallet, opened.node, signed);
@@ -46,30 +51,30 @@ async function inspect(script: RestoreShareScript, run: PreflightRun): Promise<S
     ...state,
     folder,
     signed,
-    shares: await readBackupFile(folder, SHARES_FILE, signed.manifest.shares),
+    shares: await readBackupFile(folder, BACKUP_SHARES_FILE, signed.manifest.shares),
   };
 }
 
-async function preflight(script: RestoreShareScript, run: PreflightRun): Promise<Finding[]> {
+async function preflight(script: RestoreShareScript, run: PreflightContext): Promise<PreflightFinding[]> {
   const subject = await inspect(script, run);
   const { header, threshold, custodians, created } = subject.signed.manifest;
   const signers = custodians.filter(({ ssh }) => ssh !== undefined).length;
   const made = `created on ${created.slice(0, 10)} for ${threshold} of ${custodians.length} custodians`;
   return [
-    passed(
+    passedCheck(
       'manifest',
-      `${header.node} signed this backup of epoch ${header.epoch}, ${made}; its ${SHARES_FILE} is intact`,
+      `${header.node} signed this backup of epoch ${header.epoch}, ${made}; its ${BACKUP_SHARES_FILE} is intact`,
     ),
     subject.cluster === script.cluster
-      ? passed('cluster', `${script.node} stores its shares in the cluster ${script.cluster}`)
-      : failed(
+      ? passedCheck('cluster', `${script.node} stores its shares in the cluster ${script.cluster}`)
+      : failedCheck(
           'cluster',
           `${script.node} does not store its shares in the cluster ${script.cluster}`,
           "Set cluster in the script to the node's cluster.",
         ),
     ...(run.remote !== undefined && signers < threshold
       ? [
-          failed(
+          failedCheck(
             'ssh-keys',
             `only ${signers} custodians have an SSH key for receipts`,
             'Omit --remote, and have the custodians enter their pieces on the node.',
@@ -77,20 +82,23 @@ async function preflight(script: RestoreShareScript, run: PreflightRun): Promise
         ]
       : []),
     ...(script.trial
-      ? [notice('trial', 'This is a trial run: the share is decrypted and verified, but not stored.')]
+      ? [preflightNotice('trial', 'This is a trial run: the share is decrypted and verified, but not stored.')]
       : epochFindings(script, subject)),
   ];
 }
 
-function epochFindings(script: RestoreShareScript, { signed, committed, isInStore, isPresent }: Subject): Finding[] {
+function epochFindings(
+  script: RestoreShareScript,
+  { signed, committed, isInStore, isPresent }: RestoreTarget,
+): PreflightFinding[] {
   const { epoch } = signed.manifest.header;
   if (isPresent && epoch < committed) {
     const next = `Revert the other nodes to that epoch too. Then run quorate shares refresh ${script.wallet} on all nodes.`;
-    return [failed('share-lost', `${script.node} has already reverted to its share of epoch ${epoch}`, next)];
+    return [failedCheck('share-lost', `${script.node} has already reverted to its share of epoch ${epoch}`, next)];
   }
   if (isPresent) {
     return [
-      failed(
+      failedCheck(
         'share-lost',
         `${script.node} can read this share, so there is nothing to restore`,
         'To test the backup, use --trial.',
@@ -99,42 +107,46 @@ function epochFindings(script: RestoreShareScript, { signed, committed, isInStor
   }
   if (script['go-back']) {
     return epoch < committed
-      ? [passed('epoch', `the nodes revert from epoch ${committed} to the shares of epoch ${epoch}`)]
-      : [failed('epoch', `epoch ${epoch} is not before the committed epoch`, 'Omit --go-back.')];
+      ? [passedCheck('epoch', `the nodes revert from epoch ${committed} to the shares of epoch ${epoch}`)]
+      : [failedCheck('epoch', `epoch ${epoch} is not before the committed epoch`, 'Omit --go-back.')];
   }
   if (epoch < committed) {
     const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must revert: use --go-back.`;
     return [
-      failed('epoch', `this backup is from epoch ${epoch}, but the nodes have committed epoch ${committed}`, fix),
+      failedCheck('epoch', `this backup is from epoch ${epoch}, but the nodes have committed epoch ${committed}`, fix),
     ];
   }
   const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every store is lost, accept this check.`;
   return [
     isInStore
-      ? passed('commit-record', `epoch ${epoch} is the last committed one in the node's store`)
-      : failed('commit-record', `the node's store has no commit of epoch ${epoch}, so a later epoch may exist`, fix),
+      ? passedCheck('commit-record', `epoch ${epoch} is the last committed one in the node's store`)
+      : failedCheck(
+          'commit-record',
+          `the node's store has no commit of epoch ${epoch}, so a later epoch may exist`,
+          fix,
+        ),
   ];
 }
 
 /** Collecting, opening and storing are one step, because the pieces and the share exist only in memory. */
-function openStep(script: RestoreShareScript): Step {
+function openStep(script: RestoreShareScript): CeremonyStep {
   const end = script.trial ? 'checked' : script['go-back'] ? 'staged as the next epoch' : 'stored again';
   return {
     id: 'open',
     title: `custodians submit their backup pieces; the share is decrypted and ${end}`,
     who: 'custodians',
     done: async (run) =>
-      checksOf(run.events, OPENED).length > 0 && (script.trial || (await inspect(script, run)).isPresent),
+      findRecordedChecks(run.events, OPENED).length > 0 && (script.trial || (await inspect(script, run)).isPresent),
     async run(run) {
       const subject = await inspect(script, run);
       const pieces = new Map<string, Secret>();
       let salted: Uint8Array | undefined;
       try {
-        await collectPieces(run, subject, pieces);
-        salted = await openBackup(subject.openpgp, subject.signed.manifest, subject.shares, [...pieces.values()]);
+        await collectBackupPieces(run, subject, pieces);
+        salted = await decryptBackup(subject.openpgp, subject.signed.manifest, subject.shares, [...pieces.values()]);
         await recordOpened(run, subject, salted);
         if (script.trial) return;
-        const store = script['go-back'] ? stageBackup : restoreShare;
+        const store = script['go-back'] ? stageShareFromBackup : restoreShare;
         await store(subject.wallet, subject.node, subject.signed.manifest, salted);
       } finally {
         salted?.fill(0);
@@ -144,21 +156,21 @@ function openStep(script: RestoreShareScript): Step {
   };
 }
 
-async function recordOpened(run: Run, { signed }: Subject, salted: Uint8Array): Promise<void> {
+async function recordOpened(run: CeremonyContext, { signed }: RestoreTarget, salted: Uint8Array): Promise<void> {
   const { header } = signed.manifest;
-  const commitment = await verifyCommitment(header, withoutSalt(salted));
+  const commitment = await verifyShareCommitment(header, stripShareSalt(salted));
   const finding = `the backup holds the share that ${header.node} staged for epoch ${header.epoch}`;
   const facts = { wallet: header.wallet, epoch: header.epoch, manifest: `sha256:${signed.hash}`, commitment };
   await run.record({ event: 'check', code: OPENED, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
 }
 
-function readBackStep(script: RestoreShareScript): Step {
+function readBackStep(script: RestoreShareScript): CeremonyStep {
   return {
     id: 'read-back',
     title: 'read the share back from the store, and decrypt it as the node does at boot',
     who: 'administrator',
-    done: (run) => checksOf(run.events, READ_BACK).length > 0,
+    done: (run) => findRecordedChecks(run.events, READ_BACK).length > 0,
     async run(run) {
       const { isPresent, signed } = await inspect(script, run);
       if (!isPresent) {

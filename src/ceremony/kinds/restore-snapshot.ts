@@ -1,36 +1,42 @@
-import { minuteOf } from '../../core/layout.ts';
-import type { Session } from '../../vault/peer.ts';
-import { note } from '../acts.ts';
-import { isAccepted, preflightFailed } from '../findings.ts';
-import type { Kind, Run, Step } from '../kind.ts';
-import { readLock, releaseLock } from '../lock.ts';
-import { HeldShares } from '../quorum/held-shares.ts';
-import { linesOf, openingOf } from '../record/events.ts';
-import { snapshotScriptFaults } from '../script.ts';
-import { chooseSnapshot, type ChosenSnapshot, recordChoice, recordedChoice, resumeChoice } from '../snapshot/choice.ts';
+import { formatUtcMinute } from '../../core/layout.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { recordAndShowNote } from '../acts.ts';
+import { isFindingAccepted, preflightFailedError } from '../findings.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
+import { readCeremonyLock, releaseCeremonyLock } from '../lock.ts';
+import { InMemoryShares } from '../quorum/held-shares.ts';
+import { filterRecordLines, getOpeningEvent } from '../record/events.ts';
+import { validateSnapshotScript } from '../script.ts';
+import {
+  chooseSnapshot,
+  type ChosenSnapshot,
+  recordChosenSnapshot,
+  getRecordedSnapshotFacts,
+  reloadChosenSnapshot,
+} from '../snapshot/choice.ts';
 import { haveCommonShare } from '../snapshot/generation.ts';
-import { checkOldCluster } from '../snapshot/old-cluster.ts';
-import { areSharesProved, collectSnapshotShares, snapshotShares } from '../snapshot/shares.ts';
-import { surveyCluster } from '../survey.ts';
-import { inPlaceSteps } from './restore-snapshot/in-place.ts';
-import { peersStep } from './restore-snapshot/peers.ts';
-import { restorePreflight } from './restore-snapshot/preflight.ts';
-import { type RestoreSnapshotScript, restoreSnapshotScript } from './restore-snapshot/script.ts';
-import { keepsStaleStandbys, standbysStep } from './restore-snapshot/standbys.ts';
-import { readLockTime } from './restore/lock-time.ts';
+import { checkOldClusterStopped } from '../snapshot/old-cluster.ts';
+import { areSnapshotSharesVerified, collectSnapshotShares, getSnapshotShareSet } from '../snapshot/shares.ts';
+import { fetchClusterStatus } from '../survey.ts';
+import { inPlaceRestoreSteps } from './restore-snapshot/in-place.ts';
+import { rejoinPeersStep } from './restore-snapshot/peers.ts';
+import { runRestorePreflight } from './restore-snapshot/preflight.ts';
+import { type RestoreSnapshotScript, restoreSnapshotScriptSchema } from './restore-snapshot/script.ts';
+import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/standbys.ts';
+import { readLockTimestamp } from './restore/lock-time.ts';
 import type { RestorePlan } from './restore/plan.ts';
-import { remainsStep } from './restore/remains.ts';
-import { emptyPeerSteps } from './restore/steps.ts';
+import { postRestoreCleanupStep } from './restore/remains.ts';
+import { restoreToEmptyPeerSteps } from './restore/steps.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
 
 /** Restores any Raft snapshot: into an empty peer, which the others then join, or in place. */
-export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
+export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
   name: 'restore-snapshot',
-  schema: restoreSnapshotScript,
+  schema: restoreSnapshotScriptSchema,
   faults: (script) => [
-    ...snapshotScriptFaults(script),
+    ...validateSnapshotScript(script),
     ...(script['in-place'] && !script.join
       ? ['join: cannot be false for an in-place restore, which applies to all peers']
       : []),
@@ -38,29 +44,29 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
       ? ['peer: cannot be set for an in-place restore, which goes to the active node']
       : []),
   ],
-  preflight: restorePreflight,
+  preflight: runRestorePreflight,
   // A drill proves the shares before standbys are restarted. The roster that counts depends on the snapshot.
   remoteNeeds: (script, seal, cluster) =>
-    script['in-place'] && seal?.type === 'shamir' && keepsStaleStandbys(seal, cluster)
+    script['in-place'] && seal?.type === 'shamir' && needsStandbyRestart(seal, cluster)
       ? { usesRoster: false, operation: 'rotate-root-key' }
       : undefined,
 
-  steps(script): readonly Step[] {
-    const held = new HeldShares();
+  steps(script): readonly CeremonyStep[] {
+    const held = new InMemoryShares();
     const plan = createPlan(script, held);
     const isInPlace = script['in-place'];
-    const peers = peersStep(plan, { isInPlace });
+    const peers = rejoinPeersStep(plan, { isInPlace });
     const restoring = isInPlace
-      ? [...inPlaceSteps(script, plan, held), peers, standbysStep(plan, held)]
+      ? [...inPlaceRestoreSteps(script, plan, held), peers, restartStandbysStep(plan, held)]
       : [
           checkStep(script, held),
-          ...emptyPeerSteps(plan, (run) => assertOldClusterOff(run, script)),
+          ...restoreToEmptyPeerSteps(plan, (run) => assertOldClusterOff(run, script)),
           ...(script.join ? [peers] : []),
         ];
     return [
       ...held.during(restoring),
-      remainsStep(plan, {
-        mayReplaceRoster: async (run) => mayReplaceRoster(run, await resumeChoice(run, script)),
+      postRestoreCleanupStep(plan, {
+        mayReplaceRoster: async (run) => mayReplaceRoster(run, await reloadChosenSnapshot(run, script)),
         title: "revert the roster to the snapshot's shares, and count restored root tokens",
         notes: (run) => listNotes(run, script),
         cleanUps: [releaseReturnedLock],
@@ -69,19 +75,19 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
   },
 };
 
-function createPlan(script: RestoreSnapshotScript, held: HeldShares): RestorePlan {
+function createPlan(script: RestoreSnapshotScript, held: InMemoryShares): RestorePlan {
   return {
     peer: script.peer,
     restartCommand: script['restart-command'],
     allowsNewServers: true,
     held,
     async source(run) {
-      const { snapshot, roster } = await resumeChoice(run, script);
+      const { snapshot, roster } = await reloadChosenSnapshot(run, script);
       const clusterId = snapshot.manifest?.['cluster-id'] ?? roster?.['cluster-id'];
       return {
         ...snapshot,
         roster,
-        set: snapshotShares(run, roster),
+        set: getSnapshotShareSet(run, roster),
         clusterId,
         opensItself: snapshot.seal !== 'shamir',
       };
@@ -90,7 +96,7 @@ function createPlan(script: RestoreSnapshotScript, held: HeldShares): RestorePla
 }
 
 /** The shares come first, so that a wrong roster shows before a server is touched. */
-function checkStep(script: RestoreSnapshotScript, held: HeldShares): Step {
+function checkStep(script: RestoreSnapshotScript, held: InMemoryShares): CeremonyStep {
   return {
     id: 'check',
     title: "verify the snapshot's checksums; custodians enter its unseal shares, checked against the roster",
@@ -99,9 +105,9 @@ function checkStep(script: RestoreSnapshotScript, held: HeldShares): Step {
     async run(run) {
       const choice = await chooseSnapshot(run, script);
       const { seal, quorum } = choice.snapshot;
-      await recordChoice(run, choice);
+      await recordChosenSnapshot(run, choice);
       if (seal !== 'shamir' || run.remote !== undefined) return;
-      await collectSnapshotShares(run, held, snapshotShares(run, choice.roster), quorum.threshold);
+      await collectSnapshotShares(run, held, getSnapshotShareSet(run, choice.roster), quorum.threshold);
     },
   };
 }
@@ -110,13 +116,13 @@ function checkStep(script: RestoreSnapshotScript, held: HeldShares): Step {
  * A roster of other unseal shares replaces the current one only if its shares have opened the snapshot in this ceremony.
  * Recovery shares are not given, so their roster is put in place, and left to a drill.
  */
-function mayReplaceRoster(run: Run, { snapshot, roster }: ChosenSnapshot): boolean {
-  if (snapshot.seal !== 'shamir' || areSharesProved(run) || roster === undefined || run.roster === undefined)
+function mayReplaceRoster(run: CeremonyContext, { snapshot, roster }: ChosenSnapshot): boolean {
+  if (snapshot.seal !== 'shamir' || areSnapshotSharesVerified(run) || roster === undefined || run.roster === undefined)
     return true;
   return haveCommonShare(roster, run.roster);
 }
 
-function describeShares(run: Run, choice: ChosenSnapshot): readonly string[] {
+function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly string[] {
   const { roster } = choice;
   if (roster === undefined) return [];
   const drill = 'Do not destroy any shares until quorate drill has verified a set.';
@@ -125,9 +131,9 @@ function describeShares(run: Run, choice: ChosenSnapshot): readonly string[] {
       `The roster is unchanged: no share of generation ${roster.generation} was verified against the snapshot. ${drill}`,
     ];
   }
-  const isProved = areSharesProved(run);
+  const isProved = areSnapshotSharesVerified(run);
   if (run.roster === undefined || haveCommonShare(roster, run.roster)) {
-    return isProved || recordedChoice(run)?.['current keys'] === true
+    return isProved || getRecordedSnapshotFacts(run)?.['current keys'] === true
       ? []
       : [`No share was tested against the snapshot. ${drill}`];
   }
@@ -136,18 +142,18 @@ function describeShares(run: Run, choice: ChosenSnapshot): readonly string[] {
 }
 
 /** The preflight may be days old when a ceremony is resumed, and a copy with auto-unseal is live at once. */
-async function assertOldClusterOff(run: Run, script: RestoreSnapshotScript): Promise<void> {
-  const { snapshot } = await resumeChoice(run, script);
-  const finding = await checkOldCluster(snapshot, run.cluster, await surveyCluster(run, SURVEY_TIMEOUT_MS));
-  if (isErrorFinding(finding) && !isAccepted(run, finding.code)) throw preflightFailed([finding]);
+async function assertOldClusterOff(run: CeremonyContext, script: RestoreSnapshotScript): Promise<void> {
+  const { snapshot } = await reloadChosenSnapshot(run, script);
+  const finding = await checkOldClusterStopped(snapshot, run.cluster, await fetchClusterStatus(run, SURVEY_TIMEOUT_MS));
+  if (isErrorFinding(finding) && !isFindingAccepted(run, finding.code)) throw preflightFailedError([finding]);
 }
 
-async function listNotes(run: Run, script: RestoreSnapshotScript): Promise<readonly string[]> {
-  const choice = await resumeChoice(run, script);
+async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): Promise<readonly string[]> {
+  const choice = await reloadChosenSnapshot(run, script);
   const { snapshot } = choice;
-  const safety = linesOf(run.events, 'snapshot').at(-1)?.file;
+  const safety = filterRecordLines(run.events, 'snapshot').at(-1)?.file;
   return [
-    `The cluster is restored to its state of ${minuteOf(snapshot.taken)} UTC. Revoke again the tokens and secrets that were revoked since.`,
+    `The cluster is restored to its state of ${formatUtcMinute(snapshot.taken)} UTC. Revoke again the tokens and secrets that were revoked since.`,
     'Database users and passwords that changed since then are out of sync: check them with quorate db doctor.',
     ...describeShares(run, choice),
     ...(safety === undefined
@@ -158,11 +164,14 @@ async function listNotes(run: Run, script: RestoreSnapshotScript): Promise<reado
 }
 
 /** A snapshot that a ceremony took holds that ceremony's lock. */
-async function releaseReturnedLock(run: Run, session: Session): Promise<void> {
-  const state = await readLock(session);
-  const time = await readLockTime(session);
-  if (state.kind !== 'held' || !(Date.parse(time ?? '') < Date.parse(openingOf(run.events).time))) return;
-  if (await releaseLock(session, state.holder)) {
-    await note(run, `released the ceremony lock of ${state.holder.ceremony}, which was restored with the snapshot`);
+async function releaseReturnedLock(run: CeremonyContext, session: PeerSession): Promise<void> {
+  const state = await readCeremonyLock(session);
+  const time = await readLockTimestamp(session);
+  if (state.kind !== 'held' || !(Date.parse(time ?? '') < Date.parse(getOpeningEvent(run.events).time))) return;
+  if (await releaseCeremonyLock(session, state.holder)) {
+    await recordAndShowNote(
+      run,
+      `released the ceremony lock of ${state.holder.ceremony}, which was restored with the snapshot`,
+    );
   }
 }

@@ -1,48 +1,57 @@
 import * as v from 'valibot';
 import { isQuorateError } from '../../core/errors.ts';
-import type { Session } from '../../vault/peer.ts';
-import { note } from '../acts.ts';
-import type { AskOptions } from '../asking.ts';
-import type { Kind, Run, Step } from '../kind.ts';
-import { freeingOnError, lockStep, unlockStep } from '../lock-steps.ts';
-import { activePeer, electedPeer, unsealedFollower, withActive } from '../leadership.ts';
-import { applyPlan, isApplied } from '../plan/apply.ts';
-import { planFindings } from '../plan/diff.ts';
-import { type Plan, plan, planFaults } from '../plan/schema.ts';
-import { checksOf } from '../record/events.ts';
-import { clocksAgree, liveFindings, oneLeader, reachable, sameVersion } from '../preflight.ts';
-import { readAttempt } from '../root-generation/attempt.ts';
-import { endStrays, endToken, sweepTokens } from '../root-generation/ending.ts';
-import { cancelLeft, generateRootToken } from '../root-generation/generate.ts';
-import { tellStale } from '../root-generation/stale.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { recordAndShowNote } from '../acts.ts';
+import type { SharePromptOptions } from '../asking.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../lock-steps.ts';
+import { requireActivePeer, waitForActivePeer, hasUnsealedStandby, withActivePeerSession } from '../leadership.ts';
+import { applyPlan, isPlanApplied } from '../plan/apply.ts';
+import { diffPlanAgainstServer } from '../plan/diff.ts';
+import { type RootTokenPlan, rootTokenPlanSchema, validatePlan } from '../plan/schema.ts';
+import { findRecordedChecks } from '../record/events.ts';
 import {
-  accessorsBefore,
-  isUnsettled,
-  recordBefore,
-  recordCount,
-  ROOT_TOKENS,
-  rootTokens,
-  wasLastGiven,
+  checkClockSkew,
+  runAuthenticatedChecks,
+  checkSingleLeader,
+  checkPeersReachable,
+  checkSameVersion,
+} from '../preflight.ts';
+import { readRootGenerationStatus } from '../root-generation/attempt.ts';
+import { revokeUnexpectedRootTokens, revokeRootToken, revokeOrphanedRootTokens } from '../root-generation/ending.ts';
+import { cancelLeftoverRootGeneration, generateRootToken } from '../root-generation/generate.ts';
+import { reportStaleRootGenerations } from '../root-generation/stale.ts';
+import {
+  getBaselineRootAccessors,
+  mayHaveUnrevokedRootToken,
+  recordRootTokenBaseline,
+  recordRootTokenCount,
+  ROOT_TOKENS_CHECK_CODE,
+  listRootTokens,
+  wasLastRootShareSubmitted,
 } from '../root-generation/tokens.ts';
-import { adviseOnRefusing, isWithoutLogin } from '../root-generation/unauthenticated.ts';
-import { COMMON, participantFaults } from '../script.ts';
-import { failed, type Finding, isAccepted, passed } from '../findings.ts';
-import { surveyCluster } from '../survey.ts';
-import { checkWithoutLogin } from './root-token/login-check.ts';
-import { comparePlan, planMismatch } from './root-token/plan-check.ts';
 import {
-  applyWithoutLogin,
-  isSettledWithoutLogin,
+  explainDisablingUnauthenticatedAccess,
+  isUnauthenticatedCeremony,
+} from '../root-generation/unauthenticated.ts';
+import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../script.ts';
+import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../findings.ts';
+import { fetchClusterStatus } from '../survey.ts';
+import { runUnauthenticatedPreflight } from './root-token/login-check.ts';
+import { comparePlanWithServer, planMismatchError } from './root-token/plan-check.ts';
+import {
+  generateRootAndApplyPlan,
+  isUnauthenticatedRunComplete,
   recordServerTime,
-  withoutLogin,
+  withUnauthenticatedSession,
 } from './root-token/without-login.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const rootTokenScript = v.strictObject({
   'ceremony': v.literal('root-token'),
-  ...COMMON,
+  ...COMMON_SCRIPT_FIELDS,
   /** All that is done with the token. */
-  plan,
+  'plan': rootTokenPlanSchema,
   /** Lets a share through that is in no roster, after a typed confirmation that the record keeps. */
   'unlisted-share': v.optional(v.boolean(), false),
 });
@@ -55,83 +64,89 @@ const APPLIED = 'plan-applied';
  * Generates a root token by quorum, does one reviewed plan with it, and revokes it, however the ceremony ends. There
  * are as many root tokens afterwards as before.
  */
-export const rootToken: Kind<RootTokenScript> = {
+export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
   name: 'root-token',
   schema: rootTokenScript,
 
-  faults: (script) => [...participantFaults(script), ...planFaults(script.plan)],
+  faults: (script) => [...validateParticipants(script), ...validatePlan(script.plan)],
 
   async preflight(script, run) {
-    const surveys = await surveyCluster(run);
+    const surveys = await fetchClusterStatus(run);
     const general = [
-      ...reachable(surveys),
-      ...sameVersion(surveys),
-      ...clocksAgree(surveys, run.policy),
-      ...(await oneLeader(run)),
+      ...checkPeersReachable(surveys),
+      ...checkSameVersion(surveys),
+      ...checkClockSkew(surveys, run.policy),
+      ...(await checkSingleLeader(run)),
     ];
     if (general.filter(isErrorFinding).some(({ code }) => code === 'leader')) return general;
     // In a namespace, root generation always needs a token.
-    const active = run.cluster.namespace === undefined ? await electedPeer(run, unsealedFollower) : undefined;
-    const unauthenticated = active && (await checkWithoutLogin(run, active, script.plan));
+    const active = run.cluster.namespace === undefined ? await waitForActivePeer(run, hasUnsealedStandby) : undefined;
+    const unauthenticated = active && (await runUnauthenticatedPreflight(run, active, script.plan));
     if (unauthenticated !== undefined) return [...general, ...unauthenticated];
     return [
       ...general,
-      ...(await liveFindings(run, surveys, async (session) => [
+      ...(await runAuthenticatedChecks(run, surveys, async (session) => [
         ...(await countFindings(session)),
-        ...(await planFindings(session, script.plan)),
+        ...(await diffPlanAgainstServer(session, script.plan)),
       ])),
     ];
   },
 
   remoteNeeds: () => ({ usesRoster: true, operation: 'generate-root' }),
 
-  steps: (script): readonly Step[] => [
-    needingLogin(lockStep, (run) =>
-      note(run, 'Without authentication, the ceremony lock is taken later, with the root token.'),
+  steps: (script): readonly CeremonyStep[] => [
+    needingLogin(acquireLockStep, (run) =>
+      recordAndShowNote(run, 'Without authentication, the ceremony lock is taken later, with the root token.'),
     ),
-    needingLogin(freeingOnError(countStep()), recordServerTime),
-    freeingOnError(planStep(script)),
-    freeingOnError(useStep(script), leftNothing),
-    needingLogin(freeingOnError(compareStep(), leftNothing), closeWithoutLogin),
-    needingLogin(unlockStep, (run) =>
-      note(run, 'Without authentication, the ceremony lock was held only while the root token was valid.'),
+    needingLogin(withLockReleaseOnError(countStep()), recordServerTime),
+    withLockReleaseOnError(planStep(script)),
+    withLockReleaseOnError(useStep(script), leftNothing),
+    needingLogin(withLockReleaseOnError(compareStep(), leftNothing), closeWithoutLogin),
+    needingLogin(releaseLockStep, (run) =>
+      recordAndShowNote(run, 'Without authentication, the ceremony lock was held only while the root token was valid.'),
     ),
   ],
 };
 
 /** A step that runs `instead` in a ceremony without a login. */
-function needingLogin(step: Step, instead: Step['run']): Step {
+function needingLogin(step: CeremonyStep, instead: CeremonyStep['run']): CeremonyStep {
   return {
     ...step,
-    done: (run) => !isWithoutLogin(run) && step.done(run),
-    run: (run) => (isWithoutLogin(run) ? instead(run) : step.run(run)),
+    done: (run) => !isUnauthenticatedCeremony(run) && step.done(run),
+    run: (run) => (isUnauthenticatedCeremony(run) ? instead(run) : step.run(run)),
   };
 }
 
-async function closeWithoutLogin(run: Run): Promise<void> {
-  await note(run, 'The check for extra root tokens ran with the new root token, just before it was revoked.');
-  await tellStale(run);
-  const advice = await adviseOnRefusing(await activePeer(run));
-  if (advice !== undefined) await note(run, advice);
+async function closeWithoutLogin(run: CeremonyContext): Promise<void> {
+  await recordAndShowNote(
+    run,
+    'The check for extra root tokens ran with the new root token, just before it was revoked.',
+  );
+  await reportStaleRootGenerations(run);
+  const advice = await explainDisablingUnauthenticatedAccess(await requireActivePeer(run));
+  if (advice !== undefined) await recordAndShowNote(run, advice);
 }
 
 /** The root tokens that there are before, by accessor, so that a stray one is known later. */
-function countStep(): Step {
+function countStep(): CeremonyStep {
   return {
     id: 'count',
     title: 'count the existing root tokens by their accessors',
     who: 'administrator',
-    done: (run) => accessorsBefore(run) !== undefined,
+    done: (run) => getBaselineRootAccessors(run) !== undefined,
     async run(run) {
-      if (wasLastGiven(run)) {
+      if (wasLastRootShareSubmitted(run)) {
         const text = 'skipped counting the existing root tokens: this ceremony may already have generated one';
         await run.record({ event: 'note', text });
         return;
       }
       try {
-        await recordBefore(run, await withActive(run, (session) => rootTokens(session, run.signal)));
+        await recordRootTokenBaseline(
+          run,
+          await withActivePeerSession(run, (session) => listRootTokens(session, run.signal)),
+        );
       } catch (error) {
-        if (!isQuorateError(error, 'denied') || !isAccepted(run, ROOT_TOKENS)) throw error;
+        if (!isQuorateError(error, 'denied') || !isFindingAccepted(run, ROOT_TOKENS_CHECK_CODE)) throw error;
         await run.record({
           event: 'note',
           text: 'root tokens are not counted: the token is not permitted to list them (overridden with --accept)',
@@ -142,47 +157,57 @@ function countStep(): Step {
 }
 
 /** People see what will change before anybody gives a share; also in a session that goes on with it. */
-function planStep(script: RootTokenScript): Step {
+function planStep(script: RootTokenScript): CeremonyStep {
   return {
     id: 'plan',
     title: `compare the plan with the server: ${script.plan.length} actions`,
     who: 'administrator',
-    done: (run) => isApplied(run, script.plan),
+    done: (run) => isPlanApplied(run, script.plan),
     async run(run) {
-      const asking = isWithoutLogin(run) ? withoutLogin(run) : run;
-      const mismatch = await withActive(asking, (session) => comparePlan(run, session, script.plan));
-      if (mismatch !== undefined && !isAccepted(run, 'plan')) throw planMismatch(mismatch);
+      const asking = isUnauthenticatedCeremony(run) ? withUnauthenticatedSession(run) : run;
+      const mismatch = await withActivePeerSession(asking, (session) =>
+        comparePlanWithServer(run, session, script.plan),
+      );
+      if (mismatch !== undefined && !isFindingAccepted(run, 'plan')) throw planMismatchError(mismatch);
     },
   };
 }
 
 /** One step, so that nothing can come between the making of the token and its end. */
-function useStep(script: RootTokenScript): Step {
+function useStep(script: RootTokenScript): CeremonyStep {
   return {
     id: 'use',
     title: 'custodians submit their shares; apply the plan with the root token, revoke it, and verify the revocation',
     who: 'custodians',
-    done: (run) => isSettled(run) && checksOf(run.events, APPLIED).some(({ ok }) => ok),
+    done: (run) => isSettled(run) && findRecordedChecks(run.events, APPLIED).some(({ ok }) => ok),
     run: (run) => usePlan(run, script),
   };
 }
 
-const isSettled = (run: Run): boolean => (isWithoutLogin(run) ? isSettledWithoutLogin(run) : !isUnsettled(run));
+const isSettled = (run: CeremonyContext): boolean =>
+  isUnauthenticatedCeremony(run) ? isUnauthenticatedRunComplete(run) : !mayHaveUnrevokedRootToken(run);
 
-async function usePlan(run: Run, { 'plan': actions, 'unlisted-share': isUnlisted }: RootTokenScript): Promise<void> {
-  const options: AskOptions = { roster: run.roster, unlistedShare: isUnlisted || 'doubted' };
-  if (isWithoutLogin(run)) {
-    if (!isSettled(run)) await applyWithoutLogin(run, actions, options);
-  } else if (isApplied(run, actions)) {
+async function usePlan(
+  run: CeremonyContext,
+  { 'plan': actions, 'unlisted-share': isUnlisted }: RootTokenScript,
+): Promise<void> {
+  const options: SharePromptOptions = { roster: run.roster, unlistedShare: isUnlisted || 'doubted' };
+  if (isUnauthenticatedCeremony(run)) {
+    if (!isSettled(run)) await generateRootAndApplyPlan(run, actions, options);
+  } else if (isPlanApplied(run, actions)) {
     // Where only the end of the token is left, nobody needs to give a share for another.
-    await sweepTokens(run);
+    await revokeOrphanedRootTokens(run);
   } else {
     await applyWithToken(run, actions, options);
   }
   await run.record({ event: 'check', code: APPLIED, ok: true, finding: 'all actions of the plan were applied' });
 }
 
-async function applyWithToken(run: Run, actions: Plan, options: AskOptions): Promise<void> {
+async function applyWithToken(
+  run: CeremonyContext,
+  actions: RootTokenPlan,
+  options: SharePromptOptions,
+): Promise<void> {
   const token = await generateRootToken(run, options);
   let failure: { readonly error: unknown } | undefined;
   try {
@@ -190,7 +215,7 @@ async function applyWithToken(run: Run, actions: Plan, options: AskOptions): Pro
   } catch (error) {
     failure = { error };
   }
-  await endToken(run, token);
+  await revokeRootToken(run, token);
   if (failure !== undefined) throw failure.error;
 }
 
@@ -198,43 +223,46 @@ async function applyWithToken(run: Run, actions: Plan, options: AskOptions): Pro
  * Whether a ceremony that stopped left nothing behind on the peer that leads: then it need not keep others from theirs,
  * who are told what may still come alive.
  */
-async function leftNothing(run: Run): Promise<boolean> {
-  if (isUnsettled(run) || isWithoutLogin(run)) return false;
-  const { started } = await withActive(run, readAttempt);
-  if (!started) await tellStale(run);
+async function leftNothing(run: CeremonyContext): Promise<boolean> {
+  if (mayHaveUnrevokedRootToken(run) || isUnauthenticatedCeremony(run)) return false;
+  const { started } = await withActivePeerSession(run, readRootGenerationStatus);
+  if (!started) await reportStaleRootGenerations(run);
   return !started;
 }
 
 /** As many root tokens as before, and nothing under way. */
-function compareStep(): Step {
+function compareStep(): CeremonyStep {
   return {
     id: 'compare',
     title: 'verify that no root token generation is in progress, and no extra root token exists',
     who: 'administrator',
     done: () => false,
     async run(run) {
-      await sweepTokens(run);
-      await withActive(run, async (session) => {
+      await revokeOrphanedRootTokens(run);
+      await withActivePeerSession(run, async (session) => {
         // One of this ceremony may be on a peer that led, stopped leading, and leads again.
-        const left = await readAttempt(session);
-        if (left.started) await cancelLeft(run, session, left);
-        const before = accessorsBefore(run);
-        await recordCount(run, before && { before: before.size, left: await endStrays(run, session, before) });
+        const left = await readRootGenerationStatus(session);
+        if (left.started) await cancelLeftoverRootGeneration(run, session, left);
+        const before = getBaselineRootAccessors(run);
+        await recordRootTokenCount(
+          run,
+          before && { before: before.size, left: await revokeUnexpectedRootTokens(run, session, before) },
+        );
       });
-      await tellStale(run);
+      await reportStaleRootGenerations(run);
     },
   };
 }
 
-async function countFindings(session: Session): Promise<readonly Finding[]> {
+async function countFindings(session: PeerSession): Promise<readonly PreflightFinding[]> {
   try {
-    const { length } = await rootTokens(session);
-    return [passed(ROOT_TOKENS, `${length} root tokens exist now`)];
+    const { length } = await listRootTokens(session);
+    return [passedCheck(ROOT_TOKENS_CHECK_CODE, `${length} root tokens exist now`)];
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
     return [
-      failed(
-        ROOT_TOKENS,
+      failedCheck(
+        ROOT_TOKENS_CHECK_CODE,
         'the token is not permitted to list and look up token accessors, so a stray root token would not be detected',
         'Grant the auth/token rules of the ceremony policy in ceremonies/init.yaml.',
       ),

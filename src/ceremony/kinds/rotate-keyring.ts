@@ -1,52 +1,52 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { apiCall, writePath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Kind, Run, Step } from '../kind.ts';
-import { type Leadership, onLeader } from '../leadership.ts';
-import { freeingOnError, lockStep, unlockStep } from '../lock-steps.ts';
-import { clocksAgree, liveFindings, reachable, sameVersion } from '../preflight.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { checksOf } from '../record/events.ts';
-import { COMMON, participantFaults } from '../script.ts';
-import { type Finding, passed } from '../findings.ts';
-import { surveyCluster } from '../survey.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
+import { type ActiveNodeSession, withLeaderTracking } from '../leadership.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../lock-steps.ts';
+import { checkClockSkew, runAuthenticatedChecks, checkPeersReachable, checkSameVersion } from '../preflight.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../script.ts';
+import { type PreflightFinding, passedCheck } from '../findings.ts';
+import { fetchClusterStatus } from '../survey.ts';
 import { pollUntil } from '../../core/retry.ts';
 
-const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring'), ...COMMON });
+const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring'), ...COMMON_SCRIPT_FIELDS });
 
 type RotateKeyringScript = v.InferOutput<typeof rotateKeyringScript>;
 
 const BEFORE = 'keyring-before';
 const AFTER = 'keyring-after';
 /** How long a rotation whose reply was lost may take to show. */
-const SETTLE = 3000;
-const POLL = 250;
+const NEW_TERM_TIMEOUT_MS = 3000;
+const POLL_INTERVAL_MS = 250;
 
 /**
  * A new term of the keyring: what is written from now on is encrypted with a new key. Old data stays readable under
  * its old term, and no share changes.
  */
-export const rotateKeyring: Kind<RotateKeyringScript> = {
+export const rotateKeyringCeremony: CeremonyKind<RotateKeyringScript> = {
   name: 'rotate-keyring',
   schema: rotateKeyringScript,
 
-  faults: (script) => participantFaults(script),
+  faults: (script) => validateParticipants(script),
 
   async preflight(_script, run) {
-    const surveys = await surveyCluster(run);
+    const surveys = await fetchClusterStatus(run);
     return [
-      ...reachable(surveys),
-      ...sameVersion(surveys),
-      ...clocksAgree(surveys, run.policy),
-      ...(await liveFindings(run, surveys, keyringFindings)),
+      ...checkPeersReachable(surveys),
+      ...checkSameVersion(surveys),
+      ...checkClockSkew(surveys, run.policy),
+      ...(await runAuthenticatedChecks(run, surveys, keyringFindings)),
     ];
   },
 
-  steps: () => [lockStep, freeingOnError(rotateStep()), unlockStep],
+  steps: () => [acquireLockStep, withLockReleaseOnError(rotateStep()), releaseLockStep],
 };
 
-function rotateStep(): Step {
+function rotateStep(): CeremonyStep {
   return {
     id: 'rotate',
     title: 'rotate the encryption key once, which adds a keyring term',
@@ -54,17 +54,17 @@ function rotateStep(): Step {
     async done(run) {
       const before = termBefore(run);
       if (before === undefined) return false;
-      return onLeader(run, async ({ session }) => {
+      return withLeaderTracking(run, async ({ session }) => {
         const { term } = await readTerm(session);
         if (term > before) await recordAfter(run, before, term);
         return term > before;
       });
     },
-    run: (run) => onLeader(run, (leadership) => rotate(run, leadership)),
+    run: (run) => withLeaderTracking(run, (leadership) => rotate(run, leadership)),
   };
 }
 
-async function rotate(run: Run, leadership: Leadership): Promise<void> {
+async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Promise<void> {
   const { session } = leadership;
   for (const { message } of await keyringFindings(session)) run.people.say(message);
   const now = await readTerm(session);
@@ -86,7 +86,7 @@ async function rotate(run: Run, leadership: Leadership): Promise<void> {
     const { term } = await pollUntil(
       () => readTerm(session),
       (found) => found.term > before,
-      { timeoutMs: sent === 'done' ? 0 : SETTLE, intervalMs: POLL, signal: run.signal },
+      { timeoutMs: sent === 'done' ? 0 : NEW_TERM_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal },
     );
     if (term > before) {
       const status = sent === 'done' ? 204 : 0;
@@ -103,7 +103,7 @@ async function rotate(run: Run, leadership: Leadership): Promise<void> {
 }
 
 /** @throws QuorateError `denied`, `server-error` for a refusal. */
-async function send(session: Session, path: string): Promise<'done' | 'broken off' | 'timed out'> {
+async function send(session: PeerSession, path: string): Promise<'done' | 'broken off' | 'timed out'> {
   try {
     const reply = await session.request('POST', path, {});
     if (reply.status === 200 || reply.status === 204) return 'done';
@@ -122,8 +122,8 @@ async function send(session: Session, path: string): Promise<'done' | 'broken of
   }
 }
 
-async function recordAfter(run: Run, before: number, term: number): Promise<void> {
-  if (checksOf(run.events, AFTER).length > 0) return;
+async function recordAfter(run: CeremonyContext, before: number, term: number): Promise<void> {
+  if (findRecordedChecks(run.events, AFTER).length > 0) return;
   const finding = `the keyring went from term ${before} to term ${term}`;
   run.people.say(finding);
   await run.record({ event: 'check', code: AFTER, ok: true, finding, facts: { before, term } });
@@ -138,12 +138,12 @@ async function recordAfter(run: Run, before: number, term: number): Promise<void
 }
 
 /** The term and the automatic rotation, for people. */
-async function keyringFindings(session: Session): Promise<readonly Finding[]> {
+async function keyringFindings(session: PeerSession): Promise<readonly PreflightFinding[]> {
   const { term, installed, encryptions } = await readTerm(session);
   const operation = await session.peer.endpoint('rotate-keyring');
   const [method, path] = apiCall('readKeyringRotationConfig', { operation });
   const reply = await session.request(method, path);
-  const { enabled, interval, max_operations: operations } = payloadOf(reply);
+  const { enabled, interval, max_operations: operations } = getResponseData(reply);
   const automatic =
     reply.status !== 200
       ? `cannot read the automatic rotation settings (${path}: ${reply.status})`
@@ -151,8 +151,8 @@ async function keyringFindings(session: Session): Promise<readonly Finding[]> {
         ? `automatic rotation: on, after ${plain(operations)} operations or an interval of ${plain(interval)} s (0: no interval)`
         : 'automatic rotation: off';
   return [
-    passed('keyring', `keyring term ${term}, installed ${installed}, about ${encryptions} encryptions so far`),
-    passed('keyring-policy', automatic),
+    passedCheck('keyring', `keyring term ${term}, installed ${installed}, about ${encryptions} encryptions so far`),
+    passedCheck('keyring-policy', automatic),
   ];
 }
 
@@ -163,14 +163,14 @@ interface Term {
 }
 
 /** `sys/key-status` of the leader: a standby may not have taken the newest term in yet. */
-async function readTerm(session: Session): Promise<Term> {
+async function readTerm(session: PeerSession): Promise<Term> {
   const reply = await session.request(...apiCall('readKeyStatus'));
   if (reply.status === 403) {
     throw new QuorateError('denied', 'the token is not permitted to read sys/key-status', {
       hint: 'Grant read on that path in its policy: the key term is needed to verify the rotation.',
     });
   }
-  const { term, install_time: installed, encryptions } = payloadOf(reply);
+  const { term, install_time: installed, encryptions } = getResponseData(reply);
   if (reply.status !== 200 || typeof term !== 'number') {
     throw new QuorateError('server-response', `sys/key-status returned status ${reply.status} and no key term`);
   }
@@ -181,8 +181,8 @@ async function readTerm(session: Session): Promise<Term> {
   };
 }
 
-function termBefore(run: Run): number | undefined {
-  const term = checksOf(run.events, BEFORE)[0]?.facts?.['term'];
+function termBefore(run: CeremonyContext): number | undefined {
+  const term = findRecordedChecks(run.events, BEFORE)[0]?.facts?.['term'];
   return typeof term === 'number' ? term : undefined;
 }
 

@@ -1,22 +1,25 @@
 import * as v from 'valibot';
-import type { Kind } from '../kind.ts';
-import { planOf, ROTATION, rotationFaults } from '../rotation/plan.ts';
-import { issuingPreflight } from '../rotation/preflight.ts';
-import { rotationSteps } from '../rotation/steps.ts';
+import type { CeremonyKind } from '../kind.ts';
+import { createRotationPlan, ROTATION_SCRIPT_FIELDS, validateRotationScript } from '../rotation/plan.ts';
+import { runShareRotationPreflight } from '../rotation/preflight.ts';
+import { createRotationSteps } from '../rotation/steps.ts';
 
-const rotateRecoveryKeyScript = v.strictObject({ ceremony: v.literal('rotate-recovery-key'), ...ROTATION });
+const rotateRecoveryKeyScript = v.strictObject({
+  ceremony: v.literal('rotate-recovery-key'),
+  ...ROTATION_SCRIPT_FIELDS,
+});
 
 type RotateRecoveryKeyScript = v.InferOutput<typeof rotateRecoveryKeyScript>;
 
 /** New recovery shares of a cluster that a seal of its own opens (an HSM, a key service, a static key). */
-export const rotateRecoveryKey: Kind<RotateRecoveryKeyScript> = {
+export const rotateRecoveryKeyCeremony: CeremonyKind<RotateRecoveryKeyScript> = {
   name: 'rotate-recovery-key',
   schema: rotateRecoveryKeyScript,
   faults: (script) => [
-    ...rotationFaults(script),
+    ...validateRotationScript(script),
     ...(script.namespace === undefined ? [] : ['namespace: not supported, because a namespace has no recovery key']),
   ],
-  preflight: (script, run) => issuingPreflight(run, script, 'rotate-recovery-key'),
+  preflight: (script, run) => runShareRotationPreflight(run, script, 'rotate-recovery-key'),
   remoteNeeds: () => ({ usesRoster: true, operation: 'rotate-recovery-key' }),
-  steps: (script, keys) => rotationSteps(planOf(script, 'rotate-recovery-key', keys)),
+  steps: (script, keys) => createRotationSteps(createRotationPlan(script, 'rotate-recovery-key', keys)),
 };

@@ -1,21 +1,26 @@
 import * as v from 'valibot';
-import { defined } from '../../core/defined.ts';
-import type { Kind } from '../kind.ts';
-import { autoRootSteps } from '../rotation/auto-root.ts';
-import { namespaceRotation } from '../rotation/namespace-rotation.ts';
-import { issuingPreflight, quorumCanSign, rotationPreflight } from '../rotation/preflight.ts';
-import { planOf, ROTATION, rotationFaults, type RotationScript } from '../rotation/plan.ts';
-import { rotationSteps } from '../rotation/steps.ts';
-import { participantFaults } from '../script.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import type { CeremonyKind } from '../kind.ts';
+import { createAutoUnsealRotationSteps } from '../rotation/auto-root.ts';
+import { checkNamespaceRotationSafety } from '../rotation/namespace-rotation.ts';
+import { runShareRotationPreflight, checkQuorumHasSshKeys, runRotationPreflight } from '../rotation/preflight.ts';
+import {
+  createRotationPlan,
+  ROTATION_SCRIPT_FIELDS,
+  validateRotationScript,
+  type RotationScript,
+} from '../rotation/plan.ts';
+import { createRotationSteps } from '../rotation/steps.ts';
+import { validateParticipants } from '../script.ts';
 
 const rotateRootKeyScript = v.strictObject({
   ceremony: v.literal('rotate-root-key'),
-  ...ROTATION,
+  ...ROTATION_SCRIPT_FIELDS,
   /** `auto`: the cluster unseals itself. Then nothing is issued, and the recovery shares authorise the rotation. */
   seal: v.optional(v.picklist(['shamir', 'auto']), 'shamir'),
-  shares: v.optional(ROTATION.shares),
-  threshold: v.optional(ROTATION.threshold),
-  custodians: v.optional(ROTATION.custodians),
+  shares: v.optional(ROTATION_SCRIPT_FIELDS.shares),
+  threshold: v.optional(ROTATION_SCRIPT_FIELDS.threshold),
+  custodians: v.optional(ROTATION_SCRIPT_FIELDS.custodians),
   /** The peer that is restarted, and under a Shamir seal unsealed with the new shares; a standby when left out. */
   cold: v.optional(v.pipe(v.string(), v.minLength(1))),
 });
@@ -26,13 +31,13 @@ type RotateRootKeyScript = v.InferOutput<typeof rotateRootKeyScript>;
  * A new root key. Where people unseal the cluster they get new shares of it, and whatever happens, the old shares or
  * the new ones open it. Under an auto-unseal seal no shares change.
  */
-export const rotateRootKey: Kind<RotateRootKeyScript> = {
+export const rotateRootKeyCeremony: CeremonyKind<RotateRootKeyScript> = {
   name: 'rotate-root-key',
   schema: rotateRootKeyScript,
   faults(script) {
     const issuing = issuingScript(script);
-    if (issuing !== undefined) return rotationFaults(issuing);
-    const faults = [...participantFaults(script)];
+    if (issuing !== undefined) return validateRotationScript(issuing);
+    const faults = [...validateParticipants(script)];
     for (const name of ['shares', 'threshold', 'custodians'] as const) {
       if (script.seal === 'auto' && script[name] !== undefined)
         faults.push(`${name}: with \`seal: auto\` no shares are issued; remove this setting`);
@@ -45,17 +50,17 @@ export const rotateRootKey: Kind<RotateRootKeyScript> = {
     const purpose = 'rotate-root-key';
     const issuing = issuingScript(script);
     if (issuing === undefined) {
-      const findings = await rotationPreflight(run, { purpose, takesEffect: true, shares: 'rotate-recovery-key' });
-      return [...findings, ...quorumCanSign(run)];
+      const findings = await runRotationPreflight(run, { purpose, takesEffect: true, shares: 'rotate-recovery-key' });
+      return [...findings, ...checkQuorumHasSshKeys(run)];
     }
-    return [...(await issuingPreflight(run, issuing, purpose)), ...(await namespaceRotation(run))];
+    return [...(await runShareRotationPreflight(run, issuing, purpose)), ...(await checkNamespaceRotationSafety(run))];
   },
   remoteNeeds: () => ({ usesRoster: true, operation: 'rotate-root-key' }),
   steps(script, keys) {
     const issuing = issuingScript(script);
-    if (issuing !== undefined) return rotationSteps(planOf(issuing, 'rotate-root-key', keys));
+    if (issuing !== undefined) return createRotationSteps(createRotationPlan(issuing, 'rotate-root-key', keys));
     const { snapshot, cold } = script;
-    return autoRootSteps(defined({ snapshot, cold }));
+    return createAutoUnsealRotationSteps(omitUndefined({ snapshot, cold }));
   },
 };
 

@@ -1,24 +1,24 @@
 import * as v from 'valibot';
-import { assertFault, QuorateError } from '../../core/errors.ts';
-import { counted } from '../../core/layout.ts';
-import { type Finding, notice } from '../findings.ts';
-import { showRemotely } from '../remote/showing.ts';
-import type { Kind, PreflightRun, Run, Step } from '../kind.ts';
-import { liveFindings } from '../preflight.ts';
-import { freeingOnError, freeLock, lockStep } from '../lock-steps.ts';
-import { withActive } from '../leadership.ts';
-import { collectAtHand } from '../quorum/at-hand.ts';
-import { presentShares } from '../quorum/share-set.ts';
-import { checksOf } from '../record/events.ts';
-import { COMMON, participantFaults } from '../script.ts';
-import { isOpen, type PeerSurvey, surveyCluster } from '../survey.ts';
-import { shownCustodians } from '../taking-part.ts';
-import { assertSealAnswers } from './seal/auto-unseal.ts';
-import { countStandbysToStop, openSessions, sealAll } from './seal/seal-all.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { formatCount } from '../../core/layout.ts';
+import { type PreflightFinding, preflightNotice } from '../findings.ts';
+import { verifySharesRemotely } from '../remote/showing.ts';
+import type { CeremonyKind, PreflightContext, CeremonyContext, CeremonyStep } from '../kind.ts';
+import { runAuthenticatedChecks } from '../preflight.ts';
+import { withLockReleaseOnError, releaseAndRecordLock, acquireLockStep } from '../lock-steps.ts';
+import { withActivePeerSession } from '../leadership.ts';
+import { collectSharesLocally } from '../quorum/at-hand.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../script.ts';
+import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../survey.ts';
+import { buildCustodianEvents } from '../taking-part.ts';
+import { assertAutoUnsealWorks } from './seal/auto-unseal.ts';
+import { countStandbysToStop, logInToAllPeers, sealAllPeers } from './seal/seal-all.ts';
 
 const sealScript = v.strictObject({
   'ceremony': v.literal('seal'),
-  ...COMMON,
+  ...COMMON_SCRIPT_FIELDS,
   /** Seals although nobody has shown that they can unseal again, after a typed confirmation that the record keeps. */
   'without-quorum': v.optional(v.boolean(), false),
 });
@@ -28,15 +28,15 @@ type SealScript = v.InferOutput<typeof sealScript>;
 const QUORUM = 'unseal-quorum';
 
 /** Seals every peer, after enough custodians have shown that they can unseal again. */
-export const seal: Kind<SealScript> = {
+export const sealCeremony: CeremonyKind<SealScript> = {
   name: 'seal',
   schema: sealScript,
 
-  faults: (script) => participantFaults(script),
+  faults: (script) => validateParticipants(script),
 
   async preflight(_script, run) {
     // Sealing is for emergencies too: peers that are down or apart do not stop it, what others are doing does.
-    const surveys = await surveyCluster(run);
+    const surveys = await fetchClusterStatus(run);
     const mute = surveys.filter(({ state }) => state === 'unreachable');
     return [
       {
@@ -46,39 +46,43 @@ export const seal: Kind<SealScript> = {
         ...(mute.length < surveys.length ? {} : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
       },
       ...byHandNotice(countStandbysToStop(surveys)),
-      ...(await liveFindings(answering(run, surveys), surveys)),
+      ...(await runAuthenticatedChecks(answering(run, surveys), surveys)),
     ];
   },
 
   remoteNeeds: (script, seal) =>
     seal?.type === 'shamir' && !script['without-quorum'] ? { usesRoster: true } : undefined,
 
-  steps: (script): readonly Step[] => [unlessSealed(lockStep), freeingOnError(quorumStep(script)), sealStep()],
+  steps: (script): readonly CeremonyStep[] => [
+    unlessSealed(acquireLockStep),
+    withLockReleaseOnError(quorumStep(script)),
+    sealStep(),
+  ],
 };
 
-function byHandNotice(count: number): readonly Finding[] {
+function byHandNotice(count: number): readonly PreflightFinding[] {
   if (count === 0) return [];
-  const servers = counted(count, 'server', 'servers');
+  const servers = formatCount(count, 'server', 'servers');
   const text = `Vault seals only the active node, and electing one needs a majority. Expect to stop or restart ${servers} manually when prompted.`;
-  return [notice('by-hand', text)];
+  return [preflightNotice('by-hand', text)];
 }
 
 /** What a peer that does not answer holds cannot be seen, and is no reason to leave the others open. */
-function answering(run: PreflightRun, surveys: readonly PeerSurvey[]): PreflightRun {
+function answering(run: PreflightContext, surveys: readonly PeerStatus[]): PreflightContext {
   const peers = surveys.filter(({ state }) => state !== 'unreachable').map(({ peer }) => peer);
   return { ...run, cluster: { ...run.cluster, peers } };
 }
 
 /** Where all is sealed already, or nobody leads, there is no lock to be had. */
-function unlessSealed(step: Step): Step {
+function unlessSealed(step: CeremonyStep): CeremonyStep {
   return {
     ...step,
     async done(run) {
-      const surveys = await surveyCluster(run);
+      const surveys = await fetchClusterStatus(run);
       return areAllSealed(surveys) || (hasActive(surveys) && step.done(run));
     },
     async run(run) {
-      if (hasActive(await surveyCluster(run))) {
+      if (hasActive(await fetchClusterStatus(run))) {
         await step.run(run);
         return;
       }
@@ -87,7 +91,7 @@ function unlessSealed(step: Step): Step {
   };
 }
 
-function quorumStep(script: SealScript): Step {
+function quorumStep(script: SealScript): CeremonyStep {
   return {
     id: 'quorum',
     title: script['without-quorum']
@@ -96,40 +100,41 @@ function quorumStep(script: SealScript): Step {
     who: script['without-quorum'] ? 'administrator' : 'custodians',
     // Resuming tests an auto-unseal seal again: the key service may have failed meanwhile.
     done: (run) =>
-      checksOf(run.events, QUORUM).some(({ facts }) => facts?.['shown'] !== undefined) ||
-      run.events.some((one) => one.event === 'exception' && one.expected === WITHOUT),
-    run: (run) => (script['without-quorum'] ? goWithout(run) : proveUnsealable(run)),
+      findRecordedChecks(run.events, QUORUM).some(({ facts }) => facts?.['shown'] !== undefined) ||
+      run.events.some((one) => one.event === 'exception' && one.expected === EXPECTED_UNSEAL_QUORUM),
+    run: (run) => (script['without-quorum'] ? confirmSealWithoutQuorum(run) : proveUnsealable(run)),
   };
 }
 
 /** The servers decide which proof is needed: a roster may be from before a seal migration. */
-async function proveUnsealable(run: Run): Promise<void> {
-  const surveys = await surveyCluster(run);
+async function proveUnsealable(run: CeremonyContext): Promise<void> {
+  const surveys = await fetchClusterStatus(run);
   if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir')) return showShares(run);
   const hasBegun = run.events.some((one) => one.event === 'step.started' && one.id === 'seal');
   // Vault leaves standbys that are too few to elect an active node, which the test needs.
-  if (!surveys.some(isOpen) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {
+  if (!surveys.some(isPeerUnsealed) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {
     return run.record({ event: 'note', text: 'the cluster is already out of service; the seal was not tested' });
   }
-  const peer = await assertSealAnswers(run, surveys);
+  const peer = await assertAutoUnsealWorks(run, surveys);
   const finding = `the auto-unseal seal of ${peer} has encrypted a test value; decryption was not tested`;
   await run.record({ event: 'check', code: QUORUM, ok: true, finding });
 }
 
-const areAllSealed = (surveys: readonly PeerSurvey[]): boolean => surveys.every(({ state }) => state === 'sealed');
-const hasActive = (surveys: readonly PeerSurvey[]): boolean => surveys.some(({ state }) => state === 'active');
-const hasMajority = (surveys: readonly PeerSurvey[]): boolean => surveys.filter(isOpen).length > surveys.length / 2;
+const areAllSealed = (surveys: readonly PeerStatus[]): boolean => surveys.every(({ state }) => state === 'sealed');
+const hasActive = (surveys: readonly PeerStatus[]): boolean => surveys.some(({ state }) => state === 'active');
+const hasMajority = (surveys: readonly PeerStatus[]): boolean =>
+  surveys.filter(isPeerUnsealed).length > surveys.length / 2;
 
-const WITHOUT = 'an unseal quorum at hand';
+const EXPECTED_UNSEAL_QUORUM = 'an unseal quorum at hand';
 
-async function goWithout(run: Run): Promise<void> {
+async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
   const question = 'It has not been verified that this cluster can be unsealed again. It may stay sealed permanently.';
   if (!(await run.people.acceptException(question, 'seal without quorum'))) {
     throw new QuorateError('cancelled', 'sealing without a quorum was not confirmed; nothing was sealed');
   }
   await run.record({
     event: 'exception',
-    expected: WITHOUT,
+    expected: EXPECTED_UNSEAL_QUORUM,
     happened: 'no custodian was asked for a share',
     decision: 'sealed after a typed confirmation',
     by: 'administrator',
@@ -137,7 +142,7 @@ async function goWithout(run: Run): Promise<void> {
 }
 
 /** Each share is compared with the roster's fingerprint on this machine: that is proof enough, and costs no attempt. */
-async function showShares(run: Run): Promise<void> {
+async function showShares(run: CeremonyContext): Promise<void> {
   const { roster } = run;
   if (roster === undefined) {
     throw new QuorateError('roster-invalid', 'cannot verify the shares without a roster', {
@@ -145,16 +150,16 @@ async function showShares(run: Run): Promise<void> {
     });
   }
   const { threshold } = roster;
-  const set = presentShares(run, 'the shares');
+  const set = getCurrentShareSet(run, 'the shares');
   const shown = await (run.remote === undefined
-    ? collectAtHand(run, set, threshold, ({ share, admission: { holder = 'A share', generation } }) => {
+    ? collectSharesLocally(run, set, threshold, ({ share, admission: { holder = 'A share', generation } }) => {
         share.bytes.wipe();
         run.people.say(`${holder}: matches the roster (generation ${generation}).`);
       })
-    : showRemotely(run, run.remote, set, threshold));
+    : verifySharesRemotely(run, run.remote, set, threshold));
   if (shown.size < threshold) throw tooFew(shown.size, threshold);
   const holders = [...shown.values()];
-  for (const event of shownCustodians(run.events, roster, holders)) await run.record(event);
+  for (const event of buildCustodianEvents(run.events, roster, holders)) await run.record(event);
   await run.record({
     event: 'check',
     code: QUORUM,
@@ -172,20 +177,20 @@ function tooFew(shown: number, threshold: number): QuorateError {
   );
 }
 
-function sealStep(): Step {
+function sealStep(): CeremonyStep {
   return {
     id: 'seal',
     title: 'seal every peer, and verify its seal status',
     who: 'administrator',
-    done: async (run) => areAllSealed(await surveyCluster(run)),
+    done: async (run) => areAllSealed(await fetchClusterStatus(run)),
     async run(run) {
-      const sessions = await openSessions(run);
+      const sessions = await logInToAllPeers(run);
       try {
         // Nobody can free it afterwards. From here on it is a matter of milliseconds.
-        await withActive(run, (session) => freeLock(run, session)).catch((error: unknown) =>
-          sealAllTheSame(run, error),
+        await withActivePeerSession(run, (session) => releaseAndRecordLock(run, session)).catch((error: unknown) =>
+          recordUnreleasedLock(run, error),
         );
-        await sealAll(run, sessions);
+        await sealAllPeers(run, sessions);
       } finally {
         for (const session of sessions.values()) session.close();
       }
@@ -194,8 +199,8 @@ function sealStep(): Step {
 }
 
 /** A lock that stays can be taken over one day; a cluster that stays open in an emergency cannot be mended. */
-async function sealAllTheSame(run: Run, error: unknown): Promise<void> {
-  assertFault(error);
+async function recordUnreleasedLock(run: CeremonyContext, error: unknown): Promise<void> {
+  rethrowUnexpected(error);
   // Where nobody leads there was none to take.
   if (error.code === 'not-ready') return;
   run.people.say(`The ceremony lock may still be held by this ceremony: ${error.message}`);

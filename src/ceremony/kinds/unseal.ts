@@ -1,31 +1,31 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/peer.ts';
-import type { Kind, Run, Step } from '../kind.ts';
-import { adviseOnUnreachable, clocksAgree, sameVersion } from '../preflight.ts';
-import { shareCount } from '../roster/schema.ts';
-import { COMMON, namespace, participantFaults } from '../script.ts';
-import { adviseOnEmpty, adviseOnRemoved } from '../cluster/diagnosis.ts';
-import { describeState, isOpen, type PeerSurvey, surveyPeers } from '../survey.ts';
-import { assertOneCluster } from '../unseal/identity.ts';
-import { takersOf, waitForFollowers } from '../unseal/takers.ts';
-import { type Left, named, type SealedPeer, type Wants } from '../unseal/target.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
+import { selectUnreachableHint, checkClockSkew, checkSameVersion } from '../preflight.ts';
+import { countShares } from '../roster/schema.ts';
+import { COMMON_SCRIPT_FIELDS, scriptNamespaceSchema, validateParticipants } from '../script.ts';
+import { formatEmptyPeerHint, formatRemovedPeerHint } from '../cluster/diagnosis.ts';
+import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../survey.ts';
+import { assertSameClusterId } from '../unseal/identity.ts';
+import { selectUnsealTargets, waitForNamespaceStandbys } from '../unseal/takers.ts';
+import { type UnsealFailure, prefixWithPeerName, type SealedPeer, type ShareCountCheck } from '../unseal/target.ts';
 import { unsealPeers } from '../unseal/unsealing.ts';
-import { JOIN_TIMEOUT } from '../unseal/waiting.ts';
+import { RAFT_JOIN_TIMEOUT_MS } from '../unseal/waiting.ts';
 import { joinEmptyPods } from './init/join-pods.ts';
-import { announceAutoUnseal, autoUnsealStillSealed } from './unseal/auto-unseal.ts';
-import { allOpen, openNamespaces } from './unseal/namespaces.ts';
-import { type Finding, passed } from '../findings.ts';
-import { presentShares } from '../quorum/share-set.ts';
+import { announceAutoUnseal, autoUnsealFailedError } from './unseal/auto-unseal.ts';
+import { areNamespacesUnsealed, unsealNamespaces } from './unseal/namespaces.ts';
+import { type PreflightFinding, passedCheck } from '../findings.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const unsealScript = v.strictObject({
   'ceremony': v.literal('unseal'),
-  ...COMMON,
+  ...COMMON_SCRIPT_FIELDS,
   /** Only these peers, by name; all of the cluster's when left out. */
   'peers': v.optional(v.pipe(v.array(v.string()), v.minLength(1))),
   /** After the cluster these namespaces, parents first; those that quorate.yaml names when left out. */
-  'namespaces': v.optional(v.array(namespace)),
+  'namespaces': v.optional(v.array(scriptNamespaceSchema)),
   /** Lets a share through that is in no roster, after a typed confirmation that the record keeps. */
   'unlisted-share': v.optional(v.boolean(), false),
 });
@@ -36,12 +36,12 @@ type UnsealScript = v.InferOutput<typeof unsealScript>;
  * Unseals every sealed peer. Peers that are down or wrong do not stop the others: the ceremony says what is left,
  * and is incomplete (exit 3) until nothing is.
  */
-export const unseal: Kind<UnsealScript> = {
+export const unsealCeremony: CeremonyKind<UnsealScript> = {
   name: 'unseal',
   schema: unsealScript,
 
   faults(script) {
-    const faults = participantFaults(script);
+    const faults = validateParticipants(script);
     if (script.namespace === undefined) return faults;
     for (const entry of ['peers', 'namespaces'] as const) {
       if (script[entry] !== undefined)
@@ -53,41 +53,41 @@ export const unseal: Kind<UnsealScript> = {
   },
 
   async preflight(script, { cluster, policy, signal }) {
-    const surveys = await surveyPeers(chosen(script, cluster.peers), { signal });
+    const surveys = await fetchPeerStatuses(selectPeers(script, cluster.peers), { signal });
     const mute = surveys.filter(({ state }) => state === 'unreachable');
     const why = mute
-      .map((survey) => named(survey.peer.name, describeState(survey)))
+      .map((survey) => prefixWithPeerName(survey.peer.name, describePeerState(survey)))
       .join('; ')
       .slice(0, 360);
     const count = `${surveys.length - mute.length} of ${surveys.length} peers are reachable`;
     return [
       mute.length < surveys.length
-        ? passed('reachable', mute.length === 0 ? count : `${count}; ${why}`)
+        ? passedCheck('reachable', mute.length === 0 ? count : `${count}; ${why}`)
         : {
             code: 'reachable',
             severity: 'error',
             message: why,
-            fix: adviseOnUnreachable(mute, 'Start the servers, or correct their addresses, CA or pins.'),
+            fix: selectUnreachableHint(mute, 'Start the servers, or correct their addresses, CA or pins.'),
             ...(mute.every(({ fault }) => fault?.code === 'server-identity') ? { error: 'server-identity' } : {}),
           },
-      ...[...sameVersion(surveys), ...clocksAgree(surveys, policy)].map(noted),
+      ...[...checkSameVersion(surveys), ...checkClockSkew(surveys, policy)].map(noted),
     ];
   },
 
   remoteNeeds: (_script, seal) => (seal?.type === 'shamir' ? { usesRoster: true } : undefined),
 
-  steps: (script): readonly Step[] => [collectStep(script)],
+  steps: (script): readonly CeremonyStep[] => [collectStep(script)],
 };
 
 /**
  * A cluster is unsealed in the middle of an upgrade, or with clocks that are off, as well: refusing would only keep
  * it shut. The record says what was found.
  */
-function noted(finding: Finding): Finding {
-  return !isErrorFinding(finding) ? finding : passed(finding.code, `${finding.message}; unsealing continues`);
+function noted(finding: PreflightFinding): PreflightFinding {
+  return !isErrorFinding(finding) ? finding : passedCheck(finding.code, `${finding.message}; unsealing continues`);
 }
 
-function collectStep(script: UnsealScript): Step {
+function collectStep(script: UnsealScript): CeremonyStep {
   return {
     id: 'collect',
     title:
@@ -96,19 +96,19 @@ function collectStep(script: UnsealScript): Step {
         : `submit shares to the active node until ${script.namespace} is unsealed; the standbys follow`,
     who: 'custodians',
     async done(run) {
-      const surveys = await surveyPeers(chosen(script, run.cluster.peers), { signal: run.signal });
-      const open = surveys.every(isOpen);
-      return open && (await allOpen(run, innerNamespaces(script, run)));
+      const surveys = await fetchPeerStatuses(selectPeers(script, run.cluster.peers), { signal: run.signal });
+      const open = surveys.every(isPeerUnsealed);
+      return open && (await areNamespacesUnsealed(run, innerNamespaces(script, run)));
     },
     async run(run) {
-      const peers = chosen(script, run.cluster.peers);
+      const peers = selectPeers(script, run.cluster.peers);
       for (const { message } of (await joinEmptyPods(run, peers)).failures) run.people.say(`  ${message}`);
       const left = await openPeers(run, peers, script);
       // Where no peer is open nobody can ask for a namespace.
       const inner = left.length < peers.length ? innerNamespaces(script, run) : [];
-      const shut = await openNamespaces(run, inner, (inside) => openPeers(inside, inside.cluster.peers, script));
+      const shut = await unsealNamespaces(run, inner, (inside) => openPeers(inside, inside.cluster.peers, script));
       if (left.length > 0) {
-        const empty = (await surveyPeers(peers, { signal: run.signal })).filter(isEmpty);
+        const empty = (await fetchPeerStatuses(peers, { signal: run.signal })).filter(isEmpty);
         throw stillSealed(run, [...left, ...shut], { open: peers.length - left.length, peers: peers.length, empty });
       }
       if (shut.length > 0) throw namespacesSealed(shut);
@@ -117,19 +117,23 @@ function collectStep(script: UnsealScript): Step {
 }
 
 /** The namespaces that are unsealed after the cluster. Those that ask for some peers only mean nothing else. */
-function innerNamespaces(script: UnsealScript, run: Run): readonly string[] {
+function innerNamespaces(script: UnsealScript, run: CeremonyContext): readonly string[] {
   if (script.namespace !== undefined || run.enter === undefined) return [];
   return script.namespaces ?? (script.peers === undefined ? (run.cluster.namespaces ?? []) : []);
 }
 
 /** @returns the peers that are not open, and why. */
-async function openPeers(run: Run, peers: readonly Peer[], script: UnsealScript): Promise<readonly Left[]> {
-  const surveys = await surveyPeers(peers, { signal: run.signal });
-  const { sealed, away } = await takersOf(run, surveys);
-  await refuseEmpty(run, surveys);
-  refuseWhatSharesCannotOpen(surveys, sealed);
-  refuseAnother(sealed, run.roster);
-  const wants = wantsOf(sealed, run.roster, { unlistedShare: script['unlisted-share'] });
+async function openPeers(
+  run: CeremonyContext,
+  peers: readonly Peer[],
+  script: UnsealScript,
+): Promise<readonly UnsealFailure[]> {
+  const surveys = await fetchPeerStatuses(peers, { signal: run.signal });
+  const { sealed, away } = await selectUnsealTargets(run, surveys);
+  await assertInitialised(run, surveys);
+  assertUnsealable(surveys, sealed);
+  assertClusterIdMatchesRoster(sealed, run.roster);
+  const wants = createShareCountCheck(sealed, run.roster, { unlistedShare: script['unlisted-share'] });
   const odd = sealed.flatMap(({ peer, seal }) => {
     const why = wants(seal);
     return why === undefined ? [] : [{ peer, why, otherShares: true }];
@@ -140,19 +144,19 @@ async function openPeers(run: Run, peers: readonly Peer[], script: UnsealScript)
     run,
     sealed.filter(({ seal }) => wants(seal) === undefined),
     {
-      set: presentShares(run, 'the shares'),
+      set: getCurrentShareSet(run, 'the shares'),
       unlistedShare: script['unlisted-share'] || 'doubted',
       absent: [...odd, ...away],
       wants,
     },
   ).catch((error: unknown) => {
     // For a script that has no shares to give, the cause is the seal and not the missing terminal.
-    throw auto.length > 0 && isQuorateError(error, 'terminal-needed') ? autoUnsealStillSealed(auto) : error;
+    throw auto.length > 0 && isQuorateError(error, 'terminal-needed') ? autoUnsealFailedError(auto) : error;
   });
   const autoLeft = auto.filter(({ peer }) => left.some((one) => one.peer === peer.name && one.otherShares !== true));
-  if (autoLeft.length > 0) throw autoUnsealStillSealed(autoLeft, left);
-  const behind = left.length > 0 ? [] : await waitForFollowers(run, JOIN_TIMEOUT);
-  await assertOneCluster(run, peers, run.roster?.['cluster-id']);
+  if (autoLeft.length > 0) throw autoUnsealFailedError(autoLeft, left);
+  const behind = left.length > 0 ? [] : await waitForNamespaceStandbys(run, RAFT_JOIN_TIMEOUT_MS);
+  await assertSameClusterId(run, peers, run.roster?.['cluster-id']);
   return [...left, ...behind];
 }
 
@@ -160,7 +164,7 @@ async function openPeers(run: Run, peers: readonly Peer[], script: UnsealScript)
  * A sealed peer does not tell its cluster's id, a sealed namespace does.
  * @throws QuorateError `cluster-mismatch`.
  */
-function refuseAnother(sealed: readonly SealedPeer[], roster: Run['roster']): void {
+function assertClusterIdMatchesRoster(sealed: readonly SealedPeer[], roster: CeremonyContext['roster']): void {
   const id = roster?.['cluster-id'];
   for (const { peer, seal } of sealed) {
     if (id === undefined || seal.clusterId === undefined || seal.clusterId === id) continue;
@@ -174,14 +178,14 @@ function refuseAnother(sealed: readonly SealedPeer[], roster: Run['roster']): vo
   }
 }
 
-const isEmpty = ({ state }: PeerSurvey): boolean => state === 'uninitialised';
+const isEmpty = ({ state }: PeerStatus): boolean => state === 'uninitialised';
 
 /**
  * A server that lost its disk looks like one of a new cluster. Whoever initialises it then has two clusters, so that is
  * advised only where nothing speaks for an older one: no roster, and no other peer with data.
  * @throws QuorateError `not-initialised` when no peer that answers has data.
  */
-async function refuseEmpty(run: Run, surveys: readonly PeerSurvey[]): Promise<void> {
+async function assertInitialised(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<void> {
   const answering = surveys.filter(({ state }) => state !== 'unreachable');
   if (answering.length === 0 || !answering.every(isEmpty)) return;
   if (answering.some(({ peer }) => peer.namespace !== '')) {
@@ -189,7 +193,7 @@ async function refuseEmpty(run: Run, surveys: readonly PeerSurvey[]): Promise<vo
       hint: 'Initialise it with: quorate init SCRIPT.',
     });
   }
-  const all = await surveyPeers(run.cluster.peers, { signal: run.signal });
+  const all = await fetchPeerStatuses(run.cluster.peers, { signal: run.signal });
   if (run.roster === undefined && all.every(({ seal }) => seal?.initialised !== true)) {
     throw new QuorateError('not-initialised', 'the cluster is not initialised: there is nothing to unseal', {
       hint: 'Initialise it with: quorate init SCRIPT.',
@@ -202,12 +206,12 @@ async function refuseEmpty(run: Run, surveys: readonly PeerSurvey[]): Promise<vo
 }
 
 /** What a server without data needs before shares are of use to it. */
-function joinFirst(empty: readonly PeerSurvey[]): string {
-  return empty.length === 0 ? '' : `${adviseOnEmpty(empty.map(({ peer }) => peer.name))} `;
+function joinFirst(empty: readonly PeerStatus[]): string {
+  return empty.length === 0 ? '' : `${formatEmptyPeerHint(empty.map(({ peer }) => peer.name))} `;
 }
 
 /** @throws QuorateError `not-ready` (a seal migration), `cluster-mismatch` (two flavours). */
-function refuseWhatSharesCannotOpen(surveys: readonly PeerSurvey[], sealed: readonly SealedPeer[]): void {
+function assertUnsealable(surveys: readonly PeerStatus[], sealed: readonly SealedPeer[]): void {
   const answering = surveys.filter(({ state }) => state !== 'unreachable');
   const migrating = sealed.filter(({ seal }) => seal.migration);
   if (migrating.length > 0) {
@@ -235,11 +239,11 @@ function refuseWhatSharesCannotOpen(surveys: readonly PeerSurvey[], sealed: read
  * @returns what says why a peer does not fit, or undefined when it does.
  * @throws QuorateError `cluster-mismatch` when there is no roster and the peers do not agree.
  */
-export function wantsOf(
+export function createShareCountCheck(
   sealed: readonly SealedPeer[],
-  roster: Run['roster'],
+  roster: CeremonyContext['roster'],
   { unlistedShare }: { readonly unlistedShare: boolean },
-): Wants {
+): ShareCountCheck {
   const size = (threshold: number, shares: number): string => `${threshold} of ${shares}`;
   const kinds = new Set(sealed.map(({ seal }) => size(seal.threshold, seal.shares)));
   if (roster === undefined && kinds.size > 1) {
@@ -252,7 +256,7 @@ export function wantsOf(
     );
   }
   const follow = roster === undefined || (unlistedShare && kinds.size === 1);
-  const expected = follow ? [...kinds][0] : size(roster.threshold, shareCount(roster));
+  const expected = follow ? [...kinds][0] : size(roster.threshold, countShares(roster));
   return ({ threshold, shares }) => {
     const wanted = size(threshold, shares);
     if (expected === undefined || wanted === expected) return undefined;
@@ -260,7 +264,7 @@ export function wantsOf(
   };
 }
 
-function chosen(script: UnsealScript, peers: readonly Peer[]): readonly Peer[] {
+function selectPeers(script: UnsealScript, peers: readonly Peer[]): readonly Peer[] {
   const names = script.peers;
   if (names === undefined) return peers;
   const unknown = names.filter((name) => !peers.some((peer) => peer.name === name));
@@ -276,7 +280,7 @@ function chosen(script: UnsealScript, peers: readonly Peer[]): readonly Peer[] {
  * What a sealed peer says it wants is what it read when it started or last led (OpenBao 2.7.2): after a rotation of n or
  * threshold it is wrong until a restart, also on a peer that has the new shares long since.
  */
-function stale(left: readonly Left[]): string {
+function formatStaleConfigHint(left: readonly UnsealFailure[]): string {
   const odd = left.filter(({ otherShares }) => otherShares === true).map(({ peer }) => peer);
   if (odd.length === 0) return '';
   const servers = odd.length === 1 ? 'its server' : 'their servers';
@@ -288,9 +292,9 @@ function stale(left: readonly Left[]): string {
 }
 
 function stillSealed(
-  { cluster }: Run,
-  left: readonly Left[],
-  { open, peers, empty }: { readonly open: number; readonly peers: number; readonly empty: readonly PeerSurvey[] },
+  { cluster }: CeremonyContext,
+  left: readonly UnsealFailure[],
+  { open, peers, empty }: { readonly open: number; readonly peers: number; readonly empty: readonly PeerStatus[] },
 ): QuorateError {
   const { namespace: inside } = cluster;
   const removed = left.filter(({ cause }) => cause === 'removed').map(({ peer }) => peer);
@@ -299,11 +303,11 @@ function stillSealed(
   const flags = open === 0 ? '' : ours.map(({ peer }) => ` --peer ${peer}`).join('');
   const again = inside === undefined ? `quorate unseal${flags}` : `quorate unseal --namespace ${inside}`;
   const hints = [
-    ...(removed.length === 0 ? [] : [adviseOnRemoved(removed)]),
+    ...(removed.length === 0 ? [] : [formatRemovedPeerHint(removed)]),
     ...(rest.length === 0
       ? []
       : [
-          `${joinFirst(empty)}${stale(ours)}When the remaining ${rest.length === 1 ? 'peer is' : 'peers are'} ready, run: ${again}`,
+          `${joinFirst(empty)}${formatStaleConfigHint(ours)}When the remaining ${rest.length === 1 ? 'peer is' : 'peers are'} ready, run: ${again}`,
         ]),
   ];
   return new QuorateError(
@@ -315,13 +319,13 @@ function stillSealed(
   );
 }
 
-function namespacesSealed(left: readonly Left[]): QuorateError {
+function namespacesSealed(left: readonly UnsealFailure[]): QuorateError {
   const [first, ...more] = new Set(left.map(({ peer }) => peer));
   return new QuorateError('sealed', `the cluster is unsealed; ${whyLeft(left)}`, {
     hint: `When the namespace custodians are available, run: quorate unseal${more.length === 0 ? ` --namespace ${first ?? ''}` : ''}`,
   });
 }
 
-function whyLeft(left: readonly Left[]): string {
-  return left.map((one) => named(one.peer, one.why)).join('; ');
+function whyLeft(left: readonly UnsealFailure[]): string {
+  return left.map((one) => prefixWithPeerName(one.peer, one.why)).join('; ');
 }

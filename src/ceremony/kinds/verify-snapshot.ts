@@ -2,27 +2,33 @@ import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { parseHcl } from '../../core/documents/hcl.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
-import { counted } from '../../core/layout.ts';
-import { failed, type Finding, isAccepted, passed } from '../findings.ts';
-import type { Kind, PreflightRun, Run } from '../kind.ts';
-import { HeldShares } from '../quorum/held-shares.ts';
-import { checksOf } from '../record/events.ts';
-import { COMMON, filePath, snapshotScriptFaults } from '../script.ts';
-import { chooseSnapshot, describeChoice, recordChoice, resumeChoice, SNAPSHOT_ENTRIES } from '../snapshot/choice.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import { formatCount } from '../../core/layout.ts';
+import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../findings.ts';
+import type { CeremonyKind, PreflightContext, CeremonyContext } from '../kind.ts';
+import { InMemoryShares } from '../quorum/held-shares.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, validateSnapshotScript } from '../script.ts';
+import {
+  chooseSnapshot,
+  describeChosenSnapshot,
+  recordChosenSnapshot,
+  reloadChosenSnapshot,
+  SNAPSHOT_SCRIPT_FIELDS,
+} from '../snapshot/choice.ts';
 import type { SnapshotFile } from '../snapshot/load.ts';
-import { type ReadBack, readEveryEntry } from '../snapshot/read-back.ts';
+import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/read-back.ts';
 import { checkTemporaryServer, withOpenSnapshot } from '../snapshot/recovery-mode.ts';
-import { snapshotShares } from '../snapshot/shares.ts';
+import { getSnapshotShareSet } from '../snapshot/shares.ts';
 
 const verifySnapshotScript = v.strictObject({
   'ceremony': v.literal('verify-snapshot'),
-  ...COMMON,
-  ...SNAPSHOT_ENTRIES,
+  ...COMMON_SCRIPT_FIELDS,
+  ...SNAPSHOT_SCRIPT_FIELDS,
   /** Default: the server that wrote the snapshot. */
   'server': v.optional(v.picklist(['openbao', 'vault'])),
   /** For auto-unseal: a file with the seal's stanzas, and the names of the variables that the seal reads. */
-  'seal-config': v.optional(filePath),
+  'seal-config': v.optional(scriptFilePathSchema),
   'seal-env': v.optional(
     v.array(v.pipe(v.string(), v.regex(/^[A-Za-z_]\w{0,99}$/, "a variable's name, without its value"))),
   ),
@@ -36,17 +42,17 @@ const SEALED_NAMESPACES = 'sealed-namespaces';
 const SEAL_SETTINGS = /^(?:seal|plugin|plugin_\w+)$/;
 
 /** Proves that a snapshot opens with its shares and that its data decrypts. It never contacts the cluster. */
-export const verifySnapshot: Kind<VerifySnapshotScript> = {
+export const verifySnapshotCeremony: CeremonyKind<VerifySnapshotScript> = {
   name: 'verify-snapshot',
   schema: verifySnapshotScript,
-  faults: snapshotScriptFaults,
+  faults: validateSnapshotScript,
 
   async preflight(script, run) {
     const choice = await chooseSnapshot(run, script);
     const { snapshot } = choice;
     await assertSealConfig(run, script, snapshot);
     return [
-      passed('snapshot', describeChoice(choice)),
+      passedCheck('snapshot', describeChosenSnapshot(choice)),
       await checkTemporaryServer(run, script.server ?? snapshot.flavour),
       ...checkNamespaces(snapshot),
     ];
@@ -58,27 +64,27 @@ export const verifySnapshot: Kind<VerifySnapshotScript> = {
       title: "verify the snapshot's checksums, and record its hash",
       who: 'administrator',
       done: () => false,
-      run: async (run) => recordChoice(run, await chooseSnapshot(run, script)),
+      run: async (run) => recordChosenSnapshot(run, await chooseSnapshot(run, script)),
     },
     {
       id: 'open',
       title: 'unseal the snapshot on a temporary server in recovery mode, and decrypt every entry',
       who: 'custodians',
       done: (run) => {
-        const latest = checksOf(run.events, 'snapshot').at(-1)?.facts?.['digest'];
-        return checksOf(run.events, READABLE).some(({ ok, facts }) => ok && facts?.['digest'] === latest);
+        const latest = findRecordedChecks(run.events, 'snapshot').at(-1)?.facts?.['digest'];
+        return findRecordedChecks(run.events, READABLE).some(({ ok, facts }) => ok && facts?.['digest'] === latest);
       },
       run: (run) => openAndRead(run, script),
     },
   ],
 };
 
-function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly Finding[] {
+function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly PreflightFinding[] {
   if (count === 0) return [];
   return [
-    failed(
+    failedCheck(
       SEALED_NAMESPACES,
-      `${counted(count, 'namespace has its', 'namespaces have their')} own seal, which recovery mode cannot open`,
+      `${formatCount(count, 'namespace has its', 'namespaces have their')} own seal, which recovery mode cannot open`,
       `To verify the rest, add --accept ${SEALED_NAMESPACES} --reason TEXT.`,
     ),
   ];
@@ -86,7 +92,7 @@ function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly 
 
 /** @throws QuorateError `usage`, `document-invalid`. No finding, because none of these may be accepted. */
 async function assertSealConfig(
-  { scriptFolder }: Pick<PreflightRun, 'scriptFolder'>,
+  { scriptFolder }: Pick<PreflightContext, 'scriptFolder'>,
   { 'seal-config': file }: VerifySnapshotScript,
   { seal }: SnapshotFile,
 ): Promise<void> {
@@ -100,7 +106,7 @@ async function assertSealConfig(
     });
   }
   const path = resolve(scriptFolder, file);
-  const { entries } = parseHcl(await readText(path, undefined, { exactly: true }), path);
+  const { entries } = parseHcl(await readTextFile(path, undefined, { exactly: true }), path);
   const others = entries.filter(({ keys: [key = ''] }) => !SEAL_SETTINGS.test(key));
   if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) return;
   throw new QuorateError('document-invalid', `${path} must contain a seal stanza, and only seal settings`, {
@@ -112,23 +118,23 @@ async function assertSealConfig(
   });
 }
 
-async function openAndRead(run: Run, script: VerifySnapshotScript): Promise<void> {
-  const { snapshot, roster } = await resumeChoice(run, script);
+async function openAndRead(run: CeremonyContext, script: VerifySnapshotScript): Promise<void> {
+  const { snapshot, roster } = await reloadChosenSnapshot(run, script);
   await assertSealConfig(run, script, snapshot);
   const { 'seal-config': file, 'seal-env': variables = [] } = script;
-  const held = new HeldShares();
+  const held = new InMemoryShares();
   const request = {
     snapshot,
     flavour: script.server ?? snapshot.flavour,
     seal: file === undefined ? undefined : { configFile: resolve(run.scriptFolder, file), variables },
-    set: snapshotShares(run, roster),
+    set: getSnapshotShareSet(run, roster),
     held,
   };
   try {
     const result = await withOpenSnapshot(run, request, (session) => {
       held.wipe();
       return run.people.progress('decrypting every entry', (update) =>
-        readEveryEntry(session, snapshot.path, run.signal, (done) => {
+        decryptEverySnapshotEntry(session, snapshot.path, run.signal, (done) => {
           if (done % 1000 === 0) update(`decrypting every entry: ${done} of ${snapshot.entries}`);
         }),
       );
@@ -139,9 +145,13 @@ async function openAndRead(run: Run, script: VerifySnapshotScript): Promise<void
   }
 }
 
-async function recordResult(run: Run, { digest, entries }: SnapshotFile, result: ReadBack): Promise<void> {
+async function recordResult(
+  run: CeremonyContext,
+  { digest, entries }: SnapshotFile,
+  result: SnapshotDecryptionResult,
+): Promise<void> {
   const { failures, ...counts } = result;
-  const unread = counts.failed + (isAccepted(run, SEALED_NAMESPACES) ? 0 : counts.sealed);
+  const unread = counts.failed + (isFindingAccepted(run, SEALED_NAMESPACES) ? 0 : counts.sealed);
   const ok = unread === 0 && counts.decrypted > 0;
   const sealed = counts.sealed === 0 ? '' : `; ${counts.sealed} in sealed namespaces were NOT read`;
   const finding = ok

@@ -1,53 +1,60 @@
-import { isQuorateError, isUnanswered, QuorateError } from '../../core/errors.ts';
-import { readBackFrom } from '../../vault/setup/read-back.ts';
-import type { Session } from '../../vault/peer.ts';
-import { applyWrites, flatten } from '../first-writes.ts';
-import type { Run } from '../kind.ts';
-import { holds } from './diff.ts';
-import { type Action, actionTitle, type Plan } from './schema.ts';
+import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
+import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { applyReviewedWrites, flattenMountConfig } from '../first-writes.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { hasExpectedFields } from './diff.ts';
+import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
 
 /**
  * Does what was reviewed, in its order, each read back where the server lets it be read. Actions that an earlier
  * session has finished are left out.
  * @throws QuorateError `server-error`, `denied`; `server-response` when what is there is not what the plan says.
  */
-export async function applyPlan(run: Run, session: Session, plan: Plan): Promise<void> {
+export async function applyPlan(run: CeremonyContext, session: PeerSession, plan: RootTokenPlan): Promise<void> {
   for (const [index, one] of plan.entries()) {
-    if (isDone(run, index)) continue;
-    await act(run, session, one, actionTitle(one, index));
+    if (isPlanActionDone(run, index)) continue;
+    await act(run, session, one, formatActionTitle(one, index));
     await run.record({ event: 'plan.done', action: index + 1 });
   }
 }
 
 /** Whether nothing of the plan is left to do. */
-export function isApplied(run: Pick<Run, 'events'>, plan: Plan): boolean {
-  return plan.every((_, index) => isDone(run, index));
+export function isPlanApplied(run: Pick<CeremonyContext, 'events'>, plan: RootTokenPlan): boolean {
+  return plan.every((_, index) => isPlanActionDone(run, index));
 }
 
 /** Whether an earlier session has finished the action at `index`. */
-export function isDone({ events }: Pick<Run, 'events'>, index: number): boolean {
+export function isPlanActionDone({ events }: Pick<CeremonyContext, 'events'>, index: number): boolean {
   return events.some((one) => one.event === 'plan.done' && one.action === index + 1);
 }
 
-async function act(run: Run, session: Session, one: Action, title: string): Promise<void> {
+async function act(run: CeremonyContext, session: PeerSession, one: PlanAction, title: string): Promise<void> {
   switch (one.action) {
     case 'write':
-      await applyWrites(run, session, [{ path: one.path, data: one.data }]);
+      await applyReviewedWrites(run, session, [{ path: one.path, data: one.data }]);
       return;
     case 'delete':
       await remove(run, session, one.path);
       return;
     case 'read':
-      await look(run, session, one, title);
+      await readAndCheck(run, session, one, title);
   }
 }
 
-async function look(run: Run, session: Session, one: Action & { action: 'read' }, title: string): Promise<void> {
+async function readAndCheck(
+  run: CeremonyContext,
+  session: PeerSession,
+  one: PlanAction & { action: 'read' },
+  title: string,
+): Promise<void> {
   const found = await session.read(one.path, { signal: run.signal });
   const fields =
-    typeof found === 'object' && found !== null ? flatten(found as Readonly<Record<string, unknown>>) : undefined;
+    typeof found === 'object' && found !== null
+      ? flattenMountConfig(found as Readonly<Record<string, unknown>>)
+      : undefined;
   const names = fields === undefined ? 'nothing' : Object.keys(fields).sort().join(', ').slice(0, 200);
-  const ok = one.expect === undefined || (fields !== undefined && holds(one.expect, fields));
+  const ok = one.expect === undefined || (fields !== undefined && hasExpectedFields(one.expect, fields));
   // The names only: values may be secrets.
   await run.record({ event: 'check', code: 'plan-read', ok, finding: `${title}: found ${names}`.slice(0, 390) });
   if (ok) return;
@@ -56,10 +63,10 @@ async function look(run: Run, session: Session, one: Action & { action: 'read' }
   });
 }
 
-async function remove(run: Run, session: Session, path: string): Promise<void> {
+async function remove(run: CeremonyContext, session: PeerSession, path: string): Promise<void> {
   let lost: QuorateError | undefined;
   const reply = await session.request('DELETE', path, undefined, { signal: run.signal }).catch((error: unknown) => {
-    if (!isUnanswered(error)) throw error;
+    if (!isNoResponseError(error)) throw error;
     lost = error as QuorateError;
     return undefined;
   });
@@ -73,7 +80,7 @@ async function remove(run: Run, session: Session, path: string): Promise<void> {
       throw error;
     });
   if (lost !== undefined && (await look()) !== null) throw lost;
-  await readBackFrom(path, look, (left) => left !== null, { signal: run.signal, what: 'deleted' });
+  await waitUntilChangeVisible(path, look, (left) => left !== null, { signal: run.signal, what: 'deleted' });
   await run.record({
     event: 'write',
     peer: session.peer.name,

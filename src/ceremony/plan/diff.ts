@@ -1,17 +1,17 @@
-import { diffLines, sameField } from '../../core/documents/difference.ts';
+import { diffLines, matchesServerField } from '../../core/documents/difference.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import type { Session } from '../../vault/peer.ts';
-import { flatten, readBack } from '../first-writes.ts';
-import { looksSecret } from '../../core/secret-shapes.ts';
-import { withReadableCertificates } from './certificates.ts';
-import { lacks } from './needs.ts';
-import { type Action, actionTitle, type Plan } from './schema.ts';
-import { type Finding, passed } from '../findings.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { flattenMountConfig, readWrittenPath } from '../first-writes.ts';
+import { mayContainSecret } from '../../core/secret-shapes.ts';
+import { summarisePemCertificates } from './certificates.ts';
+import { findMissingPrerequisite } from './needs.ts';
+import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
+import { type PreflightFinding, passedCheck } from '../findings.ts';
 
-const LONGEST = 200;
-const MOST_LINES = 80;
+const MAX_LINE_CHARS = 200;
+const MAX_DIFF_LINES = 80;
 
-type There =
+type PathState =
   | { readonly kind: 'there'; readonly fields: Readonly<Record<string, unknown>> }
   | { readonly kind: 'absent' | 'unreadable' };
 
@@ -20,45 +20,46 @@ type There =
  * shows them. It changes nothing. What the ceremony login may not read is said to be `not readable before`.
  * @param isDone of actions that are over: the server need not be as they wanted it.
  */
-export async function planFindings(
-  session: Session,
-  plan: Plan,
+export async function diffPlanAgainstServer(
+  session: PeerSession,
+  plan: RootTokenPlan,
   isDone: (index: number) => boolean = () => false,
-): Promise<readonly Finding[]> {
-  const findings: Finding[] = [];
+): Promise<readonly PreflightFinding[]> {
+  const findings: PreflightFinding[] = [];
   for (const [index, one] of plan.entries()) {
     if (isDone(index)) {
-      findings.push(passed('plan', printable(`${actionTitle(one, index)}: already applied`)));
+      findings.push(passedCheck('plan', printable(`${formatActionTitle(one, index)}: already applied`)));
       continue;
     }
-    const there = await lookAt(session, one);
+    const there = await readPathState(session, one);
     const written = plan.slice(0, index).some(({ action, path }) => action === 'write' && path === one.path);
-    const missing = (await lacks(session, plan, index)) ?? (written ? undefined : contradiction(one, there));
+    const missing =
+      (await findMissingPrerequisite(session, plan, index)) ?? (written ? undefined : contradiction(one, there));
     const ok = missing === undefined;
     const [said = '', ...lines] = describe(one, there);
     const head = missing ?? said;
-    const title = `${actionTitle(one, index)}: ${head}`;
+    const title = `${formatActionTitle(one, index)}: ${head}`;
     findings.push({
       code: 'plan',
       severity: ok ? 'ok' : 'error',
       message: printable(title),
       ...(ok ? {} : { fix: 'This action would fail after the shares were submitted. Correct the plan or the server.' }),
     });
-    for (const line of lines) findings.push(passed('plan', printable(`    ${line}`)));
+    for (const line of lines) findings.push(passedCheck('plan', printable(`    ${line}`)));
   }
   return findings;
 }
 
 /** Why an action must fail, by what is there now. */
-function contradiction(one: Action, there: There): string | undefined {
+function contradiction(one: PlanAction, there: PathState): string | undefined {
   if (one.action === 'read' && one.expect !== undefined) {
     if (there.kind === 'absent') return 'expected, but does not exist';
-    if (there.kind === 'there' && !holds(one.expect, there.fields)) return 'exists, but not as expected';
+    if (there.kind === 'there' && !hasExpectedFields(one.expect, there.fields)) return 'exists, but not as expected';
   }
   const enables = one.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(one.path);
   if (!enables || there.kind !== 'there') return undefined;
   const different = Object.entries(one.data).flatMap(([key, value]) =>
-    key in there.fields && !sameField(key, value, there.fields) ? [key] : [],
+    key in there.fields && !matchesServerField(key, value, there.fields) ? [key] : [],
   );
   return different.length === 0
     ? undefined
@@ -66,36 +67,39 @@ function contradiction(one: Action, there: There): string | undefined {
 }
 
 /** Whether what was expected is there; more may be. */
-export function holds(expected: Readonly<Record<string, unknown>>, fields: Readonly<Record<string, unknown>>): boolean {
-  return Object.entries(expected).every(([key, value]) => key in fields && sameField(key, value, fields));
+export function hasExpectedFields(
+  expected: Readonly<Record<string, unknown>>,
+  fields: Readonly<Record<string, unknown>>,
+): boolean {
+  return Object.entries(expected).every(([key, value]) => key in fields && matchesServerField(key, value, fields));
 }
 
-async function lookAt(session: Session, { path }: Action): Promise<There> {
+async function readPathState(session: PeerSession, { path }: PlanAction): Promise<PathState> {
   try {
-    const found = await readBack(session, path);
+    const found = await readWrittenPath(session, path);
     if (found === null || found === undefined) return { kind: 'absent' };
     if (typeof found !== 'object' || Array.isArray(found)) return { kind: 'unreadable' };
-    return { kind: 'there', fields: flatten(found as Readonly<Record<string, unknown>>) };
+    return { kind: 'there', fields: flattenMountConfig(found as Readonly<Record<string, unknown>>) };
   } catch (error) {
     if (isQuorateError(error, 'denied') || isQuorateError(error, 'server-error')) return { kind: 'unreadable' };
     throw error;
   }
 }
 
-function describe(one: Action, there: There): readonly string[] {
+function describe(one: PlanAction, there: PathState): readonly string[] {
   const state =
     there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
   if (one.action === 'delete') return [there.kind === 'there' ? 'exists, will be deleted' : state];
   if (one.action === 'read') {
     if (there.kind !== 'there') return [state];
     if (one.expect === undefined) return [`exists (${Object.keys(there.fields).sort().join(', ')})`];
-    return [holds(one.expect, there.fields) ? 'exists, as expected' : 'exists, but not as expected'];
+    return [hasExpectedFields(one.expect, there.fields) ? 'exists, as expected' : 'exists, but not as expected'];
   }
   if (there.kind !== 'there') {
     const all = Object.entries(one.data).flatMap(([key, value]) => asAdded(key, value));
     return [there.kind === 'absent' ? 'new' : state, ...capped(all)];
   }
-  const different = Object.entries(one.data).filter(([key, value]) => !sameField(key, value, there.fields));
+  const different = Object.entries(one.data).filter(([key, value]) => !matchesServerField(key, value, there.fields));
   if (different.length === 0) return ['no change'];
   const may = showsValues(one.path);
   return [
@@ -129,21 +133,21 @@ function showsValues(path: string): boolean {
 }
 
 function text(value: unknown): string {
-  return typeof value === 'string' ? withReadableCertificates(value) : JSON.stringify(value);
+  return typeof value === 'string' ? summarisePemCertificates(value) : JSON.stringify(value);
 }
 
 function capped(lines: readonly string[]): readonly string[] {
-  if (lines.length <= MOST_LINES) return lines;
-  return [...lines.slice(0, MOST_LINES), `... and ${lines.length - MOST_LINES} more lines`];
+  if (lines.length <= MAX_DIFF_LINES) return lines;
+  return [...lines.slice(0, MAX_DIFF_LINES), `... and ${lines.length - MAX_DIFF_LINES} more lines`];
 }
 
 /** One line that a record takes and that drives no terminal. */
 function printable(line: string): string {
   const clean = line.replaceAll(/[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]+/gu, ' ');
-  if (looksSecret(clean))
+  if (mayContainSecret(clean))
     return `${clean.slice(0, 6).trimEnd()} [a line that looks like a secret is not shown]`.replace(
       /^\s*(?=\[)/,
       '    ',
     );
-  return clean.length > LONGEST ? `${clean.slice(0, LONGEST - 1)}…` : clean;
+  return clean.length > MAX_LINE_CHARS ? `${clean.slice(0, MAX_LINE_CHARS - 1)}…` : clean;
 }

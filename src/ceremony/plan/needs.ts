@@ -1,8 +1,8 @@
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Reply, Session } from '../../vault/peer.ts';
-import { type Action, actionTitle, type Plan } from './schema.ts';
-import { FLAVOUR_NAMES } from '../../vault/flavour.ts';
-import { isUnrouted } from '../../vault/refusal.ts';
+import type { VaultResponse, PeerSession } from '../../vault/peer.ts';
+import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
+import { SERVER_PRODUCT_NAMES } from '../../vault/flavour.ts';
+import { isNoRouteResponse } from '../../vault/refusal.ts';
 
 /** Where an auth method or a secrets engine is enabled, read or tuned, and what is mounted there. */
 interface MountPath {
@@ -22,25 +22,29 @@ const METHOD = { read: 'get', write: 'post', delete: 'delete' } as const;
  * of a ceremony need not be able to read what the plan is about.
  * @returns undefined when nothing is missing, or nobody can tell.
  */
-export async function lacks(session: Session, plan: Plan, index: number): Promise<string | undefined> {
+export async function findMissingPrerequisite(
+  session: PeerSession,
+  plan: RootTokenPlan,
+  index: number,
+): Promise<string | undefined> {
   const one = plan[index];
   if (one === undefined) return undefined;
   const before = plan.slice(0, index);
-  const mount = mountOf(one.path);
+  const mount = parseMountPath(one.path);
   if (mount !== undefined) return lacksMount(session, before, one, mount);
   const above = mountAbove(before, one.path);
   if (above?.one.action === 'write') return undefined;
   if (above !== undefined) {
     return one.action === 'write'
-      ? `${actionTitle(above.one, above.index)} removes the mount that this action needs`
+      ? `${formatActionTitle(above.one, above.index)} removes the mount that this action needs`
       : undefined;
   }
   if (one.path.startsWith('sys/audit/') && one.action !== 'delete') return lacksAudit(session, one);
   if (one.path.startsWith('sys/namespaces/') && (await isFreeVault(session))) {
     return 'namespaces need OpenBao, or HashiCorp Vault Enterprise';
   }
-  const help = await helpOf(session, one.path);
-  if (isUnrouted(help)) {
+  const help = await fetchPathHelp(session, one.path);
+  if (isNoRouteResponse(help)) {
     // What is not there is deleted already.
     if (one.action === 'delete') return undefined;
     const [first = '', second = ''] = one.path.split('/');
@@ -48,38 +52,40 @@ export async function lacks(session: Session, plan: Plan, index: number): Promis
       ? `no auth method is enabled at auth/${second}/`
       : `no secrets engine is enabled at ${first}/`;
   }
-  if (help.status === 404) return `${await nameOf(session)} has no such path`;
+  if (help.status === 404) return `${await describeServer(session)} has no such path`;
   return refusesMethod(one, help);
 }
 
 async function lacksMount(
-  session: Session,
-  before: Plan,
-  one: Action,
+  session: PeerSession,
+  before: RootTokenPlan,
+  one: PlanAction,
   { kind, at, tunes }: MountPath,
 ): Promise<string | undefined> {
   const last = before.findLast(({ path }) => {
-    const other = mountOf(path);
+    const other = parseMountPath(path);
     return other?.at === at && !other.tunes;
   });
   const isThere =
-    last === undefined || last.action === 'read' ? !isUnrouted(await helpOf(session, at)) : last.action === 'write';
+    last === undefined || last.action === 'read'
+      ? !isNoRouteResponse(await fetchPathHelp(session, at))
+      : last.action === 'write';
   const what = kind === 'auth' ? 'auth method' : 'secrets engine';
   if (one.action === 'write' && !tunes) return isThere ? undefined : lacksType(session, kind, one.data['type']);
   return isThere || one.action === 'delete' ? undefined : `no ${what} is enabled at ${at}/`;
 }
 
 /** Whether the server has no plugin of that name, as far as this login may ask. */
-async function lacksType(session: Session, kind: MountPath['kind'], type: unknown): Promise<string | undefined> {
+async function lacksType(session: PeerSession, kind: MountPath['kind'], type: unknown): Promise<string | undefined> {
   // `kv-v2` is written for `kv` with an option.
   const name = typeof type === 'string' ? type.replace(/^kv-v[12]$/, 'kv') : '';
   if (!/^[\w-]+$/.test(name) || name === 'plugin') return undefined;
   // Namespaces have no catalogue of their own.
   const { status } = await session.inNamespace('').request(...apiCall('readPlugin', { type: kind, name }));
-  return status === 404 ? `${await nameOf(session)} has no plugin ${name}` : undefined;
+  return status === 404 ? `${await describeServer(session)} has no plugin ${name}` : undefined;
 }
 
-async function lacksAudit(session: Session, one: Action): Promise<string | undefined> {
+async function lacksAudit(session: PeerSession, one: PlanAction): Promise<string | undefined> {
   if (one.action !== 'write') return undefined;
   const { flavour } = await session.peer.sealStatus();
   return flavour === 'openbao'
@@ -87,7 +93,7 @@ async function lacksAudit(session: Session, one: Action): Promise<string | undef
     : undefined;
 }
 
-function refusesMethod(one: Action, { status, body }: Reply): string | undefined {
+function refusesMethod(one: PlanAction, { status, body }: VaultResponse): string | undefined {
   const paths = (body as { openapi?: { paths?: unknown } } | null)?.openapi?.paths;
   if (status !== 200 || typeof paths !== 'object' || paths === null) return undefined;
   const routes = Object.entries(paths) as [string, Readonly<Record<string, unknown>>][];
@@ -101,7 +107,7 @@ function refusesMethod(one: Action, { status, body }: Reply): string | undefined
   return !known || methods.has(METHOD[one.action]) ? undefined : `the path does not support ${one.action}`;
 }
 
-function mountOf(path: string): MountPath | undefined {
+function parseMountPath(path: string): MountPath | undefined {
   const [, type, rest = ''] = /^sys\/(auth|mounts)\/(.+)$/.exec(path) ?? [];
   if (type === undefined) return undefined;
   const name = rest.replace(/\/tune$/, '');
@@ -113,27 +119,30 @@ function mountOf(path: string): MountPath | undefined {
 }
 
 /** The action before it that enables or disables what it works below. */
-function mountAbove(before: Plan, path: string): { readonly one: Action; readonly index: number } | undefined {
+function mountAbove(
+  before: RootTokenPlan,
+  path: string,
+): { readonly one: PlanAction; readonly index: number } | undefined {
   const index = before.findLastIndex((one) => {
-    const mount = mountOf(one.path);
+    const mount = parseMountPath(one.path);
     return mount !== undefined && !mount.tunes && one.action !== 'read' && path.startsWith(`${mount.at}/`);
   });
   const one = before[index];
   return one === undefined ? undefined : { one, index };
 }
 
-function helpOf(session: Session, path: string): Promise<Reply> {
+function fetchPathHelp(session: PeerSession, path: string): Promise<VaultResponse> {
   return session.request('GET', path, undefined, { query: { help: '1' } });
 }
 
 /** Its help has all the same the paths that only the Enterprise edition serves (1.14.0 to 2.0.1). */
-async function isFreeVault({ peer }: Session): Promise<boolean> {
+async function isFreeVault({ peer }: PeerSession): Promise<boolean> {
   const { flavour, version } = await peer.sealStatus();
   if (flavour !== 'vault') return false;
   return version === '' ? (await peer.health()).enterprise === false : !/\+(?:ent|prem)/.test(version);
 }
 
-async function nameOf({ peer }: Session): Promise<string> {
+async function describeServer({ peer }: PeerSession): Promise<string> {
   const { flavour, version } = await peer.sealStatus();
-  return `${FLAVOUR_NAMES[flavour]} ${version}`.trimEnd();
+  return `${SERVER_PRODUCT_NAMES[flavour]} ${version}`.trimEnd();
 }

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
-import { write } from '../first-writes.ts';
+import { apiWriteSchema } from '../first-writes.ts';
 
-const { path, data } = write.entries;
+const { path, data } = apiWriteSchema.entries;
 
 /** One reviewed action with a root token. */
 const action = v.variant('action', [
@@ -16,13 +16,13 @@ const action = v.variant('action', [
 ]);
 
 /** What is done with a root token, in this order, and nothing else. */
-export const plan = v.pipe(v.array(action), v.minLength(1, 'the plan needs at least one action'));
+export const rootTokenPlanSchema = v.pipe(v.array(action), v.minLength(1, 'the plan needs at least one action'));
 
-export type Action = v.InferOutput<typeof action>;
-export type Plan = v.InferOutput<typeof plan>;
+export type PlanAction = v.InferOutput<typeof action>;
+export type RootTokenPlan = v.InferOutput<typeof rootTokenPlanSchema>;
 
 /** Faults that a schema cannot express. */
-export function planFaults(actions: Plan): string[] {
+export function validatePlan(actions: RootTokenPlan): string[] {
   const written = actions.flatMap((one) => (one.action === 'write' ? [one.path] : []));
   return [...new Set(written)]
     .filter((one) => written.indexOf(one) !== written.lastIndexOf(one))
@@ -30,6 +30,6 @@ export function planFaults(actions: Plan): string[] {
 }
 
 /** `2 write sys/policies/acl/app`, as it stands in the record and on screens. */
-export function actionTitle(one: Action, index: number): string {
+export function formatActionTitle(one: PlanAction, index: number): string {
   return `${index + 1} ${one.action} ${one.path}`;
 }

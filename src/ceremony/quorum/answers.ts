@@ -1,9 +1,9 @@
-import { defined } from '../../core/defined.ts';
-import type { Reply, Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { findSealFailure } from '../../vault/seal-failure.ts';
-import type { Answer, Made } from './operation.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import type { VaultResponse, PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import { findAutoUnsealError } from '../../vault/seal-failure.ts';
+import type { ShareResponse, QuorumOperationResult } from './operation.ts';
 
 /**
  * What servers answer to rotations and to generations of root tokens, told apart by text and status together: the status
@@ -25,7 +25,7 @@ export interface OperationStatus {
   readonly verificationNonce: string;
 }
 
-const GONE = [
+const NO_OPERATION_ERRORS = [
   'no rotation in progress',
   'no rotation configuration found',
   'no barrier rekey in progress',
@@ -34,7 +34,7 @@ const GONE = [
   'no rekey configuration found',
   'no root generation in progress',
 ];
-const WRONG_SET = [
+const WRONG_SHARES_ERRORS = [
   'message authentication failed',
   'duplicate part detected',
   'all parts must be the same length',
@@ -45,8 +45,8 @@ const WRONG_SET = [
   'root generation aborted',
 ];
 
-export function readStatus(reply: Reply): OperationStatus {
-  const it = payloadOf(reply);
+export function parseOperationStatus(reply: VaultResponse): OperationStatus {
+  const it = getResponseData(reply);
   return {
     started: it['started'] === true,
     nonce: text(it['nonce']),
@@ -64,22 +64,30 @@ export function readStatus(reply: Reply): OperationStatus {
  * @returns undefined where the server says that there is none.
  * @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares).
  */
-export async function lookAt(session: Session, path: string, timeout?: number): Promise<OperationStatus | undefined> {
-  const reply = await session.request('GET', path, undefined, defined({ timeout }));
-  if (reply.status === 400 && says(reply, GONE)) return undefined;
-  if (reply.status !== 200) throw refusal(session.peer.name, `GET ${path}`, reply);
-  const status = readStatus(reply);
+export async function fetchOperationStatus(
+  session: PeerSession,
+  path: string,
+  timeout?: number,
+): Promise<OperationStatus | undefined> {
+  const reply = await session.request('GET', path, undefined, omitUndefined({ timeout }));
+  if (reply.status === 400 && hasErrorText(reply, NO_OPERATION_ERRORS)) return undefined;
+  if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
+  const status = parseOperationStatus(reply);
   return status.started ? status : undefined;
 }
 
 /** The reply to the start of an operation. It holds no secret, as quorate always supplies the OTP. */
-export interface StartReply extends Reply {
-  /** The body, byte for byte, for `recordReplyHashes`. */
+export interface OperationStartResponse extends VaultResponse {
+  /** The body, byte for byte, for `recordResponseAuditHashes`. */
   readonly text: string;
 }
 
 /** @throws QuorateError as `Session.request`. */
-export async function requestStart(session: Session, path: string, body: unknown): Promise<StartReply> {
+export async function requestOperationStart(
+  session: PeerSession,
+  path: string,
+  body: unknown,
+): Promise<OperationStartResponse> {
   let text = '';
   const onRaw = (bytes: Uint8Array): void => {
     text = new TextDecoder().decode(bytes);
@@ -88,37 +96,38 @@ export async function requestStart(session: Session, path: string, body: unknown
 }
 
 /** Whether a start was refused because another operation is under way; HashiCorp Vault: `rekey already in progress`. */
-export function isTaken(reply: Reply): boolean {
-  return reply.status === 400 && says(reply, ['already in progress']);
+export function isAlreadyInProgress(reply: VaultResponse): boolean {
+  return reply.status === 400 && hasErrorText(reply, ['already in progress']);
 }
 
-/** @throws QuorateError `denied`: then nothing was counted. A `SealFailure`: then the operation has had no effect. */
-export function readAnswer(peer: string, reply: Reply): Answer {
+/** @throws QuorateError `denied`: then nothing was counted. A `AutoUnsealError`: then the operation has had no effect. */
+export function parseShareResponse(peer: string, reply: VaultResponse): ShareResponse {
   const { status } = reply;
   if (status === 200) {
-    const it = payloadOf(reply);
+    const it = getResponseData(reply);
     return it['complete'] === true
-      ? { kind: 'complete', made: madeOf(it) }
+      ? { kind: 'complete', made: parseOperationResult(it) }
       : { kind: 'counted', progress: whole(it['progress']) };
   }
-  if (status === 403) throw refusal(peer, 'the share submission', reply);
-  const sealFailure = findSealFailure(peer, reply);
+  if (status === 403) throw toResponseError(peer, 'the share submission', reply);
+  const sealFailure = findAutoUnsealError(peer, reply);
   if (sealFailure !== undefined) throw sealFailure;
   // Both servers mix 400 and 500 for what callers do wrong.
   if (status === 400 || status === 500) {
-    if (says(reply, ['already been provided'])) return { kind: 'again' };
-    if (says(reply, ['verification must be performed'])) return { kind: 'ended' };
-    if (says(reply, GONE) || says(reply, ['incorrect nonce supplied'])) return { kind: 'gone' };
-    if (says(reply, WRONG_SET)) return { kind: 'wrong set' };
+    if (hasErrorText(reply, ['already been provided'])) return { kind: 'again' };
+    if (hasErrorText(reply, ['verification must be performed'])) return { kind: 'ended' };
+    if (hasErrorText(reply, NO_OPERATION_ERRORS) || hasErrorText(reply, ['incorrect nonce supplied']))
+      return { kind: 'gone' };
+    if (hasErrorText(reply, WRONG_SHARES_ERRORS)) return { kind: 'wrong set' };
   }
   return {
     kind: 'unclear',
     code: status === 503 ? 'sealed' : 'server-error',
-    why: `status ${status}${said(reply)}`,
+    why: `status ${status}${formatServerErrors(reply)}`,
   };
 }
 
-function madeOf(it: Readonly<Record<string, unknown>>): Made {
+function parseOperationResult(it: Readonly<Record<string, unknown>>): QuorumOperationResult {
   const encoded = text(it['encoded_token']) || text(it['encoded_root_token']);
   if (encoded !== '') return { encoded };
   return {
@@ -130,11 +139,11 @@ function madeOf(it: Readonly<Record<string, unknown>>): Made {
   };
 }
 
-function said({ errors }: Reply): string {
+function formatServerErrors({ errors }: VaultResponse): string {
   return errors.length === 0 ? '' : `: ${errors.join('; ')}`;
 }
 
-function says(reply: Reply, parts: readonly string[]): boolean {
+function hasErrorText(reply: VaultResponse, parts: readonly string[]): boolean {
   return reply.errors.some((line) => parts.some((part) => line.toLowerCase().includes(part)));
 }
 

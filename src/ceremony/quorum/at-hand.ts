@@ -1,30 +1,30 @@
-import { askForShare, type Given } from '../asking.ts';
-import type { Run } from '../kind.ts';
-import { shareCount } from '../roster/schema.ts';
-import { asking, isSingle, type ShareSet } from './share-set.ts';
+import { promptForShare, type SubmittedShare } from '../asking.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { countShares } from '../roster/schema.ts';
+import { withShareSetPrompts, isSingleShareSet, type ShareSet } from './share-set.ts';
 
 /**
  * Asks people in the room for shares that no server gets: each is checked against the roster.
  * @param take is given each share, and wipes it.
  * @returns who gave one, by their x; fewer than needed when nobody else does.
  */
-export async function collectAtHand(
-  run: Run,
+export async function collectSharesLocally(
+  run: CeremonyContext,
   set: ShareSet,
   needed: number,
-  take: (given: Given) => void,
+  take: (given: SubmittedShare) => void,
 ): Promise<ReadonlyMap<string, string>> {
   const holders = new Map<string, string>();
   while (holders.size < needed) {
-    const given = await askForShare(
-      asking(run, set),
+    const given = await promptForShare(
+      withShareSetPrompts(run, set),
       {
         needed,
         given: holders.size,
-        ...(set.roster === undefined ? {} : { shares: shareCount(set.roster) }),
+        ...(set.roster === undefined ? {} : { shares: countShares(set.roster) }),
         present: [...holders.values()],
         peers: [],
-        single: isSingle(set, needed),
+        single: isSingleShareSet(set, needed),
         taken: new Set(holders.keys()),
       },
       // Never unlisted: it would prove nothing.

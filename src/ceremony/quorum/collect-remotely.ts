@@ -1,8 +1,15 @@
-import type { Run } from '../kind.ts';
+import type { CeremonyContext } from '../kind.ts';
 import type { RemoteCustodians } from '../remote/custodians.ts';
-import { gather, type Standing } from '../remote/gather.ts';
-import { mayCount, type ReceiptBody } from '../remote/receipt.ts';
-import { type Collected, type CollectOptions, outOf, refuseGone, refuseTooFew, wrongSet } from './collecting.ts';
+import { collectRemoteShares, type ShareCollectionStatus } from '../remote/gather.ts';
+import { mayCountTowardThreshold, type ReceiptBody } from '../remote/receipt.ts';
+import {
+  type ShareCollectionResult,
+  type ShareCollectionOptions,
+  formatShareProgress,
+  throwOperationGone,
+  throwTooFewShares,
+  createWrongSharesError,
+} from './collecting.ts';
 import type { QuorumOperation } from './operation.ts';
 import type { ShareSet } from './share-set.ts';
 
@@ -10,29 +17,29 @@ import type { ShareSet } from './share-set.ts';
  * As `collectShares`, for custodians who give their shares to the servers themselves. The server's state decides; a
  * receipt brings what the server told one custodian alone.
  */
-export async function collectRemotely(
-  run: Run,
+export async function collectSharesRemotely(
+  run: CeremonyContext,
   remote: RemoteCustodians,
   operation: QuorumOperation,
   set: ShareSet,
-  { task, awaits, last, refusalIsAnswer = false }: CollectOptions,
-): Promise<Collected> {
+  { task, awaits, last, refusalIsAnswer = false }: ShareCollectionOptions,
+): Promise<ShareCollectionResult> {
   const { peer, knowsShares, vanishes } = operation;
   for (;;) {
     await last?.prepare?.();
     const { state, nonce, required } = await operation.status(run.signal);
-    if (state === 'gone') refuseGone(operation);
+    if (state === 'gone') throwOperationGone(operation);
     await last?.sending();
-    const look = async (held: readonly ReceiptBody[]): Promise<Standing> => {
+    const look = async (held: readonly ReceiptBody[]): Promise<ShareCollectionStatus> => {
       const now = await operation.status(run.signal);
-      if (now.state === 'gone' && !vanishes) refuseGone(operation);
+      if (now.state === 'gone' && !vanishes) throwOperationGone(operation);
       const over = now.state !== 'collecting';
-      const given = held.filter(mayCount).length;
+      const given = held.filter(mayCountTowardThreshold).length;
       // Whether an unclear share was one of those that count nobody can tell: somebody else may have been the last.
       const wanting = over && awaits !== undefined && held.every((one) => one[awaits] === undefined);
       const more = wanting ? Math.min(given + 1, set.roster?.shares.length ?? 0) : 0;
       const counted = over ? Math.max(required, more) : now.progress;
-      const status = outOf(over ? required : counted, required);
+      const status = formatShareProgress(over ? required : counted, required);
       return {
         counted,
         needed: required,
@@ -43,8 +50,8 @@ export async function collectRemotely(
         peers: [{ name: peer, status: wanting ? `${status}, but no receipt contains the result yet` : status }],
       };
     };
-    const { kind, receipts } = await gather(run, remote, { task: task(nonce), set, look });
-    if (kind === 'nobody') refuseTooFew(set, 'more', 'no further receipt arrived');
+    const { kind, receipts } = await collectRemoteShares(run, remote, { task: task(nonce), set, look });
+    if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further receipt arrived');
     if (kind === 'over') {
       const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
       if (last?.decides === true && !yes) return { kind: 'open', why: 'no receipt confirms the last share' };
@@ -62,6 +69,6 @@ export async function collectRemotely(
     }
     await run.record({ event: 'share.refused', reason: 'shares-wrong', peer });
     if (refusalIsAnswer) return { kind: 'wrong set' };
-    run.people.say(`  ${wrongSet(peer).message}. Submit all shares again.`);
+    run.people.say(`  ${createWrongSharesError(peer).message}. Submit all shares again.`);
   }
 }

@@ -1,14 +1,26 @@
 import { QuorateError } from '../../core/errors.ts';
-import { askForShare } from '../asking.ts';
-import type { Run } from '../kind.ts';
-import { type Admission, type Refuted, refuted, refutedError } from '../roster/admit.ts';
-import { shareCount } from '../roster/schema.ts';
-import { collectRemotely } from './collect-remotely.ts';
-import { type Collected, type CollectOptions, outOf, refuseGone, refuseTooFew, wrongSet } from './collecting.ts';
-import { acceptedShares } from './started.ts';
-import { giveShare, recordUnclear } from './give.ts';
+import { promptForShare } from '../asking.ts';
+import type { CeremonyContext } from '../kind.ts';
+import {
+  type ShareIdentity,
+  type RejectedShareFingerprints,
+  findRejectedFingerprints,
+  createOutdatedRosterError,
+} from '../roster/admit.ts';
+import { countShares } from '../roster/schema.ts';
+import { collectSharesRemotely } from './collect-remotely.ts';
+import {
+  type ShareCollectionResult,
+  type ShareCollectionOptions,
+  formatShareProgress,
+  throwOperationGone,
+  throwTooFewShares,
+  createWrongSharesError,
+} from './collecting.ts';
+import { listAcceptedShares } from './started.ts';
+import { submitShare, recordUnknownOutcome } from './give.ts';
 import type { QuorumOperation, QuorumStatus } from './operation.ts';
-import { asking, isSingle, type ShareSet } from './share-set.ts';
+import { withShareSetPrompts, isSingleShareSet, type ShareSet } from './share-set.ts';
 
 /**
  * Collects shares until the operation has enough. Each is checked against the set's roster first and given once; what
@@ -17,18 +29,18 @@ import { asking, isSingle, type ShareSet } from './share-set.ts';
  * @throws QuorateError `leader-changed`, `ceremony-interrupted` when nobody gives another share.
  */
 export async function collectShares(
-  run: Run,
+  run: CeremonyContext,
   operation: QuorumOperation,
   set: ShareSet,
-  options: CollectOptions,
-): Promise<Collected> {
-  if (run.remote !== undefined) return collectRemotely(run, run.remote, operation, set, options);
+  options: ShareCollectionOptions,
+): Promise<ShareCollectionResult> {
+  if (run.remote !== undefined) return collectSharesRemotely(run, run.remote, operation, set, options);
   const { peer } = operation;
   const { roster } = set;
-  let dead: Refuted = new Set();
+  let dead: RejectedShareFingerprints = new Set();
   for (;;) {
     const before = await operation.status(run.signal);
-    if (before.state === 'gone') refuseGone(operation);
+    if (before.state === 'gone') throwOperationGone(operation);
     const counted = countedShares(run, operation, before);
     if (counted === undefined) {
       await operation.cancel(before.nonce);
@@ -39,20 +51,20 @@ export async function collectShares(
     const present = [...counted.keys()].map(holderOf);
     if (before.state === 'complete') return { kind: 'complete', made: {}, givers: present };
     const { progress, required } = before;
-    const given = await askForShare(
-      asking(run, set),
+    const given = await promptForShare(
+      withShareSetPrompts(run, set),
       {
         needed: required,
         given: progress,
-        ...(roster === undefined ? {} : { shares: shareCount(roster) }),
+        ...(roster === undefined ? {} : { shares: countShares(roster) }),
         present,
-        peers: [{ name: peer, status: outOf(progress, required) }],
-        single: isSingle(set, required),
+        peers: [{ name: peer, status: formatShareProgress(progress, required) }],
+        single: isSingleShareSet(set, required),
         taken: new Set(counted.keys()),
       },
       { unlistedShare: options.unlistedShare ?? false, dead, roster },
     );
-    if (given === null) refuseTooFew(set, `${required - progress} more`, 'none was entered');
+    if (given === null) throwTooFewShares(set, `${required - progress} more`, 'none was entered');
     try {
       const last = progress + 1 >= required ? options.last : undefined;
       await last?.prepare?.();
@@ -64,7 +76,7 @@ export async function collectShares(
         continue;
       }
       await last?.sending();
-      const outcome = await giveShare(run, operation, now, given, last?.decides);
+      const outcome = await submitShare(run, operation, now, given, last?.decides);
       const { holder } = given.admission;
       const isCounted = outcome.kind === 'counted' || outcome.kind === 'again';
       if (isCounted || outcome.kind === 'complete') {
@@ -78,19 +90,19 @@ export async function collectShares(
         if (last.refused !== undefined) await last.refused();
         else if (!isCounted) {
           const why = `server response: ${outcome.kind}`;
-          await recordUnclear(run, operation, { code: 'server-error', why });
+          await recordUnknownOutcome(run, operation, { code: 'server-error', why });
           return { kind: 'open', why };
         }
       }
-      if (outcome.kind === 'gone') refuseGone(operation);
+      if (outcome.kind === 'gone') throwOperationGone(operation);
       if (outcome.kind === 'unclear') {
         await run.people.refused(new QuorateError(outcome.code, `${peer} did not accept the share: ${outcome.why}`));
       }
       if (outcome.kind !== 'wrong set') continue;
       if (options.refusalIsAnswer === true) return outcome;
-      const listed = refuted(roster, [...counted.values(), given.admission], required);
+      const listed = findRejectedFingerprints(roster, [...counted.values(), given.admission], required);
       dead = new Set([...dead, ...listed]);
-      await run.people.refused(listed.size > 0 ? refutedError(peer) : wrongSet(peer));
+      await run.people.refused(listed.size > 0 ? createOutdatedRosterError(peer) : createWrongSharesError(peer));
     } finally {
       given.share.bytes.wipe();
     }
@@ -103,17 +115,17 @@ export async function collectShares(
  * @returns undefined where the two cannot be reconciled.
  */
 function countedShares(
-  { events }: Run,
+  { events }: CeremonyContext,
   { knowsShares, peer }: QuorumOperation,
   { nonce, progress }: QuorumStatus,
-): ReadonlyMap<string, Admission> | undefined {
+): ReadonlyMap<string, ShareIdentity> | undefined {
   if (progress === 0) return new Map();
   if (knowsShares) {
     // The nonce outlives a set that was wrong.
     const wrong = events.findLastIndex((one) => one.event === 'share.refused' && one.reason === 'shares-wrong');
-    return acceptedShares(events.slice(wrong + 1), nonce, peer);
+    return listAcceptedShares(events.slice(wrong + 1), nonce, peer);
   }
-  const accepted = acceptedShares(events, nonce, peer);
+  const accepted = listAcceptedShares(events, nonce, peer);
   if (accepted.size === progress) return accepted;
   const offered = events.flatMap((one) => (one.event === 'share.offered' && one.nonce === nonce ? [one.x] : []));
   const all = new Map(offered.map((x) => [x, accepted.get(x) ?? { generation: 0 }]));

@@ -1,6 +1,6 @@
-import type { Given } from '../asking.ts';
-import type { Run } from '../kind.ts';
-import type { Answer, QuorumOperation, QuorumStatus } from './operation.ts';
+import type { SubmittedShare } from '../asking.ts';
+import type { CeremonyContext } from '../kind.ts';
+import type { ShareResponse, QuorumOperation, QuorumStatus } from './operation.ts';
 
 /**
  * Gives one share, finds out what became of it, and records that. After a lost reply the operation's progress tells, and
@@ -9,14 +9,14 @@ import type { Answer, QuorumOperation, QuorumStatus } from './operation.ts';
  * @returns `unclear` for a share that was not counted, unless it decides.
  * @throws QuorateError as the operation does.
  */
-export async function giveShare(
-  run: Run,
+export async function submitShare(
+  run: CeremonyContext,
   operation: QuorumOperation,
   before: QuorumStatus,
-  given: Given,
+  given: SubmittedShare,
   decides = false,
-): Promise<Answer> {
-  const answer = await settledAnswer(run, operation, before, given, decides);
+): Promise<ShareResponse> {
+  const answer = await submitAndResolve(run, operation, before, given, decides);
   const { peer } = operation;
   if (answer.kind === 'wrong set') {
     await run.record({ event: 'share.refused', reason: 'shares-wrong', peer });
@@ -28,18 +28,18 @@ export async function giveShare(
   return answer;
 }
 
-async function settledAnswer(
-  run: Run,
+async function submitAndResolve(
+  run: CeremonyContext,
   operation: QuorumOperation,
   { nonce, progress, required }: QuorumStatus,
-  { share }: Given,
+  { share }: SubmittedShare,
   decides: boolean,
-): Promise<Answer> {
+): Promise<ShareResponse> {
   for (let again = false; ; again = true) {
     if (!operation.knowsShares) await run.record({ event: 'share.offered', x: share.x, nonce });
     const answer = await operation.give(share, nonce);
     if (answer.kind !== 'unclear') return answer;
-    await recordUnclear(run, operation, answer);
+    await recordUnknownOutcome(run, operation, answer);
     if (decides) return answer;
     const after = await operation.status();
     if (after.state === 'complete') return { kind: 'complete', made: {} };
@@ -56,23 +56,23 @@ async function settledAnswer(
 }
 
 /** Records a call whose effect its reply does not tell. */
-export async function recordUnclear(
-  run: Run,
+export async function recordUnknownOutcome(
+  run: CeremonyContext,
   { peer, request }: QuorumOperation,
-  { code, why }: Pick<Extract<Answer, { kind: 'unclear' }>, 'code' | 'why'>,
+  { code, why }: Pick<Extract<ShareResponse, { kind: 'unclear' }>, 'code' | 'why'>,
 ): Promise<void> {
   const actual = { answer: code, said: why.slice(0, 390) };
   await run.record({ event: 'request', peer, request, expected: { status: 200 }, actual });
 }
 
 async function recordAccepted(
-  run: Run,
+  run: CeremonyContext,
   { peer, request }: QuorumOperation,
   before: QuorumStatus,
-  { share: { x }, admission: { holder, fingerprint, generation } }: Given,
-  answer: Answer,
+  { share: { x }, admission: { holder, fingerprint, generation } }: SubmittedShare,
+  answer: ShareResponse,
 ): Promise<void> {
-  const actual = factsOf(before, answer);
+  const actual = describeAcceptedShare(before, answer);
   if (actual === undefined) return;
   const progress = before.progress + 1;
   const nonce = (answer.kind === 'counted' ? answer.nonce : undefined) ?? before.nonce;
@@ -91,7 +91,10 @@ async function recordAccepted(
 }
 
 /** What a server said that has the share; undefined for any other answer. */
-function factsOf({ progress }: QuorumStatus, answer: Answer): Record<string, number | boolean> | undefined {
+function describeAcceptedShare(
+  { progress }: QuorumStatus,
+  answer: ShareResponse,
+): Record<string, number | boolean> | undefined {
   if (answer.kind === 'counted') return { progress: answer.progress };
   if (answer.kind === 'again') return { progress };
   if (answer.kind === 'complete') return { complete: true };

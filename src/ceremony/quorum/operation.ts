@@ -23,7 +23,7 @@ export interface QuorumOperation {
    * Gives one share, once. It is never cut short by a signal, because it could have been counted.
    * @throws QuorateError `denied`: then nothing was counted.
    */
-  give(share: Share, nonce: string): Promise<Answer>;
+  give(share: Share, nonce: string): Promise<ShareResponse>;
   /** Drops the shares given so far, and with them the operation where it is nothing but these. */
   cancel(nonce: string): Promise<void>;
 }
@@ -40,7 +40,7 @@ export interface QuorumStatus {
 }
 
 /** What a server says to a share. */
-export type Answer =
+export type ShareResponse =
   | {
       readonly kind: 'counted';
       readonly progress: number;
@@ -50,7 +50,7 @@ export type Answer =
   /** It had that share already. */
   | { readonly kind: 'again' }
   /** A plain yes to the last share, with what nobody else is told. */
-  | { readonly kind: 'complete'; readonly made: Made }
+  | { readonly kind: 'complete'; readonly made: QuorumOperationResult }
   /**
    * It has all its shares, and joins the other peers first. Without a plain answer a wrong set looks the same; `why` is
    * what the server said instead.
@@ -66,14 +66,14 @@ export type Answer =
   | { readonly kind: 'unclear'; readonly code: ErrorCode; readonly why: string };
 
 /** What came of an operation, in the reply to its last share. */
-export interface Made {
-  readonly issued?: Issued | undefined;
+export interface QuorumOperationResult {
+  readonly issued?: IssuedShares | undefined;
   /** A root token, worth nothing without its one-time pad. */
   readonly encoded?: string | undefined;
 }
 
 /** New shares: OpenPGP messages in base64, one for each key in the order of the request. */
-interface Issued {
+interface IssuedShares {
   readonly shares: readonly string[];
   /** Lower-case hexadecimal, in the same order; empty where no keys were given. */
   readonly fingerprints: readonly string[];

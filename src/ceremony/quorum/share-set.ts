@@ -1,7 +1,7 @@
-import { defined } from '../../core/defined.ts';
-import { type Run, runWith } from '../kind.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { type CeremonyContext, overrideCeremonyContext } from '../kind.ts';
 import type { Roster } from '../roster/schema.ts';
-import { shareCount } from '../roster/schema.ts';
+import { countShares } from '../roster/schema.ts';
 
 /** The shares of one generation, as people are asked for them. */
 export interface ShareSet {
@@ -14,18 +14,18 @@ export interface ShareSet {
 }
 
 /** The shares that open the cluster before a ceremony. */
-export function presentShares(run: Pick<Run, 'roster'>, name: string): ShareSet {
+export function getCurrentShareSet(run: Pick<CeremonyContext, 'roster'>, name: string): ShareSet {
   return run.roster === undefined ? { name } : { name, roster: run.roster };
 }
 
-export function isSingle({ roster }: ShareSet, required: number): boolean {
-  return roster === undefined ? required === 1 : shareCount(roster) === 1;
+export function isSingleShareSet({ roster }: ShareSet, required: number): boolean {
+  return roster === undefined ? required === 1 : countShares(roster) === 1;
 }
 
 /** A run whose people are asked for the shares of this set. */
-export function asking(run: Run, { name, isNew, roster }: ShareSet): Run {
+export function withShareSetPrompts(run: CeremonyContext, { name, isNew, roster }: ShareSet): CeremonyContext {
   const holders = roster?.shares.map(({ holder }) => holder);
-  const nextShare: Run['people']['nextShare'] = (request) =>
-    run.people.nextShare({ ...request, wanted: name, ...defined({ isNew, holders }) });
-  return runWith(run, { people: { nextShare } });
+  const nextShare: CeremonyContext['people']['nextShare'] = (request) =>
+    run.people.nextShare({ ...request, wanted: name, ...omitUndefined({ isNew, holders }) });
+  return overrideCeremonyContext(run, { people: { nextShare } });
 }

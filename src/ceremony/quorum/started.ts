@@ -1,17 +1,21 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
+import type { CeremonyContext } from '../kind.ts';
 import type { RecordLine } from '../record/events.ts';
-import type { Admission } from '../roster/admit.ts';
+import type { ShareIdentity } from '../roster/admit.ts';
 
 /** What an operation was started for; a drill is a rotation that is cancelled. */
-export type OperationUse = 'rotation' | 'drill' | 'root-token';
+export type KeyOperationPurpose = 'rotation' | 'drill' | 'root-token';
 
 /**
- * Starts an operation, with lines around it by which `isOwn` tells whose one is whose start had no answer.
+ * Starts an operation, with lines around it by which `wasStartedByCeremony` tells whose one is whose start had no answer.
  * @param start throws QuorateError `ceremony-locked` where another one was under way, and nothing was started.
  */
-export async function recordStart<T>(run: Pick<Run, 'record'>, use: OperationUse, start: () => Promise<T>): Promise<T> {
+export async function recordOperationStart<T>(
+  run: Pick<CeremonyContext, 'record'>,
+  use: KeyOperationPurpose,
+  start: () => Promise<T>,
+): Promise<T> {
   await run.record({ event: 'operation.starting', operation: use });
   try {
     return await start();
@@ -22,7 +26,7 @@ export async function recordStart<T>(run: Pick<Run, 'record'>, use: OperationUse
 }
 
 /** The nonce of an operation that this ceremony has started; answers to shares may name somebody else's. */
-export function startedNonce(event: RecordLine, use: OperationUse): string | undefined {
+export function getStartedNonce(event: RecordLine, use: KeyOperationPurpose): string | undefined {
   if (event.event !== 'request') return undefined;
   const { for: what, nonce, started } = event.actual;
   const isStart = use === 'root-token' ? event.request.endsWith('/attempt') && started === true : what === use;
@@ -30,27 +34,32 @@ export function startedNonce(event: RecordLine, use: OperationUse): string | und
 }
 
 /** Whether an operation with this nonce was started by this ceremony, as far as its record can tell. */
-export function isOwn(events: readonly RecordLine[], nonce: string, progress: number): boolean {
+export function wasStartedByCeremony(events: readonly RecordLine[], nonce: string, progress: number): boolean {
   return (['rotation', 'drill', 'root-token'] as const).some((use) => {
-    if (events.some((event) => startedNonce(event, use) === nonce)) return true;
+    if (events.some((event) => getStartedNonce(event, use) === nonce)) return true;
     // Stopped between the start and its line: nobody has given a share to it yet.
     const begun = events.findLastIndex((event) => event.event === 'operation.starting' && event.operation === use);
     const known = events.findLastIndex(
       (event) =>
-        startedNonce(event, use) !== undefined || (event.event === 'operation.not-started' && event.operation === use),
+        getStartedNonce(event, use) !== undefined ||
+        (event.event === 'operation.not-started' && event.operation === use),
     );
     return begun > known && progress === 0;
   });
 }
 
 /** The shares that were accepted under this nonce, by their x-coordinates, from the record. */
-export function acceptedShares(events: readonly RecordLine[], nonce: string, peer: string): Map<string, Admission> {
+export function listAcceptedShares(
+  events: readonly RecordLine[],
+  nonce: string,
+  peer: string,
+): Map<string, ShareIdentity> {
   return new Map(
     events.flatMap((one) => {
       if (one.event !== 'share.accepted' || one.nonce !== nonce || one.peer !== peer) return [];
       const { who: holder, fingerprint, generation = 0 } = one;
       const known = fingerprint === undefined ? {} : { fingerprint: fingerprint.slice('sha256:'.length) };
-      return [[one.x, { generation, ...known, ...defined({ holder }) }]];
+      return [[one.x, { generation, ...known, ...omitUndefined({ holder }) }]];
     }),
   );
 }

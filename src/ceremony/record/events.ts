@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { looksSecret, placeLooksSecret } from '../../core/secret-shapes.ts';
+import { mayContainSecret, pathContainsSecret } from '../../core/secret-shapes.ts';
 import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hashes.ts';
 
 /**
@@ -8,7 +8,7 @@ import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hashes.ts';
  * a PIN or an OTP has no place. Text that people typed goes through `spoken`, which refuses what looks like one.
  */
 
-const innocent = v.check((text: string) => !looksSecret(text), 'must not contain a share or a token');
+const containsNoSecret = v.check((text: string) => !mayContainSecret(text), 'must not contain a share or a token');
 const oneLine = v.regex(/^[^\p{Cc}\p{Cs}\u2028\u2029]*$/u, 'must not contain control characters');
 
 /** An address, a path of the API, a file's path: innocent unless a whole share or token is in it. */
@@ -17,14 +17,14 @@ const place = v.pipe(
   v.minLength(1),
   v.maxLength(4096),
   oneLine,
-  v.check((text) => !placeLooksSecret(text), 'must not contain a share or a token'),
+  v.check((text) => !pathContainsSecret(text), 'must not contain a share or a token'),
 );
 /** Whether a record takes this as an address or a path. */
-export const takesPlace = (text: string): boolean => v.is(place, text);
+export const isRecordableLocation = (text: string): boolean => v.is(place, text);
 /** A name, an identifier. */
-const line = v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, innocent);
+const line = v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, containsNoSecret);
 /** Words of people or servers: one line, bounded, nothing that could be a share or a token in it. */
-const spoken = v.pipe(v.string(), v.maxLength(400), oneLine, innocent);
+const freeText = v.pipe(v.string(), v.maxLength(400), oneLine, containsNoSecret);
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
 const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/));
 /** As audit devices write it (`sys/audit-hash`). */
@@ -46,8 +46,8 @@ const pgp = v.pipe(
 );
 /** The fingerprint of an SSH key, as `ssh-keygen -l` prints it. */
 const ssh = v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/));
-const value = v.union([spoken, digest, v.pipe(v.number(), v.finite()), v.boolean(), v.null()]);
-const facts = v.record(v.pipe(v.string(), v.regex(/^[a-z][a-z0-9 _-]{0,60}$/i), innocent), value);
+const value = v.union([freeText, digest, v.pipe(v.number(), v.finite()), v.boolean(), v.null()]);
+const facts = v.record(v.pipe(v.string(), v.regex(/^[a-z][a-z0-9 _-]{0,60}$/i), containsNoSecret), value);
 const step = v.optional(line);
 const operation = v.picklist(['rotation', 'drill', 'root-token']);
 /** The quorate that wrote the record; its build is `source` when it ran from its source. */
@@ -65,14 +65,14 @@ const EVENTS = {
     script: digest,
     scriptFile: v.optional(place),
     quorate: program,
-    place: v.optional(spoken),
+    place: v.optional(freeText),
   }),
   'ceremony.resumed': v.strictObject({ from: digest, quorate: program }),
   'participant': v.strictObject({
     step,
     role: v.picklist(['administrator', 'custodian', 'witness', 'scribe', 'auditor']),
     name: line,
-    affiliation: v.optional(spoken),
+    affiliation: v.optional(freeText),
     pgp: v.optional(pgp),
     ssh: v.optional(ssh),
   }),
@@ -80,9 +80,9 @@ const EVENTS = {
     step,
     code: line,
     ok: v.boolean(),
-    finding: spoken,
-    mend: v.optional(spoken),
-    accepted: v.optional(spoken),
+    finding: freeText,
+    mend: v.optional(freeText),
+    accepted: v.optional(freeText),
     facts: v.optional(facts),
   }),
   'peer': v.strictObject({
@@ -100,13 +100,13 @@ const EVENTS = {
     threshold: v.optional(whole),
   }),
   'step.started': v.strictObject({ step: line, id: line, title: line, who: line }),
-  'step.skipped': v.strictObject({ step: line, id: line, title: line, reason: spoken }),
+  'step.skipped': v.strictObject({ step: line, id: line, title: line, reason: freeText }),
   'step.done': v.strictObject({ step: line, id: line }),
   'request': v.strictObject({ step, peer: line, request: place, expected: facts, actual: facts }),
   'people': v.strictObject({
     step,
-    say: spoken,
-    fields: v.record(line, spoken),
+    say: freeText,
+    fields: v.record(line, freeText),
     purpose: v.optional(v.literal('snapshot')),
   }),
   'share.issued': v.strictObject({
@@ -124,7 +124,7 @@ const EVENTS = {
     salt,
     fingerprint: digest,
     generation: whole,
-    how: spoken,
+    how: freeText,
   }),
   'share.accepted': v.strictObject({
     step,
@@ -140,24 +140,24 @@ const EVENTS = {
   }),
   'share.refused': v.strictObject({ step, who: v.optional(line), reason: line, peer: v.optional(line) }),
   /** What a custodian who was not in the room handed over: signed by their key, and kept as a file. */
-  'receipt': v.strictObject({ step, who: line, ssh, file: line, digest, answer: spoken }),
+  'receipt': v.strictObject({ step, who: line, ssh, file: line, digest, answer: freeText }),
   'roster': v.strictObject({ step, generation: whole, file: line, digest }),
   'write': v.strictObject({ step, peer: line, request: place, fields: v.array(line), status: whole }),
   'login': v.strictObject({ step, method: line, mount: line, policies: v.array(line), root: v.boolean() }),
   'capability.proved': v.strictObject({
     step,
-    what: spoken,
+    what: freeText,
     request: place,
     started: v.boolean(),
     cancelled: v.boolean(),
     nonce: v.optional(line),
   }),
-  'token.revoked': v.strictObject({ step, accessor: line, proof: spoken }),
-  'destroyed': v.strictObject({ step, what: spoken, how: spoken }),
+  'token.revoked': v.strictObject({ step, accessor: line, proof: freeText }),
+  'destroyed': v.strictObject({ step, what: freeText, how: freeText }),
   'snapshot': v.strictObject({ step, file: place, digest, size: whole }),
-  'exception': v.strictObject({ step, expected: spoken, happened: spoken, decision: spoken, by: line }),
+  'exception': v.strictObject({ step, expected: freeText, happened: freeText, decision: freeText, by: line }),
   /** `asking`: somebody left at a question. */
-  'error': v.strictObject({ step, code: line, message: spoken, asking: v.optional(v.boolean()) }),
+  'error': v.strictObject({ step, code: line, message: freeText, asking: v.optional(v.boolean()) }),
   /** By these a resumed ceremony knows how far it got. Notes are for people alone. */
   'lock': v.strictObject({ step, state: v.picklist(['taken', 'uncertain', 'released', 'lost']) }),
   /** Before the request, so that an operation whose reply was lost is known as this ceremony's. */
@@ -198,23 +198,23 @@ const EVENTS = {
   }),
   /** An action of the plan, counted from 1. */
   'plan.done': v.strictObject({ step, action: whole }),
-  'tickets.bound': v.strictObject({ step, meaning: v.optional(spoken) }),
-  'note': v.strictObject({ step, text: spoken }),
+  'tickets.bound': v.strictObject({ step, meaning: v.optional(freeText) }),
+  'note': v.strictObject({ step, text: freeText }),
   'ceremony.closed': v.strictObject({
     result: v.literal('complete'),
     outputs: v.record(line, digest),
-    next: v.optional(spoken),
+    next: v.optional(freeText),
   }),
 } as const;
 
-export type EventName = keyof typeof EVENTS;
+export type RecordEventName = keyof typeof EVENTS;
 
 /** What a caller gives to `append` for one event: its name and its own fields. */
 export type RecordEvent = {
-  [N in EventName]: { readonly event: N } & v.InferInput<(typeof EVENTS)[N]>;
-}[EventName];
+  [N in RecordEventName]: { readonly event: N } & v.InferInput<(typeof EVENTS)[N]>;
+}[RecordEventName];
 
-export type EventOf<N extends EventName> = Extract<RecordEvent, { readonly event: N }>;
+export type NamedRecordEvent<N extends RecordEventName> = Extract<RecordEvent, { readonly event: N }>;
 
 const ENVELOPE = {
   seq: whole,
@@ -233,10 +233,10 @@ export type RecordLine = RecordEvent & {
   readonly mode?: 'REHEARSAL';
 };
 
-export type LineOf<N extends EventName> = Extract<RecordLine, { readonly event: N }>;
+export type NamedRecordLine<N extends RecordEventName> = Extract<RecordLine, { readonly event: N }>;
 
 /** The lines of some events, in their order. */
-export function linesOf<L extends RecordEvent, N extends EventName>(
+export function filterRecordLines<L extends RecordEvent, N extends RecordEventName>(
   lines: readonly L[],
   ...names: readonly N[]
 ): readonly Extract<L, { readonly event: N }>[] {
@@ -246,7 +246,7 @@ export function linesOf<L extends RecordEvent, N extends EventName>(
 }
 
 /** The line that a record begins with. @throws QuorateError `record-invalid` when these lines begin otherwise. */
-export function openingOf([first]: readonly RecordLine[]): LineOf<'ceremony.opened'> {
+export function getOpeningEvent([first]: readonly RecordLine[]): NamedRecordLine<'ceremony.opened'> {
   if (first?.event === 'ceremony.opened') return first;
   throw new QuorateError('record-invalid', 'the record does not begin with a ceremony.opened event', {
     hint: 'Run quorate ceremony verify for details.',
@@ -254,18 +254,18 @@ export function openingOf([first]: readonly RecordLine[]): LineOf<'ceremony.open
 }
 
 /** The checks with this code, in their order. */
-export function checksOf(lines: readonly RecordLine[], code: string): readonly LineOf<'check'>[] {
-  return linesOf(lines, 'check').filter((line) => line.code === code);
+export function findRecordedChecks(lines: readonly RecordLine[], code: string): readonly NamedRecordLine<'check'>[] {
+  return filterRecordLines(lines, 'check').filter((line) => line.code === code);
 }
 
 const compiled = new Map<string, v.GenericSchema<RecordLine>>();
 
 /** The valibot schema of one whole line (envelope and event), by event name; made once for each name. */
-export function lineSchema(name: string): v.GenericSchema<RecordLine> | undefined {
+export function getRecordLineSchema(name: string): v.GenericSchema<RecordLine> | undefined {
   if (!Object.hasOwn(EVENTS, name)) return undefined;
   const known = compiled.get(name);
   if (known !== undefined) return known;
-  const schema = v.strictObject({ ...ENVELOPE, event: v.literal(name), ...EVENTS[name as EventName].entries });
+  const schema = v.strictObject({ ...ENVELOPE, event: v.literal(name), ...EVENTS[name as RecordEventName].entries });
   // The entries are those of the event that `name` names, which the compiler cannot follow.
   const typed = schema as unknown as v.GenericSchema<RecordLine>;
   compiled.set(name, typed);

@@ -1,4 +1,4 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import type { Finding } from '../../core/finding.ts';
 
 /** The result of one check of a record. An `unchecked` finding fails the verification, as an error does. */
@@ -19,12 +19,12 @@ const SUBJECTS = {
   'audit-log': 'audit log',
 } as const;
 
-export const finding = (
+export const createVerifyFinding = (
   code: VerifyFinding['code'],
   severity: VerifyFinding['severity'],
   message: string,
   line?: number,
-): VerifyFinding => ({ code, subject: SUBJECTS[code], severity, message, ...defined({ line }) });
+): VerifyFinding => ({ code, subject: SUBJECTS[code], severity, message, ...omitUndefined({ line }) });
 
 /** A finding in the JSON output of `ceremony verify`. */
 export interface VerifyFindingJson {
@@ -35,5 +35,10 @@ export interface VerifyFindingJson {
 }
 
 export function toVerifyFindingJson({ subject, severity, message, line }: VerifyFinding): VerifyFindingJson {
-  return { about: subject, outcome: severity === 'error' ? 'fail' : severity, text: message, ...defined({ line }) };
+  return {
+    about: subject,
+    outcome: severity === 'error' ? 'fail' : severity,
+    text: message,
+    ...omitUndefined({ line }),
+  };
 }

@@ -1,12 +1,12 @@
 import * as v from 'valibot';
 import { createHash } from 'node:crypto';
 import serialise from 'canonicalize';
-import { type RecordLine, lineSchema } from './events.ts';
-import { looksSecret } from '../../core/secret-shapes.ts';
+import { type RecordLine, getRecordLineSchema } from './events.ts';
+import { mayContainSecret } from '../../core/secret-shapes.ts';
 import { isRecord } from '../../vault/fields.ts';
 
 /** What `prev` says in the first line. */
-export const NO_LINE = 'none';
+export const NO_PREVIOUS_HASH = 'none';
 
 /** `sha256:` and the hexadecimal SHA-256 of `bytes`. */
 export function sha256(bytes: Uint8Array | string): string {
@@ -18,9 +18,9 @@ type CheckedLine =
   | { readonly ok: false; readonly faults: readonly string[] };
 
 /** Checks a line against the closed schema of its event. Faults name fields and never quote a value. */
-export function checkLine(value: unknown): CheckedLine {
+export function validateRecordLine(value: unknown): CheckedLine {
   const name: unknown = isRecord(value) ? value['event'] : undefined;
-  const schema = typeof name === 'string' ? lineSchema(name) : undefined;
+  const schema = typeof name === 'string' ? getRecordLineSchema(name) : undefined;
   if (schema === undefined) return { ok: false, faults: ['event: unknown event type'] };
   const result = v.safeParse(schema, value);
   return result.success ? { ok: true, line: result.output } : { ok: false, faults: result.issues.map(describe) };
@@ -42,7 +42,7 @@ function describe(issue: v.BaseIssue<unknown>): string {
 function place(issue: v.BaseIssue<unknown>): string {
   const path = (issue.path ?? []).map(({ key }) => {
     const name = String(key);
-    return /^[a-z0-9][a-z0-9 _.-]{0,40}$/i.test(name) && !looksSecret(name) ? name : '(a field)';
+    return /^[a-z0-9][a-z0-9 _.-]{0,40}$/i.test(name) && !mayContainSecret(name) ? name : '(a field)';
   });
   return path.length === 0 ? 'the line' : path.join('.');
 }

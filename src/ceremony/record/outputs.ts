@@ -1,23 +1,37 @@
 import { join } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
-import { ifThere, readBounded, readText, replaceFile, writeExclusive } from '../../core/files/files.ts';
-import { openingOf, type RecordLine } from './events.ts';
-import { CHECK_FILE, RECORD_FILE, REPORT_FILE, SUMS_FILE, hashFile, isSafeName, listFolder } from './folder.ts';
-import { issuedSets } from './issued-sets.ts';
-import { participants, signerName } from './participants.ts';
-import { readSoundRecord } from './read.ts';
-import { renderReport } from './report.ts';
+import {
+  ignoreMissingFile,
+  readFileWithLimit,
+  readTextFile,
+  replaceFile,
+  writeExclusive,
+} from '../../core/files/files.ts';
+import { getOpeningEvent, type RecordLine } from './events.ts';
+import {
+  VERIFY_INSTRUCTIONS_FILE,
+  RECORD_FILE,
+  REPORT_FILE,
+  CHECKSUMS_FILE,
+  hashRecordFile,
+  isSafeRelativePath,
+  listRecordFiles,
+} from './folder.ts';
+import { listIssuedShareSets } from './issued-sets.ts';
+import { listParticipants, toSignerName } from './participants.ts';
+import { readValidRecord } from './read.ts';
+import { renderCeremonyReport } from './report.ts';
 
 const CHECK_TITLE = 'HOW TO CHECK THIS FOLDER WITHOUT QUORATE';
-const TEXT_LIMIT = 64 << 20;
+const MAX_OUTPUT_BYTES = 64 << 20;
 
 /**
  * The digests of a ceremony's outputs for the `ceremony.closed` event: what the signatures bind.
  * @throws QuorateError `file-missing`, `file-invalid`.
  */
-export async function hashOutputs(folder: string, names: readonly string[]): Promise<Record<string, string>> {
+export async function hashCeremonyOutputs(folder: string, names: readonly string[]): Promise<Record<string, string>> {
   const outputs: Record<string, string> = {};
-  for (const name of names) outputs[name] = await hashFile(folder, name);
+  for (const name of names) outputs[name] = await hashRecordFile(folder, name);
   return outputs;
 }
 
@@ -26,19 +40,23 @@ export async function hashOutputs(folder: string, names: readonly string[]): Pro
  * them, completes what is there.
  * @throws QuorateError `record-invalid`, `file-exists` (one of them is there with other content), `file-invalid`.
  */
-export async function finishFolder(folder: string): Promise<void> {
-  const { lines } = await readSoundRecord(join(folder, RECORD_FILE));
-  await writeOnce(join(folder, REPORT_FILE), renderReport(lines), '<!DOCTYPE html>\n<html lang="en">\n<head>\n');
-  await writeOnce(join(folder, CHECK_FILE), checkText(lines), CHECK_TITLE);
-  const names = await listFolder(folder);
+export async function finaliseRecordFolder(folder: string): Promise<void> {
+  const { lines } = await readValidRecord(join(folder, RECORD_FILE));
+  await writeOnce(
+    join(folder, REPORT_FILE),
+    renderCeremonyReport(lines),
+    '<!DOCTYPE html>\n<html lang="en">\n<head>\n',
+  );
+  await writeOnce(join(folder, VERIFY_INSTRUCTIONS_FILE), renderVerifyInstructions(lines), CHECK_TITLE);
+  const names = await listRecordFiles(folder);
   const sums: string[] = [];
-  for (const name of names) sums.push(`${(await hashFile(folder, name)).slice('sha256:'.length)}  ${name}\n`);
-  await writeOnce(join(folder, SUMS_FILE), sums.join(''));
+  for (const name of names) sums.push(`${(await hashRecordFile(folder, name)).slice('sha256:'.length)}  ${name}\n`);
+  await writeOnce(join(folder, CHECKSUMS_FILE), sums.join(''));
 }
 
-/** Whether `finishFolder` came to its end: the list of all files, which it writes last, is there and whole. */
-export async function isFinished(folder: string): Promise<boolean> {
-  const parsed = parseSums((await ifThere(readText(join(folder, SUMS_FILE)))) ?? '');
+/** Whether `finaliseRecordFolder` came to its end: the list of all files, which it writes last, is there and whole. */
+export async function isRecordFolderFinalised(folder: string): Promise<boolean> {
+  const parsed = parseChecksums((await ignoreMissingFile(readTextFile(join(folder, CHECKSUMS_FILE)))) ?? '');
   return parsed.ok && parsed.sums.size > 0;
 }
 
@@ -52,7 +70,7 @@ async function writeOnce(path: string, text: string, title?: string): Promise<vo
     await writeExclusive(path, bytes);
   } catch (error) {
     if (!isQuorateError(error, 'file-exists')) throw error;
-    const there = await readBounded(path, TEXT_LIMIT);
+    const there = await readFileWithLimit(path, MAX_OUTPUT_BYTES);
     const cut = bytes.subarray(0, there.length).equals(there);
     if (!cut && (title === undefined || !Buffer.from(there).toString().startsWith(title))) throw error;
     if (!cut || there.length < bytes.length) await replaceFile(path, bytes);
@@ -64,7 +82,7 @@ type Sums =
   | { readonly ok: false; readonly line: number; readonly message: string };
 
 /** Reads the text of a SHA256SUMS file: `sha256:` digests by name. */
-export function parseSums(text: string): Sums {
+export function parseChecksums(text: string): Sums {
   const sums = new Map<string, string>();
   const lines = text.split('\n');
   if (lines.pop() !== '')
@@ -73,7 +91,8 @@ export function parseSums(text: string): Sums {
     const [, hex, name] = /^([0-9a-f]{64}) [ *](.+)$/.exec(line) ?? [];
     const at = { ok: false, line: index + 1 } as const;
     if (hex === undefined || name === undefined) return { ...at, message: 'expected a digest and a file name' };
-    if (!isSafeName(name)) return { ...at, message: "the file name is not a valid path inside the record's folder" };
+    if (!isSafeRelativePath(name))
+      return { ...at, message: "the file name is not a valid path inside the record's folder" };
     if (sums.has(name)) return { ...at, message: 'duplicate file name' };
     sums.set(name, `sha256:${hex}`);
   }
@@ -97,12 +116,12 @@ grep -o 'hmac-sha256:[0-9a-f]*' record.jsonl | grep -F -f - "$YOUR_AUDIT_LOG"
 
 /**
  * How to check the folder with stock tools and without quorate, for people and for pasting into a shell.
- * @throws QuorateError as `openingOf`.
+ * @throws QuorateError as `getOpeningEvent`.
  */
-export function checkText(lines: readonly RecordLine[]): string {
-  const opened = openingOf(lines);
-  const signers = participants(lines).map(
-    ({ name, roles }) => `    ${signerName(name).padEnd(24)}  ${name} (${roles.join(', ')})\n`,
+export function renderVerifyInstructions(lines: readonly RecordLine[]): string {
+  const opened = getOpeningEvent(lines);
+  const signers = listParticipants(lines).map(
+    ({ name, roles }) => `    ${toSignerName(name).padEnd(24)}  ${name} (${roles.join(', ')})\n`,
   );
   return `${CHECK_TITLE}
 ========================================
@@ -175,7 +194,7 @@ function hasHashes(lines: readonly RecordLine[]): boolean {
 
 /** Where the shares are that the ceremony issued, and which of them are worth something. */
 function sharesText(lines: readonly RecordLine[]): string {
-  const sets = issuedSets(lines);
+  const sets = listIssuedShareSets(lines);
   if (sets.length === 0) return '';
   const words = {
     valid: 'has the valid shares, one file a custodian. Each takes theirs: nothing else holds them.',

@@ -1,20 +1,26 @@
-import { keepsMarks } from '../names.ts';
-import { linesOf, type RecordEvent } from './events.ts';
+import { hasCombiningMarks } from '../names.ts';
+import { filterRecordLines, type RecordEvent } from './events.ts';
 
-export type Role = Extract<RecordEvent, { event: 'participant' }>['role'];
+export type ParticipantRole = Extract<RecordEvent, { event: 'participant' }>['role'];
 
-export const ROLES = ['administrator', 'custodian', 'witness', 'scribe', 'auditor'] as const satisfies readonly Role[];
+export const PARTICIPANT_ROLES = [
+  'administrator',
+  'custodian',
+  'witness',
+  'scribe',
+  'auditor',
+] as const satisfies readonly ParticipantRole[];
 
 export interface Participant {
   readonly name: string;
-  readonly roles: readonly Role[];
+  readonly roles: readonly ParticipantRole[];
   /** The fingerprints of the SSH keys that the record has for this person: none, one, or a contradiction. */
   readonly ssh: readonly string[];
 }
 
 /** The people of a record, one entry a name, in the order they were first named. */
-export function participants(events: readonly RecordEvent[]): readonly Participant[] {
-  const people = new Map<string, { roles: Set<Role>; ssh: Set<string> }>();
+export function listParticipants(events: readonly RecordEvent[]): readonly Participant[] {
+  const people = new Map<string, { roles: Set<ParticipantRole>; ssh: Set<string> }>();
   for (const event of events) {
     if (event.event !== 'participant') continue;
     const person = people.get(event.name) ?? { roles: new Set(), ssh: new Set() };
@@ -25,18 +31,18 @@ export function participants(events: readonly RecordEvent[]): readonly Participa
   return Array.from(people, ([name, { roles, ssh }]) => ({ name, roles: [...roles], ssh: [...ssh] }));
 }
 
-export function administratorOf(events: readonly RecordEvent[]): string | undefined {
-  return linesOf(events, 'participant').find(({ role }) => role === 'administrator')?.name;
+export function findAdministrator(events: readonly RecordEvent[]): string | undefined {
+  return filterRecordLines(events, 'participant').find(({ role }) => role === 'administrator')?.name;
 }
 
 /**
  * A person's name as a file name and as a principal in an allowed_signers file: `Dana Example` is `dana-example`.
  * Letters of every script stay; two names can collide, which signing and verifying refuse.
  */
-export function signerName(name: string): string {
+export function toSignerName(name: string): string {
   return name
     .normalize('NFC')
     .toLowerCase()
-    .replaceAll(keepsMarks(name) ? /[^\p{L}\p{N}\p{M}]+/gu : /[^\p{L}\p{N}]+/gu, '-')
+    .replaceAll(hasCombiningMarks(name) ? /[^\p{L}\p{N}\p{M}]+/gu : /[^\p{L}\p{N}]+/gu, '-')
     .replaceAll(/^-|-$/g, '');
 }

@@ -1,26 +1,26 @@
 import { QuorateError } from '../../core/errors.ts';
-import { readBounded } from '../../core/files/files.ts';
-import { counted } from '../../core/layout.ts';
+import { readFileWithLimit } from '../../core/files/files.ts';
+import { formatCount } from '../../core/layout.ts';
 import { isRecord } from '../../vault/fields.ts';
 import type { RecordLine } from './events.ts';
-import { NO_LINE, canonicalJson, checkLine, sha256 } from './line.ts';
+import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line.ts';
 
 /** Far beyond any ceremony: a million events of a few hundred bytes. */
-const RECORD_LIMIT = 512 << 20;
+const MAX_RECORD_BYTES = 512 << 20;
 
-interface RecordFault {
+interface RecordProblem {
   /** From 1. */
   readonly line: number;
   readonly kind: 'form' | 'schema' | 'canonical' | 'sequence' | 'chain' | 'mode' | 'order' | 'torn';
   readonly message: string;
 }
 
-export interface ReadRecord {
+export interface ParsedRecord {
   readonly bytes: Uint8Array;
   /** The lines that satisfy the schema. */
   readonly lines: readonly RecordLine[];
   /** All of them; a record without any is whole and unaltered up to `head`. */
-  readonly faults: readonly RecordFault[];
+  readonly faults: readonly RecordProblem[];
   /** What is odd and no fault, such as a clock that went back. */
   readonly notes: readonly { readonly line: number; readonly message: string }[];
   /** The SHA-256 of the last line, `none` without one. It stands for the whole record; people compare it. */
@@ -33,20 +33,20 @@ export interface ReadRecord {
 }
 
 /** Reads and checks a record. @throws QuorateError `file-missing`, `file-invalid`; what is wrong inside it is in `faults`. */
-export async function readRecord(path: string): Promise<ReadRecord> {
-  return checkRecord(await readBounded(path, RECORD_LIMIT));
+export async function readRecord(path: string): Promise<ParsedRecord> {
+  return validateRecord(await readFileWithLimit(path, MAX_RECORD_BYTES));
 }
 
 /** `readRecord` for callers that need a sound one. @throws QuorateError `record-invalid` with every fault, and as above. */
-export async function readSoundRecord(path: string): Promise<ReadRecord> {
+export async function readValidRecord(path: string): Promise<ParsedRecord> {
   const record = await readRecord(path);
-  if (record.faults.length > 0) throw unsound(path, record.faults);
+  if (record.faults.length > 0) throw createInvalidRecordError(path, record.faults);
   return record;
 }
 
 /** The error for a record with faults; the first 50 go with it. */
-export function unsound(path: string, faults: readonly RecordFault[]): QuorateError {
-  const count = counted(faults.length, 'problem', 'problems');
+export function createInvalidRecordError(path: string, faults: readonly RecordProblem[]): QuorateError {
+  const count = formatCount(faults.length, 'problem', 'problems');
   return new QuorateError('record-invalid', `${path} is not a valid ceremony record: ${count}`, {
     hint: 'The file was modified, or was not written by quorate. Compare it with another copy.',
     faults: faults.slice(0, 50).map(({ line, message }) => ({ line, message })),
@@ -54,7 +54,7 @@ export function unsound(path: string, faults: readonly RecordFault[]): QuorateEr
 }
 
 /** Checks form, schema, canonical form, numbering, chain, mode and order of every line of a record's bytes. */
-export function checkRecord(bytes: Uint8Array): ReadRecord {
+export function validateRecord(bytes: Uint8Array): ParsedRecord {
   const checker = new Checker();
   let start = 0;
   for (let end = bytes.indexOf(0x0a); end !== -1; end = bytes.indexOf(0x0a, start)) {
@@ -66,13 +66,13 @@ export function checkRecord(bytes: Uint8Array): ReadRecord {
 
 class Checker {
   readonly #lines: RecordLine[] = [];
-  readonly #faults: RecordFault[] = [];
+  readonly #faults: RecordProblem[] = [];
   readonly #notes: { line: number; message: string }[] = [];
   readonly #decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
   #number = 0;
   /** How far `seq` is from the line's number: said once where it changes, and not again for each line that follows. */
   #shift = 0;
-  #head = NO_LINE;
+  #head = NO_PREVIOUS_HASH;
   #mode: 'REHEARSAL' | undefined;
   #time = '';
   /** The event of the line before; undefined when that line had faults. */
@@ -89,7 +89,7 @@ class Checker {
     this.#head = sha256(bytes);
   }
 
-  finish(bytes: Uint8Array, torn: number): ReadRecord {
+  finish(bytes: Uint8Array, torn: number): ParsedRecord {
     if (torn > 0) {
       this.#number += 1;
       this.#fault('torn', `the last line is truncated: ${torn} bytes without a newline`);
@@ -119,7 +119,7 @@ class Checker {
       this.#fault('form', 'not valid UTF-8 JSON');
       return undefined;
     }
-    const checked = checkLine(value);
+    const checked = validateRecordLine(value);
     if (!checked.ok) {
       for (const message of checked.faults) this.#fault('schema', message);
       // What cannot be a line may still say where it belongs.
@@ -147,7 +147,7 @@ class Checker {
       this.#fault('mode', 'the record mixes events of a rehearsal and a real ceremony');
     // After a line that could not be read nothing can be said of the order.
     const known = this.#number === 1 || this.#before !== undefined;
-    const order = known ? orderFault(line.event, this.#before) : undefined;
+    const order = known ? findEventOrderProblem(line.event, this.#before) : undefined;
     if (order !== undefined) this.#fault('order', order);
     if (line.time < this.#time) {
       this.#notes.push({ line: this.#number, message: 'the clock went back before this event' });
@@ -155,7 +155,7 @@ class Checker {
     this.#time = line.time;
   }
 
-  #fault(kind: RecordFault['kind'], message: string): void {
+  #fault(kind: RecordProblem['kind'], message: string): void {
     this.#faults.push({ line: this.#number, kind, message });
   }
 }
@@ -164,7 +164,7 @@ class Checker {
  * What is wrong with `event` as the one after `before` (undefined at the start): a record opens once, first, and
  * nothing follows its closing.
  */
-export function orderFault(event: RecordLine['event'], before: RecordLine | undefined): string | undefined {
+export function findEventOrderProblem(event: RecordLine['event'], before: RecordLine | undefined): string | undefined {
   if (before === undefined) {
     return event === 'ceremony.opened' ? undefined : 'the first event must be ceremony.opened';
   }

@@ -2,19 +2,19 @@ import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/fields.ts';
-import { fileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
 import { createExclusive } from '../../core/files/files.ts';
 import type { RecordEvent, RecordLine } from './events.ts';
-import { NO_LINE, canonicalJson, checkLine, sha256 } from './line.ts';
-import { checkRecord, orderFault, unsound } from './read.ts';
-import { typed } from './released-notes.ts';
+import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line.ts';
+import { validateRecord, findEventOrderProblem, createInvalidRecordError } from './read.ts';
+import { upgradeLegacyLine } from './released-notes.ts';
 
 interface RecorderOptions {
   readonly now?: () => Date;
 }
 
 /** Writes the record of one ceremony. */
-export interface Recorder {
+export interface CeremonyRecorder {
   /** What happened so far. The file may say it in the words of the released version. */
   readonly lines: readonly RecordLine[];
   /** The SHA-256 of the last line, `none` before the first: what people compare and sign. */
@@ -37,9 +37,16 @@ export interface Recorder {
 export async function createRecord(
   path: string,
   options: RecorderOptions & { readonly mode?: 'REHEARSAL' | undefined } = {},
-): Promise<Recorder> {
+): Promise<CeremonyRecorder> {
   const handle = await createExclusive(path);
-  return new FileRecorder(handle, { path, mode: options.mode, now: options.now, lines: [], last: NO_LINE, size: 0 });
+  return new FileRecorder(handle, {
+    path,
+    mode: options.mode,
+    now: options.now,
+    lines: [],
+    last: NO_PREVIOUS_HASH,
+    size: 0,
+  });
 }
 
 /**
@@ -47,14 +54,14 @@ export async function createRecord(
  * leaves behind and nobody was told about, is cut off, and an `exception` event says so.
  * @throws QuorateError `record-invalid` (with every fault; nothing was changed), `file-missing`, `file-invalid`.
  */
-export async function reopenRecord(path: string, options: RecorderOptions = {}): Promise<Recorder> {
+export async function reopenRecord(path: string, options: RecorderOptions = {}): Promise<CeremonyRecorder> {
   const handle = await open(path, constants.O_RDWR | constants.O_NOFOLLOW).catch((error: unknown) => {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   });
   try {
-    const record = checkRecord(await handle.readFile());
+    const record = validateRecord(await handle.readFile());
     const faults = record.faults.filter(({ kind }) => kind !== 'torn');
-    if (faults.length > 0 || record.lines.length === 0) throw unsound(path, record.faults);
+    if (faults.length > 0 || record.lines.length === 0) throw createInvalidRecordError(path, record.faults);
     const size = record.bytes.length - record.torn;
     if (record.torn > 0) {
       await handle.truncate(size);
@@ -64,7 +71,7 @@ export async function reopenRecord(path: string, options: RecorderOptions = {}):
       path,
       mode: record.mode,
       now: options.now,
-      lines: record.lines.map(typed),
+      lines: record.lines.map(upgradeLegacyLine),
       last: record.head,
       size,
     });
@@ -80,7 +87,7 @@ export async function reopenRecord(path: string, options: RecorderOptions = {}):
     return recorder;
   } catch (error) {
     await handle.close().catch(() => undefined);
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
 }
 
@@ -95,7 +102,7 @@ interface State {
   readonly size: number;
 }
 
-class FileRecorder implements Recorder {
+class FileRecorder implements CeremonyRecorder {
   readonly path: string;
   readonly mode: 'REHEARSAL' | undefined;
   readonly #handle: FileHandle;
@@ -144,7 +151,7 @@ class FileRecorder implements Recorder {
     const text = this.#text(event);
     // As whoever reads the file finds it.
     const line = JSON.parse(text) as RecordLine;
-    const order = orderFault(line.event, this.#lines.at(-1));
+    const order = findEventOrderProblem(line.event, this.#lines.at(-1));
     if (order !== undefined) throw new QuorateError('bug', `an event is out of order: ${order}`);
     const bytes = Buffer.from(`${text}\n`);
     try {
@@ -152,7 +159,7 @@ class FileRecorder implements Recorder {
     } catch (error) {
       this.#closed = true;
       await this.#handle.close().catch(() => undefined);
-      throw fileError(this.path, error);
+      throw toFileError(this.path, error);
     }
     this.#size += bytes.length;
     this.#last = sha256(bytes.subarray(0, -1));
@@ -171,7 +178,7 @@ class FileRecorder implements Recorder {
       prev: this.#last,
       mode: this.mode,
     };
-    const checked = checkLine(value);
+    const checked = validateRecordLine(value);
     if (!checked.ok) throw refused(checked.faults);
     // Where the two differ, the schema skipped a key (such as `__proto__`) that would then be missing in silence.
     const text = canonicalJson(value);

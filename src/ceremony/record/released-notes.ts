@@ -69,7 +69,7 @@ const NOTES: readonly (readonly [RegExp, (groups: Readonly<Record<string, string
 ];
 
 /** The line as this version would have written it. */
-export function typed(line: RecordLine): RecordLine {
+export function upgradeLegacyLine(line: RecordLine): RecordLine {
   if (line.event === 'error' && line.message === 'cancelled at a prompt') return { ...line, asking: true };
   if (line.event === 'people' && line.say.startsWith('Take a snapshot of the storage')) {
     return { ...line, purpose: 'snapshot' };

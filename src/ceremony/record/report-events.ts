@@ -1,11 +1,11 @@
-import { ROOT_TOKEN } from '../kinds/init/script.ts';
-import type { EventName, RecordLine } from './events.ts';
-import { code, type Content, facts, type Html, markup } from '../../core/html.ts';
+import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
+import type { RecordEventName, RecordLine } from './events.ts';
+import { renderCode, type HtmlContent, renderDefinitionList, type Html, markup } from '../../core/html.ts';
 
 const ENVELOPE = new Set(['seq', 'time', 'prev', 'mode', 'event', 'step', 'who']);
 
 /** What each event is called on the page. A new event does not compile until it is here. */
-const TITLES: Readonly<Record<EventName, string>> = {
+const TITLES: Readonly<Record<RecordEventName, string>> = {
   'ceremony.opened': 'Ceremony opened',
   'ceremony.resumed': 'Ceremony resumed after an interruption',
   'participant': 'Participant',
@@ -47,37 +47,37 @@ const TITLES: Readonly<Record<EventName, string>> = {
 };
 
 /** 10:04:31 of `2027-01-12T10:04:31.120Z`; the date is in the page's head and wherever it changes. */
-export function clock(time: string): string {
+export function formatTimeOfDay(time: string): string {
   return time.slice(11, 19);
 }
 
 /** `2027-01-12 10:04:31`. */
-export function dateTime(time: string): string {
-  return `${time.slice(0, 10)} ${clock(time)}`;
+export function formatDateTime(time: string): string {
+  return `${time.slice(0, 10)} ${formatTimeOfDay(time)}`;
 }
 
 /** One event with every field that it has: nothing that is in the record is left out of the page. */
-export function eventItem(line: RecordLine): Html {
+export function renderEventItem(line: RecordLine): Html {
   const fields = Object.entries(line).filter(([name]) => !ENVELOPE.has(name));
   const entries = fields.flatMap(([name, value]) => fieldEntries(name, value as unknown));
   const kind = line.event === 'exception' || line.event === 'error' ? 'exception' : '';
   return markup`<li class="${kind}">
     <strong>${title(line)}</strong>
-    <span class="soft">${clock(line.time)} · event ${line.seq}</span> ${facts(entries)}
+    <span class="soft">${formatTimeOfDay(line.time)} · event ${line.seq}</span> ${renderDefinitionList(entries)}
   </li> `;
 }
 
 function title(line: RecordLine): string {
   const who = 'who' in line ? line.who : undefined;
-  if (line.event === 'share.issued' && who === ROOT_TOKEN) return 'Initial root token issued';
+  if (line.event === 'share.issued' && who === ROOT_TOKEN_HOLDER_NAME) return 'Initial root token issued';
   return who === undefined ? TITLES[line.event] : `${TITLES[line.event]}: ${who}`;
 }
 
-function fieldEntries(name: string, value: unknown): readonly (readonly [string, Content])[] {
+function fieldEntries(name: string, value: unknown): readonly (readonly [string, HtmlContent])[] {
   if (name === 'fields' && typeof value === 'object' && value !== null && !Array.isArray(value)) {
     return Object.entries(value).map(([field, said]) => [field, String(said)] as const);
   }
-  return [[label(name), shown(value)]];
+  return [[label(name), renderFieldValue(value)]];
 }
 
 /** `clusterId` reads `cluster id`. */
@@ -86,10 +86,10 @@ function label(name: string): string {
 }
 
 /** A value as text: digests in the type for digests, several facts side by side. */
-export function shown(value: unknown): Content {
+export function renderFieldValue(value: unknown): HtmlContent {
   if (value === undefined) return undefined;
   if (typeof value === 'boolean') return value ? 'yes' : 'no';
-  if (typeof value === 'string') return /^sha256:|^SHA256:|^[A-Z]+ [a-z/]+\//.test(value) ? code(value) : value;
+  if (typeof value === 'string') return /^sha256:|^SHA256:|^[A-Z]+ [a-z/]+\//.test(value) ? renderCode(value) : value;
   if (Array.isArray(value)) return value.length === 0 ? 'none' : value.map(String).join(', ');
   if (typeof value === 'object' && value !== null) {
     const members = Object.entries(value).map(([name, member]) => `${label(name)} ${plain(member)}`);

@@ -1,8 +1,8 @@
-import { counted } from '../../core/layout.ts';
-import { ROOT_TOKEN } from '../kinds/init/script.ts';
-import { linesOf, openingOf, type RecordLine } from './events.ts';
-import { issuedSets } from './issued-sets.ts';
-import { participants, type Role } from './participants.ts';
+import { formatCount } from '../../core/layout.ts';
+import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
+import { filterRecordLines, getOpeningEvent, type RecordLine } from './events.ts';
+import { listIssuedShareSets } from './issued-sets.ts';
+import { listParticipants, type ParticipantRole } from './participants.ts';
 
 /** Each completes "a ceremony was held to ... the cluster prod". A purpose stays true when the ceremony fails. */
 const PURPOSES = new Map([
@@ -28,12 +28,12 @@ const STOPS = new Set(['cancelled', 'ceremony-interrupted', 'deadline-passed']);
 const MONTHS = 'January February March April May June July August September October November December'.split(' ');
 
 /** The report's three opening sentences: what was done, by whom, and with which result. */
-export function summarise(lines: readonly RecordLine[]): readonly [string, string, string] {
+export function summariseCeremony(lines: readonly RecordLine[]): readonly [string, string, string] {
   return [describePurpose(lines), describePeople(lines), describeResult(lines)];
 }
 
 function describePurpose(lines: readonly RecordLine[]): string {
-  const { time, mode, kind, cluster, namespace, shares, threshold } = openingOf(lines);
+  const { time, mode, kind, cluster, namespace, shares, threshold } = getOpeningEvent(lines);
   const [year = 0, month = 0, day = 0] = time.slice(0, 10).split('-').map(Number);
   const isRehearsal = mode === 'REHEARSAL';
   const name = `the ${isRehearsal ? 'throwaway ' : ''}cluster "${cluster}"`;
@@ -46,17 +46,17 @@ function describePurpose(lines: readonly RecordLine[]): string {
 }
 
 function describePeople(lines: readonly RecordLine[]): string {
-  const withRole = (role: Role): string[] =>
-    participants(lines).flatMap(({ name, roles }) => (roles.includes(role) ? [name] : []));
+  const withRole = (role: ParticipantRole): string[] =>
+    listParticipants(lines).flatMap(({ name, roles }) => (roles.includes(role) ? [name] : []));
   const namesIn = (events: readonly { readonly who?: string | undefined }[]): string[] => [
     ...new Set(events.flatMap(({ who }) => who ?? [])),
   ];
-  const accepted = linesOf(lines, 'share.accepted');
+  const accepted = filterRecordLines(lines, 'share.accepted');
   const givers = [
     ...namesIn(accepted),
     ...(accepted.some(({ who }) => who === undefined) ? ['unnamed custodians'] : []),
   ];
-  const receivers = namesIn(linesOf(lines, 'share.issued')).filter((name) => name !== ROOT_TOKEN);
+  const receivers = namesIn(filterRecordLines(lines, 'share.issued')).filter((name) => name !== ROOT_TOKEN_HOLDER_NAME);
   const others = withRole('custodian').filter((name) => !givers.includes(name) && !receivers.includes(name));
   const administrators = withRole('administrator');
   const clauses = [
@@ -77,16 +77,17 @@ function describePeople(lines: readonly RecordLine[]): string {
 
 function describeResult(lines: readonly RecordLine[]): string {
   const exceptions =
-    linesOf(lines, 'exception', 'error').length + linesOf(lines, 'check').filter(({ ok }) => !ok).length;
-  const resumes = linesOf(lines, 'ceremony.resumed').length;
+    filterRecordLines(lines, 'exception', 'error').length +
+    filterRecordLines(lines, 'check').filter(({ ok }) => !ok).length;
+  const resumes = filterRecordLines(lines, 'ceremony.resumed').length;
   const last = lines.at(-1);
-  const step = linesOf(lines, 'step.started').at(-1)?.step;
+  const step = filterRecordLines(lines, 'step.started').at(-1)?.step;
   const isDone = lines.findLast(({ event }) => event.startsWith('step.'))?.event !== 'step.started';
   const position = step === undefined ? 'before its first step' : `${isDone ? 'after' : 'in'} step ${step}`;
   let result: string;
   if (last?.event === 'ceremony.closed') {
-    const interruptions = resumes === 0 ? '' : ` after ${counted(resumes, 'interruption', 'interruptions')},`;
-    const listed = `${counted(exceptions, 'exception', 'exceptions')} listed below`;
+    const interruptions = resumes === 0 ? '' : ` after ${formatCount(resumes, 'interruption', 'interruptions')},`;
+    const listed = `${formatCount(exceptions, 'exception', 'exceptions')} listed below`;
     result = `It was completed${interruptions} ${exceptions === 0 ? 'without exceptions' : `with ${listed}`}`;
   } else if (last?.event === 'error') {
     result = `It ${STOPS.has(last.code) ? 'was stopped' : 'failed'} ${position} (${last.code}) and is not complete`;
@@ -97,7 +98,7 @@ function describeResult(lines: readonly RecordLine[]): string {
 }
 
 function describeNewShares(lines: readonly RecordLine[]): string {
-  const state = issuedSets(lines).at(-1)?.state;
+  const state = listIssuedShareSets(lines).at(-1)?.state;
   if (state === undefined) return '';
   if (state === 'pending') return '; the record does not show whether the new shares are valid';
   return `; the new shares are ${state === 'valid' ? 'valid' : 'invalid and cannot be used'}`;

@@ -1,12 +1,28 @@
-import { linesOf, openingOf, type RecordLine } from './events.ts';
+import { filterRecordLines, getOpeningEvent, type RecordLine } from './events.ts';
 import { canonicalJson, sha256 } from './line.ts';
-import { participants, signerName } from './participants.ts';
-import { clock, dateTime, eventItem } from './report-events.ts';
-import { checksTable, divideChecks } from './report-checks.ts';
-import { summarise } from './report-summary.ts';
-import { code, facts, type Html, markup, page, section, table } from '../../core/html.ts';
-import { closing, destruction, digest, environment, people, shares, threshold } from './report-tables.ts';
-import { digestWords } from './words.ts';
+import { listParticipants, toSignerName } from './participants.ts';
+import { formatTimeOfDay, formatDateTime, renderEventItem } from './report-events.ts';
+import { renderChecksTable, groupChecksByPhase } from './report-checks.ts';
+import { summariseCeremony } from './report-summary.ts';
+import {
+  renderCode,
+  renderDefinitionList,
+  type Html,
+  markup,
+  renderHtmlPage,
+  renderHtmlSection,
+  renderHtmlTable,
+} from '../../core/html.ts';
+import {
+  renderCeremonyResult,
+  renderDestructionTable,
+  renderDigestWithWords,
+  renderServersTable,
+  renderParticipantsTable,
+  renderSharesTable,
+  formatThreshold,
+} from './report-tables.ts';
+import { digestToPgpWords } from './words.ts';
 
 /** Events with tables of their own. All others are told, whole, where they happened. */
 const TABLED = new Set(['ceremony.opened', 'participant', 'peer', 'check', 'ceremony.closed']);
@@ -14,10 +30,10 @@ const TABLED = new Set(['ceremony.opened', 'participant', 'peer', 'check', 'cere
 /**
  * A record as one HTML page for people: no script, nothing loaded from anywhere, the same bytes for the same record.
  * `lines` are those of a sound record, from its first.
- * @throws QuorateError as `openingOf`.
+ * @throws QuorateError as `getOpeningEvent`.
  */
-export function renderReport(lines: readonly RecordLine[]): string {
-  const opened = openingOf(lines);
+export function renderCeremonyReport(lines: readonly RecordLine[]): string {
+  const opened = getOpeningEvent(lines);
   const rehearsal = opened.mode === 'REHEARSAL';
   const title = `${rehearsal ? 'REHEARSAL: ' : ''}${opened.title}`;
   const banner = rehearsal
@@ -25,70 +41,70 @@ export function renderReport(lines: readonly RecordLine[]): string {
         <strong>REHEARSAL</strong>Throwaway cluster and made-up keys: this proves nothing about a real one.
       </p> `
     : undefined;
-  const checks = divideChecks(lines);
+  const checks = groupChecksByPhase(lines);
   const body = markup`${banner}
     <p class="soft">Record of a key ceremony</p>
     <h1>${opened.title}</h1>
-    <div class="summary">${summarise(lines).map((sentence) => markup`<p>${sentence}</p> `)}</div>
-    ${header(lines)} ${section('Exceptions', exceptions(lines))} ${section('Participants', people(lines))}
-    ${section('Opening checks', checksTable(checks.opening))}
-    ${section('What happened', steps(lines))}
-    ${section('Checks during the ceremony', checksTable(checks.during))}
-    ${section('Servers', environment(lines))} ${section('Shares', shares(lines))}
-    ${section('Destruction and revocation', destruction(lines))}
-    ${section('Closing checks', checksTable(checks.closing))} ${section('Result and outputs', closing(lines))}
-    ${section('Record hash (head)', head(lines))}
-    <div class="signatures">${banner}${section('Signatures', signatures(lines))}</div> `;
-  return page(title, body);
+    <div class="summary">${summariseCeremony(lines).map((sentence) => markup`<p>${sentence}</p> `)}</div>
+    ${header(lines)} ${renderHtmlSection('Exceptions', exceptions(lines))} ${renderHtmlSection('Participants', renderParticipantsTable(lines))}
+    ${renderHtmlSection('Opening checks', renderChecksTable(checks.opening))}
+    ${renderHtmlSection('What happened', steps(lines))}
+    ${renderHtmlSection('Checks during the ceremony', renderChecksTable(checks.during))}
+    ${renderHtmlSection('Servers', renderServersTable(lines))} ${renderHtmlSection('Shares', renderSharesTable(lines))}
+    ${renderHtmlSection('Destruction and revocation', renderDestructionTable(lines))}
+    ${renderHtmlSection('Closing checks', renderChecksTable(checks.closing))} ${renderHtmlSection('Result and outputs', renderCeremonyResult(lines))}
+    ${renderHtmlSection('Record hash (head)', head(lines))}
+    <div class="signatures">${banner}${renderHtmlSection('Signatures', signatures(lines))}</div> `;
+  return renderHtmlPage(title, body);
 }
 
 function header(lines: readonly RecordLine[]): Html {
-  const opened = openingOf(lines);
-  const [closed] = linesOf(lines, 'ceremony.closed');
+  const opened = getOpeningEvent(lines);
+  const [closed] = filterRecordLines(lines, 'ceremony.closed');
   const result =
     closed === undefined
       ? markup`<span class="bad">NOT CLOSED: this ceremony was interrupted or is still running</span>`
       : markup`<span class="good">${closed.result}</span>`;
-  return facts([
+  return renderDefinitionList([
     ['result', result],
-    ['id', code(opened.id)],
+    ['id', renderCode(opened.id)],
     ['kind', opened.kind],
     ['mode', opened.mode === 'REHEARSAL' ? 'REHEARSAL' : 'production'],
     ['cluster', opened.cluster],
     ['namespace', opened.namespace],
-    ['threshold', threshold(opened)],
+    ['threshold', formatThreshold(opened)],
     ['place', opened.place],
-    ['began (UTC)', dateTime(opened.time)],
-    ['ended (UTC)', closed && dateTime(closed.time)],
+    ['began (UTC)', formatDateTime(opened.time)],
+    ['ended (UTC)', closed && formatDateTime(closed.time)],
     ['script file', opened.scriptFile],
-    ['script', digest(opened.script)],
-    ['quorate', markup`${opened.quorate.version}, build ${code(opened.quorate.build)}`],
+    ['script', renderDigestWithWords(opened.script)],
+    ['quorate', markup`${opened.quorate.version}, build ${renderCode(opened.quorate.build)}`],
   ]);
 }
 
 function exceptions(lines: readonly RecordLine[]): Html {
-  const found = linesOf(lines, 'exception', 'error');
-  const accepted = linesOf(lines, 'check').filter((check) => !check.ok);
+  const found = filterRecordLines(lines, 'exception', 'error');
+  const accepted = filterRecordLines(lines, 'check').filter((check) => !check.ok);
   if (found.length + accepted.length === 0) return markup`<p class="good">None was recorded.</p> `;
   return markup`${accepted.map(
     (check) =>
       markup`<div class="exception">
-        <strong>Check ${check.code} failed: ${check.finding}</strong> ${facts([
-          ['UTC', dateTime(check.time)],
+        <strong>Check ${check.code} failed: ${check.finding}</strong> ${renderDefinitionList([
+          ['UTC', formatDateTime(check.time)],
           ['accepted', check.accepted ?? 'no'],
         ])}
       </div> `,
   )}${found.map((line) =>
     line.event === 'error'
       ? markup`<div class="exception">
-          <strong>Error ${line.code}: ${line.message}</strong> ${facts([
-            ['UTC', dateTime(line.time)],
+          <strong>Error ${line.code}: ${line.message}</strong> ${renderDefinitionList([
+            ['UTC', formatDateTime(line.time)],
             ['step', line.step],
           ])}
         </div> `
       : markup`<div class="exception">
-          <strong>${line.happened}</strong> ${facts([
-            ['UTC', dateTime(line.time)],
+          <strong>${line.happened}</strong> ${renderDefinitionList([
+            ['UTC', formatDateTime(line.time)],
             ['step', line.step ?? 'before or between the steps'],
             ['expected', line.expected],
             ['decision', line.decision],
@@ -130,7 +146,7 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
             other.step === line.step,
         );
         const end = next?.event === 'step.done' ? next : undefined;
-        const times = `${clock(line.time)} to ${end === undefined ? 'NOT FINISHED' : clock(end.time)}`;
+        const times = `${formatTimeOfDay(line.time)} to ${end === undefined ? 'NOT FINISHED' : formatTimeOfDay(end.time)}`;
         parts.push(
           markup`<h3>${line.step}. ${line.title}</h3>
             <p class="soft">${line.who} · ${times} · ${line.id}</p> `,
@@ -143,11 +159,11 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
         flush();
         parts.push(
           markup`<h3>${line.step}. ${line.title}</h3>
-            <p>Skipped at ${clock(line.time)}: ${line.reason} <span class="soft">${line.id}</span></p> `,
+            <p>Skipped at ${formatTimeOfDay(line.time)}: ${line.reason} <span class="soft">${line.id}</span></p> `,
         );
         break;
       default:
-        items.push(eventItem(line));
+        items.push(renderEventItem(line));
     }
   }
   flush();
@@ -160,16 +176,16 @@ function head(lines: readonly RecordLine[]): Html {
       This hash covers every event above. One person reads the words aloud, another compares them with their own copy.
     </p>
     <div class="head">
-      ${code(value)}
+      ${renderCode(value)}
       <ol class="words">
-        ${digestWords(value).map((word) => markup`<li>${word}</li> `)}
+        ${digestToPgpWords(value).map((word) => markup`<li>${word}</li> `)}
       </ol>
     </div> `;
 }
 
 function signatures(lines: readonly RecordLine[]): Html {
-  const rows = participants(lines).map(({ name, roles }) => [
-    markup`${name}<br /><span class="soft">${roles.join(', ')} · ${signerName(name)}.sig</span>`,
+  const rows = listParticipants(lines).map(({ name, roles }) => [
+    markup`${name}<br /><span class="soft">${roles.join(', ')} · ${toSignerName(name)}.sig</span>`,
     markup`<span class="unbroken"><span class="box"></span> I agree<br /><span class="box"></span> I do not agree</span>`,
     '\u00a0',
   ]);
@@ -179,6 +195,6 @@ function signatures(lines: readonly RecordLine[]): Html {
       quorate.
     </p>
     <div class="sign">
-      ${table(['name', 'statement', 'date and signature'], rows)}
+      ${renderHtmlTable(['name', 'statement', 'date and signature'], rows)}
     </div> `;
 }

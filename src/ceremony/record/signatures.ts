@@ -4,18 +4,18 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { SshSigner } from '../../core/programs/ssh-keygen.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { ifThere, readBounded, writeExclusive } from '../../core/files/files.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { ignoreMissingFile, readFileWithLimit, writeExclusive } from '../../core/files/files.ts';
 import { canonicalJson } from './line.ts';
-import { looksSecret } from '../../core/secret-shapes.ts';
-import { type RecordPlace, SIGNATURES } from './folder.ts';
-import { type Participant, participants, signerName } from './participants.ts';
-import { readSoundRecord } from './read.ts';
+import { mayContainSecret } from '../../core/secret-shapes.ts';
+import { type RecordLocation, SIGNATURES_FOLDER } from './folder.ts';
+import { type Participant, listParticipants, toSignerName } from './participants.ts';
+import { readValidRecord } from './read.ts';
 
 /** What a signature of a whole record.jsonl is made for. */
-export const RECORD_NAMESPACE = 'quorate-record';
+export const RECORD_SIGNATURE_NAMESPACE = 'quorate-record';
 /** What a signature of a statement of dissent is made for, so that it can never pass as one of the record. */
-export const DISSENT_NAMESPACE = 'quorate-dissent';
+export const DISSENT_SIGNATURE_NAMESPACE = 'quorate-dissent';
 
 const STATEMENT = 'I took part in this ceremony and do not agree with its record.';
 
@@ -28,8 +28,8 @@ const dissent = v.strictObject({
 type Dissent = v.InferOutput<typeof dissent>;
 
 interface SignOptions {
-  readonly place: RecordPlace;
-  /** The participant, as the record has the name, or as `signerName` gives it. */
+  readonly place: RecordLocation;
+  /** The participant, as the record has the name, or as `toSignerName` gives it. */
   readonly name: string;
   readonly key: string;
   /** Why the person does not agree; a statement that says so is signed in the record's stead. */
@@ -38,7 +38,7 @@ interface SignOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface Signed {
+export interface RecordSignature {
   readonly name: string;
   /** Below the ceremony's folder. */
   readonly file: string;
@@ -54,15 +54,15 @@ export interface Signed {
  * @throws QuorateError `record-invalid`, `usage` (not closed, not a participant, a reason with a secret in it),
  *   `key-unusable` (also: not the key that the record has for them), `file-exists` (signed already), and as `SshKeygen`.
  */
-export async function signRecord(options: SignOptions): Promise<Signed> {
+export async function signRecord(options: SignOptions): Promise<RecordSignature> {
   const { place, key, disagree, sshKeygen, signal } = options;
-  const record = await readSoundRecord(place.record);
+  const record = await readValidRecord(place.record);
   if (!record.closed) {
     throw new QuorateError('usage', 'cannot sign the record: the ceremony is not closed yet', {
       hint: 'Finish it with `quorate ceremony resume`.',
     });
   }
-  const person = findParticipant(participants(record.lines), options.name);
+  const person = findParticipant(listParticipants(record.lines), options.name);
   const fingerprint = await sshKeygen.fingerprint(key, signal);
   if (person.ssh.length > 0 && !(person.ssh.length === 1 && person.ssh[0] === fingerprint)) {
     throw new QuorateError('key-unusable', `${key} is not the SSH key recorded for ${person.name}`, {
@@ -70,27 +70,27 @@ export async function signRecord(options: SignOptions): Promise<Signed> {
     });
   }
 
-  const folder = join(place.folder, SIGNATURES);
+  const folder = join(place.folder, SIGNATURES_FOLDER);
   await mkdir(folder, { mode: 0o700 }).catch((error: unknown) => {
-    const failure = fileError(folder, error);
+    const failure = toFileError(folder, error);
     if (failure.code !== 'file-exists') throw failure;
   });
-  const base = signerName(person.name);
+  const base = toSignerName(person.name);
   const signed = { name: person.name, head: record.head, key: fingerprint };
   if (disagree === undefined) {
-    const file = `${SIGNATURES}/${base}.sig`;
-    await refuseExisting(join(place.folder, file));
-    const signature = await sshKeygen.sign({ key, namespace: RECORD_NAMESPACE, bytes: record.bytes, signal });
+    const file = `${SIGNATURES_FOLDER}/${base}.sig`;
+    await assertFileAbsent(join(place.folder, file));
+    const signature = await sshKeygen.sign({ key, namespace: RECORD_SIGNATURE_NAMESPACE, bytes: record.bytes, signal });
     await writeExclusive(join(place.folder, file), signature);
     return { ...signed, file, agrees: true };
   }
-  const file = `${SIGNATURES}/${base}.dissent.json`;
-  await refuseExisting(join(place.folder, file));
+  const file = `${SIGNATURES_FOLDER}/${base}.dissent.json`;
+  await assertFileAbsent(join(place.folder, file));
   const bytes = dissentBytes({ statement: STATEMENT, name: person.name, head: record.head, reason: disagree });
-  const signature = await sshKeygen.sign({ key, namespace: DISSENT_NAMESPACE, bytes, signal });
+  const signature = await sshKeygen.sign({ key, namespace: DISSENT_SIGNATURE_NAMESPACE, bytes, signal });
   await writeExclusive(join(place.folder, file), bytes);
-  await writeExclusive(join(place.folder, `${SIGNATURES}/${base}.dissent.sig`), signature);
-  const earlier = `${SIGNATURES}/${base}.sig`;
+  await writeExclusive(join(place.folder, `${SIGNATURES_FOLDER}/${base}.dissent.sig`), signature);
+  const earlier = `${SIGNATURES_FOLDER}/${base}.sig`;
   return {
     ...signed,
     file,
@@ -111,7 +111,7 @@ export function parseDissent(bytes: Uint8Array): Dissent | undefined {
 }
 
 function dissentBytes(statement: Dissent): Uint8Array {
-  if (!v.is(dissent, statement) || looksSecret(statement.reason)) {
+  if (!v.is(dissent, statement) || mayContainSecret(statement.reason)) {
     throw new QuorateError('usage', 'the reason must be one line of at most 400 characters, without a share or token');
   }
   return new TextEncoder().encode(`${canonicalJson(statement)}\n`);
@@ -119,21 +119,21 @@ function dissentBytes(statement: Dissent): Uint8Array {
 
 function findParticipant(people: readonly Participant[], name: string): Participant {
   const exact = people.find((person) => person.name === name);
-  const similar = people.filter((person) => signerName(person.name) === signerName(name));
+  const similar = people.filter((person) => toSignerName(person.name) === toSignerName(name));
   const found = exact ?? (similar.length === 1 ? similar[0] : undefined);
   const hint =
     people.length === 0
       ? 'The record has no participants. Only people who were named in the script or with --as, or who submitted a share, can sign.'
       : `The participants are ${people.map((person) => person.name).join(', ')}.`;
   if (found === undefined) throw new QuorateError('usage', 'the record has no participant with that name', { hint });
-  if (signerName(found.name) === '' || similar.length > 1) {
+  if (toSignerName(found.name) === '' || similar.length > 1) {
     throw new QuorateError('usage', `cannot derive a unique signature file name for ${found.name}`, { hint });
   }
   return found;
 }
 
 /** Before the person is asked for a passphrase or a touch in vain; writing is exclusive all the same. */
-async function refuseExisting(path: string): Promise<void> {
-  if ((await ifThere(readBounded(path))) === undefined) return;
+async function assertFileAbsent(path: string): Promise<void> {
+  if ((await ignoreMissingFile(readFileWithLimit(path))) === undefined) return;
   throw new QuorateError('file-exists', `${path} already exists and will not be overwritten`);
 }

@@ -1,16 +1,16 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
-import { readBounded } from '../../core/files/files.ts';
-import { finding, type VerifyFinding } from './finding.ts';
-import { type Participant, type Role, signerName } from './participants.ts';
-import type { ReadRecord } from './read.ts';
-import { DISSENT_NAMESPACE, RECORD_NAMESPACE, parseDissent } from './signatures.ts';
+import { readFileWithLimit } from '../../core/files/files.ts';
+import { createVerifyFinding, type VerifyFinding } from './finding.ts';
+import { type Participant, type ParticipantRole, toSignerName } from './participants.ts';
+import type { ParsedRecord } from './read.ts';
+import { DISSENT_SIGNATURE_NAMESPACE, RECORD_SIGNATURE_NAMESPACE, parseDissent } from './signatures.ts';
 
 export interface SignerResult {
   readonly name: string;
-  readonly roles: readonly Role[];
+  readonly roles: readonly ParticipantRole[];
   readonly signature: 'signed' | 'disagrees' | 'missing' | 'invalid' | 'unchecked';
   /** The fingerprint of the key that signed. */
   readonly key?: string;
@@ -21,7 +21,7 @@ export interface SignerResult {
 interface SignersRequest {
   /** Where the signatures are. */
   readonly folder: string;
-  readonly record: ReadRecord;
+  readonly record: ParsedRecord;
   readonly people: readonly Participant[];
   readonly allowedSigners: string | undefined;
   readonly revokedKeys?: string | undefined;
@@ -30,7 +30,7 @@ interface SignersRequest {
 }
 
 /** What one signature file turned out to be. */
-interface Judged {
+interface SignatureVerdict {
   readonly signature: 'signed' | 'disagrees' | 'invalid' | 'unchecked';
   readonly text: string;
   readonly key?: string;
@@ -42,16 +42,16 @@ const DISSENT = '.dissent';
 
 /**
  * Checks every signature of the folder: it must name a participant, be good by a key that the checker's file has for
- * them (under their name, or `signerName` of it), and be made with the key that the record has for them, where it does.
+ * them (under their name, or `toSignerName` of it), and be made with the key that the record has for them, where it does.
  */
-export async function checkSigners(
+export async function verifyRecordSignatures(
   request: SignersRequest,
 ): Promise<{ readonly findings: readonly VerifyFinding[]; readonly signers: readonly SignerResult[] }> {
   const findings: VerifyFinding[] = [];
   const results = new Map<string, SignerResult>();
   const names = (await readdir(request.folder).catch(() => [])).sort();
   const add = (severity: VerifyFinding['severity'], text: string): void => {
-    findings.push(finding('signatures', severity, text));
+    findings.push(createVerifyFinding('signatures', severity, text));
   };
   if (request.allowedSigners === undefined) {
     add('unchecked', 'SIGNATURES UNCHECKED: pass a file of trusted SSH keys with --allowed-signers');
@@ -70,13 +70,13 @@ export async function checkSigners(
     const stem = name.slice(0, -SIGNATURE.length);
     const dissents = stem.endsWith(DISSENT);
     const owner = dissents ? stem.slice(0, -DISSENT.length) : stem;
-    const holders = request.people.filter((person) => signerName(person.name) === owner);
+    const holders = request.people.filter((person) => toSignerName(person.name) === owner);
     const [person] = holders;
     if (person === undefined || holders.length > 1) {
       add('error', `${printable(name)} does not match exactly one participant of the record`);
       continue;
     }
-    const judged = await judge(request, person, stem, dissents);
+    const judged = await verifySignatureFile(request, person, stem, dissents);
     add(outcomeOf(judged), `${person.name}: ${judged.text}`);
     const before = results.get(person.name);
     // Who also left a dissent does not agree; what is invalid does not hide what is good.
@@ -85,7 +85,7 @@ export async function checkSigners(
         name: person.name,
         roles: person.roles,
         signature: judged.signature,
-        ...defined({ key: judged.key, reason: judged.reason }),
+        ...omitUndefined({ key: judged.key, reason: judged.reason }),
       });
     }
   }
@@ -98,27 +98,27 @@ export async function checkSigners(
   return { findings, signers: request.people.flatMap(({ name }) => results.get(name) ?? []) };
 }
 
-function outcomeOf({ signature }: Judged): VerifyFinding['severity'] {
+function outcomeOf({ signature }: SignatureVerdict): VerifyFinding['severity'] {
   if (signature === 'signed') return 'ok';
   return signature === 'unchecked' ? 'unchecked' : 'error';
 }
 
-async function judge(
+async function verifySignatureFile(
   { folder, record, allowedSigners, revokedKeys, sshKeygen, signal }: SignersRequest,
   person: Participant,
   stem: string,
   dissents: boolean,
-): Promise<Judged> {
+): Promise<SignatureVerdict> {
   if (allowedSigners === undefined)
     return { signature: 'unchecked', text: `${stem}${SIGNATURE} exists, but was not checked` };
   const signature = join(folder, `${stem}${SIGNATURE}`);
-  const bytes = dissents ? await readBounded(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
+  const bytes = dissents ? await readFileWithLimit(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
   if (bytes === undefined)
     return { signature: 'invalid', text: 'the statement that belongs to the dissent signature is missing' };
-  const namespace = dissents ? DISSENT_NAMESPACE : RECORD_NAMESPACE;
+  const namespace = dissents ? DISSENT_SIGNATURE_NAMESPACE : RECORD_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };
-  for (const identity of new Set([person.name, signerName(person.name)])) {
+  for (const identity of new Set([person.name, toSignerName(person.name)])) {
     const verified = await sshKeygen.verify({ ...request, identity, revokedKeys, at });
     if (!verified.ok) {
       if (revokedKeys === undefined) continue;
@@ -139,18 +139,18 @@ async function judge(
     return { signature: 'disagrees', key, reason: statement.reason, text: `DOES NOT AGREE: ${statement.reason}` };
   }
   const principals = await sshKeygen.findPrincipals({ allowedSigners, signature, signal });
-  const theirs = principals.some((name) => name === person.name || name === signerName(person.name));
+  const theirs = principals.some((name) => name === person.name || name === toSignerName(person.name));
   const whose =
     principals.length === 0
       ? 'its key is not in the allowed signers file or was not valid when the ceremony closed, or it signs another record'
       : theirs
         ? "the key is the participant's, but the signed content differs from this record"
-        : `its key is allowed for ${printable(principals.join(', '))}, not for ${signerName(person.name)}, or it signs another record`;
+        : `its key is allowed for ${printable(principals.join(', '))}, not for ${toSignerName(person.name)}, or it signs another record`;
   return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
 }
 
 /** People sign when the ceremony has closed: what their keys were then counts, also years later. */
-function signingTime({ lines }: ReadRecord): Date | undefined {
+function signingTime({ lines }: ParsedRecord): Date | undefined {
   const last = lines.at(-1);
   return last === undefined ? undefined : new Date(last.time);
 }

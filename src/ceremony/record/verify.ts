@@ -1,34 +1,36 @@
 import { realpath } from 'node:fs/promises';
 import { join, sep } from 'node:path';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { QuorateError, isQuorateError } from '../../core/errors.ts';
-import { readBounded, readText } from '../../core/files/files.ts';
-import { counted } from '../../core/layout.ts';
-import type { AuditTie } from './audit/tie.ts';
+import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
+import { formatCount } from '../../core/layout.ts';
+import type { AuditCorrelation } from './audit/tie.ts';
 import {
-  CHECK_FILE,
+  VERIFY_INSTRUCTIONS_FILE,
   RECORD_FILE,
   REPORT_FILE,
-  type RecordPlace,
-  SIGNATURES,
-  SUMS_FILE,
-  hashFile,
-  listFolder,
+  type RecordLocation,
+  SIGNATURES_FOLDER,
+  CHECKSUMS_FILE,
+  hashRecordFile,
+  listRecordFiles,
 } from './folder.ts';
-import { finding, type VerifyFinding, type VerifyFindingJson } from './finding.ts';
+import { createVerifyFinding, type VerifyFinding, type VerifyFindingJson } from './finding.ts';
 import { sha256 } from './line.ts';
-import { checkText, parseSums } from './outputs.ts';
-import { type Participant, type Role, participants, signerName } from './participants.ts';
-import { type ReadRecord, readRecord } from './read.ts';
-import { renderReport } from './report.ts';
-import { type SignerResult, checkSigners } from './verify-signers.ts';
-import { digestWords, namesDigest } from './words.ts';
+import { renderVerifyInstructions, parseChecksums } from './outputs.ts';
+import { type Participant, type ParticipantRole, listParticipants, toSignerName } from './participants.ts';
+import { type ParsedRecord, readRecord } from './read.ts';
+import { renderCeremonyReport } from './report.ts';
+import { type SignerResult, verifyRecordSignatures } from './verify-signers.ts';
+import { digestToPgpWords, matchesDigest } from './words.ts';
 
 /** A verification in the JSON output of `ceremony verify`. */
-export type VerificationJson = Omit<Verification, 'findings'> & { readonly findings: readonly VerifyFindingJson[] };
+export type VerificationJson = Omit<RecordVerification, 'findings'> & {
+  readonly findings: readonly VerifyFindingJson[];
+};
 
-export interface Verification {
+export interface RecordVerification {
   /** True only when nothing failed and nothing was left unchecked. */
   readonly ok: boolean;
   readonly rehearsal: boolean;
@@ -40,7 +42,7 @@ export interface Verification {
   readonly findings: readonly VerifyFinding[];
   readonly signers: readonly SignerResult[];
   /** Where it was compared with audit logs. */
-  readonly audit?: AuditTie;
+  readonly audit?: AuditCorrelation;
 }
 
 interface CeremonyName {
@@ -52,14 +54,14 @@ interface CeremonyName {
   readonly ended: string;
 }
 
-export interface VerifyOptions {
-  readonly place: RecordPlace;
+export interface RecordVerificationOptions {
+  readonly place: RecordLocation;
   /** The checker's own file of keys (ssh-keygen(1), ALLOWED SIGNERS). Without it no signature counts. */
   readonly allowedSigners?: string | undefined;
   /** The checker's own list of keys that count no more (a KRL, or public keys). */
   readonly revokedKeys?: string | undefined;
   /** Roles of which everybody must have signed, and there must be somebody. */
-  readonly require?: readonly Role[];
+  readonly require?: readonly ParticipantRole[];
   /** The head that people wrote down, as digits or words. */
   readonly head?: string | undefined;
   readonly sshKeygen: SshKeygen;
@@ -72,18 +74,18 @@ export interface VerifyOptions {
  * @throws QuorateError `file-missing`, `file-invalid` (no record there, no such file of keys), `usage` (a file of keys
  *   from within the folder, which whoever made the folder could have written), and as `SshKeygen`.
  */
-export async function verifyFolder(options: VerifyOptions): Promise<Verification> {
+export async function verifyRecordFolder(options: RecordVerificationOptions): Promise<RecordVerification> {
   const { place, allowedSigners, revokedKeys } = options;
-  for (const own of [allowedSigners, revokedKeys]) if (own !== undefined) await refuseInside(place.folder, own);
+  for (const own of [allowedSigners, revokedKeys]) if (own !== undefined) await assertOutsideRecord(place.folder, own);
   const record = await readRecord(place.record);
-  const people = participants(record.lines);
+  const people = listParticipants(record.lines);
   const findings = [
     ...recordFindings(record),
     ...headFindings(record, options.head),
     ...(await outputFindings(place, record)),
   ];
-  const signatures = await checkSigners({
-    folder: join(place.folder, SIGNATURES),
+  const signatures = await verifyRecordSignatures({
+    folder: join(place.folder, SIGNATURES_FOLDER),
     record,
     people,
     allowedSigners,
@@ -95,61 +97,69 @@ export async function verifyFolder(options: VerifyOptions): Promise<Verification
   return {
     ok: findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
     rehearsal: record.lines.some(({ mode }) => mode === 'REHEARSAL'),
-    ...defined({ ceremony: ceremonyName(record) }),
+    ...omitUndefined({ ceremony: ceremonyName(record) }),
     head: record.head,
-    words: digestWords(record.head).join(' '),
+    words: digestToPgpWords(record.head).join(' '),
     events: record.lines.length,
     findings,
     signers: signatures.signers,
   };
 }
 
-function ceremonyName({ lines }: ReadRecord): CeremonyName | undefined {
+function ceremonyName({ lines }: ParsedRecord): CeremonyName | undefined {
   const [first] = lines;
   if (first?.event !== 'ceremony.opened') return undefined;
   const { id, title, cluster, time } = first;
   return { id, title, cluster, opened: time, ended: lines.at(-1)?.time ?? time };
 }
 
-function recordFindings(record: ReadRecord): VerifyFinding[] {
-  const findings: VerifyFinding[] = record.faults.map(({ line, message }) => finding('record', 'error', message, line));
+function recordFindings(record: ParsedRecord): VerifyFinding[] {
+  const findings: VerifyFinding[] = record.faults.map(({ line, message }) =>
+    createVerifyFinding('record', 'error', message, line),
+  );
   const count = record.lines.length.toString();
-  if (findings.length === 0) findings.push(finding('record', 'ok', `${count} events, hash chain intact`));
+  if (findings.length === 0) findings.push(createVerifyFinding('record', 'ok', `${count} events, hash chain intact`));
   if (!record.closed)
-    findings.push(finding('record', 'error', 'the ceremony is not closed: events could still be added'));
-  for (const { line, message } of record.notes) findings.push(finding('record', 'note', message, line));
+    findings.push(createVerifyFinding('record', 'error', 'the ceremony is not closed: events could still be added'));
+  for (const { line, message } of record.notes) findings.push(createVerifyFinding('record', 'note', message, line));
   const exceptions = record.lines.filter(({ event }) => event === 'exception').length;
   if (exceptions > 0) {
     findings.push(
-      finding(
+      createVerifyFinding(
         'record',
         'note',
-        counted(exceptions, 'recorded exception: review it', 'recorded exceptions: review them'),
+        formatCount(exceptions, 'recorded exception: review it', 'recorded exceptions: review them'),
       ),
     );
   }
   return findings;
 }
 
-function headFindings(record: ReadRecord, head: string | undefined): VerifyFinding[] {
+function headFindings(record: ParsedRecord, head: string | undefined): VerifyFinding[] {
   if (head === undefined) return [];
-  return namesDigest(head, record.head)
-    ? [finding('head', 'ok', "the record's hash matches --head")]
-    : [finding('head', 'error', "the record's hash does NOT match --head: wrong record, or a typing error")];
+  return matchesDigest(head, record.head)
+    ? [createVerifyFinding('head', 'ok', "the record's hash matches --head")]
+    : [
+        createVerifyFinding(
+          'head',
+          'error',
+          "the record's hash does NOT match --head: wrong record, or a typing error",
+        ),
+      ];
 }
 
-async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<VerifyFinding[]> {
+async function outputFindings(place: RecordLocation, record: ParsedRecord): Promise<VerifyFinding[]> {
   const findings: VerifyFinding[] = [];
   const fail = (text: string, line?: number): void => {
-    findings.push(finding('outputs', 'error', text, line));
+    findings.push(createVerifyFinding('outputs', 'error', text, line));
   };
   const note = (text: string): void => {
-    findings.push(finding('outputs', 'note', text));
+    findings.push(createVerifyFinding('outputs', 'note', text));
   };
-  const text = await readIfThere(join(place.folder, SUMS_FILE));
-  if (text === undefined) fail(`${SUMS_FILE} is missing or unreadable`);
-  const parsed = parseSums(text ?? '');
-  if (!parsed.ok) fail(`${SUMS_FILE}: ${parsed.message}`, parsed.line);
+  const text = await readIfThere(join(place.folder, CHECKSUMS_FILE));
+  if (text === undefined) fail(`${CHECKSUMS_FILE} is missing or unreadable`);
+  const parsed = parseChecksums(text ?? '');
+  if (!parsed.ok) fail(`${CHECKSUMS_FILE}: ${parsed.message}`, parsed.line);
   const sums = parsed.ok ? parsed.sums : new Map<string, string>();
 
   const last = record.lines.at(-1);
@@ -160,29 +170,29 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
     else if (found !== digest) fail(`${name} has changed since the ceremony closed`);
   }
   if (parsed.ok && text !== undefined && sums.get(RECORD_FILE) !== sha256(record.bytes)) {
-    fail(`${SUMS_FILE} does not list the checksum of this ${RECORD_FILE}`);
+    fail(`${CHECKSUMS_FILE} does not list the checksum of this ${RECORD_FILE}`);
   }
-  const derived = [RECORD_FILE, REPORT_FILE, CHECK_FILE];
-  const present = await listFolder(place.folder);
+  const derived = [RECORD_FILE, REPORT_FILE, VERIFY_INSTRUCTIONS_FILE];
+  const present = await listRecordFiles(place.folder);
   for (const name of present) {
     if (!sums.has(name) && !Object.hasOwn(outputs, name)) note(`${printable(name)} is not an output of the ceremony`);
     else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not covered by the signatures`);
   }
-  const differs = async (name: string, make: (lines: ReadRecord['lines']) => string): Promise<boolean> =>
+  const differs = async (name: string, make: (lines: ParsedRecord['lines']) => string): Promise<boolean> =>
     present.includes(name) && (await readIfThere(join(place.folder, name))) !== make(record.lines);
   if (record.faults.length === 0) {
-    if (await differs(REPORT_FILE, renderReport)) {
+    if (await differs(REPORT_FILE, renderCeremonyReport)) {
       note(`${REPORT_FILE} was written by another version of quorate, or edited: read \`ceremony report\` instead`);
     }
-    if (record.closed && (await differs(CHECK_FILE, checkText))) {
+    if (record.closed && (await differs(VERIFY_INSTRUCTIONS_FILE, renderVerifyInstructions))) {
       note(
-        `${CHECK_FILE} was written by another version of quorate, or edited: use the commands in the manual instead`,
+        `${VERIFY_INSTRUCTIONS_FILE} was written by another version of quorate, or edited: use the commands in the manual instead`,
       );
     }
   }
   if (findings.every(({ severity }) => severity !== 'error')) {
     findings.unshift(
-      finding(
+      createVerifyFinding(
         'outputs',
         'ok',
         `${sums.size} files unchanged, ${Object.keys(outputs).length} of them covered by the record`,
@@ -193,7 +203,7 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
 }
 
 function roleFindings(
-  { require = [], allowedSigners }: VerifyOptions,
+  { require = [], allowedSigners }: RecordVerificationOptions,
   people: readonly Participant[],
   signers: readonly SignerResult[],
 ): VerifyFinding[] {
@@ -202,19 +212,21 @@ function roleFindings(
   for (const role of new Set(require)) {
     const holders = people.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
     const missing = holders.filter((name) => !signed.has(name));
-    if (holders.length === 0) findings.push(finding('roles', 'error', `no ${role} took part`));
+    if (holders.length === 0) findings.push(createVerifyFinding('roles', 'error', `no ${role} took part`));
     else if (missing.length > 0)
-      findings.push(finding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
-    else findings.push(finding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
+      findings.push(createVerifyFinding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
+    else findings.push(createVerifyFinding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
   }
   if (allowedSigners !== undefined && signed.size === 0) {
-    findings.push(finding('signatures', 'error', 'no key in the allowed signers file has signed this record'));
+    findings.push(
+      createVerifyFinding('signatures', 'error', 'no key in the allowed signers file has signed this record'),
+    );
   }
   return findings;
 }
 
-async function refuseInside(folder: string, keys: string): Promise<void> {
-  await readBounded(keys);
+async function assertOutsideRecord(folder: string, keys: string): Promise<void> {
+  await readFileWithLimit(keys);
   const [inside, outside] = await Promise.all([realpath(keys), realpath(folder)]);
   if (inside.startsWith(outside + sep)) {
     throw new QuorateError('usage', 'the key file must be outside the record being verified', {
@@ -224,11 +236,11 @@ async function refuseInside(folder: string, keys: string): Promise<void> {
 }
 
 async function readIfThere(path: string): Promise<string | undefined> {
-  return await readText(path, 64 << 20).catch(ignoreFile);
+  return await readTextFile(path, 64 << 20).catch(ignoreFile);
 }
 
 async function digestIfThere(folder: string, name: string): Promise<string | undefined> {
-  return await hashFile(folder, name).catch(ignoreFile);
+  return await hashRecordFile(folder, name).catch(ignoreFile);
 }
 
 function ignoreFile(error: unknown): undefined {
@@ -237,5 +249,5 @@ function ignoreFile(error: unknown): undefined {
 }
 
 function printable(name: string): string {
-  return signerName(name) === '' ? 'a file' : name.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
+  return toSignerName(name) === '' ? 'a file' : name.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
 }

@@ -56,24 +56,24 @@ const ODD = `
 const DIGEST = /^(?:sha256:)?([0-9a-f]{64})$/;
 
 /** The words of `bytes`, one a byte. */
-export function bytesToWords(bytes: Uint8Array): readonly string[] {
+export function bytesToPgpWords(bytes: Uint8Array): readonly string[] {
   return Array.from(bytes, (byte, offset) => (offset % 2 === 0 ? EVEN : ODD)[byte] ?? '');
 }
 
 /** The 32 words of a digest (`sha256:` and 64 hexadecimal digits, or these alone). None for `none` and other text. */
-export function digestWords(digest: string): readonly string[] {
+export function digestToPgpWords(digest: string): readonly string[] {
   const hex = DIGEST.exec(digest)?.[1];
-  return hex === undefined ? [] : bytesToWords(Buffer.from(hex, 'hex'));
+  return hex === undefined ? [] : bytesToPgpWords(Buffer.from(hex, 'hex'));
 }
 
 /**
  * Whether what a person brings, be it hexadecimal digits or words, in any case and spacing, names all of `digest`.
  * A part of a digest is not enough.
  */
-export function namesDigest(said: string, digest: string): boolean {
+export function matchesDigest(said: string, digest: string): boolean {
   const plain = said.trim().toLowerCase();
   const hex = DIGEST.exec(digest)?.[1];
   if (hex === undefined || plain === '') return false;
   if (plain.replaceAll(/\s/g, '').replace(/^sha256:/, '') === hex) return true;
-  return plain.split(/[\s,-]+/).join(' ') === digestWords(digest).join(' ').toLowerCase();
+  return plain.split(/[\s,-]+/).join(' ') === digestToPgpWords(digest).join(' ').toLowerCase();
 }

@@ -1,39 +1,39 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defined } from '../../core/defined.ts';
-import { assertFault } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import type { CeremonyContext } from '../kind.ts';
 import type { Roster } from '../roster/schema.ts';
-import type { Progress } from './custodians.ts';
-import { type Invitation, invitationDigest, renderInvitation } from './invitation.ts';
-import { farewellLine, isFarewell, Mailbox } from './mailbox.ts';
-import type { SessionKey } from './session-key.ts';
+import type { InvitationProgress } from './custodians.ts';
+import { type Invitation, hashInvitation, renderInvitation } from './invitation.ts';
+import { buildFarewellMessage, isFarewellMessage, KvMailbox } from './mailbox.ts';
+import type { SessionSigningKey } from './session-key.ts';
 import { writeSharedFile } from './handover-folder.ts';
-import { renderStatus, statusFileName } from './status.ts';
+import { renderStatusMessage, buildStatusFileName } from './status.ts';
 
 /** An open `join` polls the mailbox every second. */
 const MIN_FAREWELL_WAIT_MS = 2500;
 const MAX_FAREWELL_WAIT_MS = 10_000;
 const POLL_INTERVAL_MS = 250;
 
-interface BroadcastOptions extends Pick<Run, 'cluster' | 'login'> {
+interface BroadcastOptions extends Pick<CeremonyContext, 'cluster' | 'login'> {
   readonly folder: string;
 }
 
 /** Publishes the latest invitation and its status in the folder and, if it has tickets, in the cluster's mailbox. */
-export class Broadcast {
-  readonly #key: SessionKey;
+export class InvitationPublisher {
+  readonly #key: SessionSigningKey;
   readonly #options: BroadcastOptions;
   readonly #receipts: string[] = [];
   readonly #farewells = new Set<string>();
   /** The custodians who have taken part, and so are probably still waiting. */
   readonly #participants = new Set<string>();
   #invitation: Invitation | undefined;
-  #mailbox: Mailbox | undefined;
+  #mailbox: KvMailbox | undefined;
   /** The messages that the mailbox has not taken yet, because the cluster was sealed or unreachable. */
   #unpublished: readonly string[] | undefined;
   #hasMailboxUsers = false;
 
-  constructor(key: SessionKey, options: BroadcastOptions) {
+  constructor(key: SessionSigningKey, options: BroadcastOptions) {
     this.#key = key;
     this.#options = options;
   }
@@ -47,25 +47,31 @@ export class Broadcast {
   }
 
   /** @returns the invitation's file. */
-  async invite(invitation: Invitation, progress: Progress): Promise<string> {
+  async invite(invitation: Invitation, progress: InvitationProgress): Promise<string> {
     const { folder, cluster, login } = this.#options;
     const { ceremony, step, tickets = [] } = invitation;
     this.#invitation = invitation;
-    if (tickets.length > 0) this.#mailbox ??= new Mailbox(ceremony, cluster.peers, login);
+    if (tickets.length > 0) this.#mailbox ??= new KvMailbox(ceremony, cluster.peers, login);
     await this.report(progress);
-    const digest = invitationDigest(invitation).slice('sha256:'.length, 'sha256:'.length + 8);
+    const digest = hashInvitation(invitation).slice('sha256:'.length, 'sha256:'.length + 8);
     return writeSharedFile(folder, `${step.number}-${step.id}-${digest}.invitation`, renderInvitation(invitation));
   }
 
   /** Never fails: a custodian who misses a status message is asked to hand over the receipt by hand. */
-  async report(progress: Progress, roster?: Roster): Promise<void> {
+  async report(progress: InvitationProgress, roster?: Roster): Promise<void> {
     const invitation = this.#invitation;
     if (invitation?.session === undefined) return;
     for (const name of progress.received) this.#participants.add(name);
     const { ceremony, session } = invitation;
-    const status = { status: 1 as const, ceremony, invitation: session.sequence, ...progress, ...defined({ roster }) };
-    const line = renderStatus(this.#key.sign('status', status));
-    await writeSharedFile(this.#options.folder, statusFileName(ceremony), line).catch(assertFault);
+    const status = {
+      status: 1 as const,
+      ceremony,
+      invitation: session.sequence,
+      ...progress,
+      ...omitUndefined({ roster }),
+    };
+    const line = renderStatusMessage(this.#key.sign('status', status));
+    await writeSharedFile(this.#options.folder, buildStatusFileName(ceremony), line).catch(rethrowUnexpected);
     this.#unpublished = [renderInvitation(invitation), line];
     await this.#flush();
   }
@@ -84,7 +90,7 @@ export class Broadcast {
     const start = Date.now();
     const limit = state === 'complete' ? MAX_FAREWELL_WAIT_MS : MIN_FAREWELL_WAIT_MS;
     const haveAllLeft = (): boolean =>
-      [...this.#participants].every((name) => this.#farewells.has(farewellLine(key, name)));
+      [...this.#participants].every((name) => this.#farewells.has(buildFarewellMessage(key, name)));
     while (this.#hasMailboxUsers && Date.now() - start < (haveAllLeft() ? MIN_FAREWELL_WAIT_MS : limit)) {
       await sleep(POLL_INTERVAL_MS);
       await this.#poll();
@@ -101,7 +107,7 @@ export class Broadcast {
     await this.#flush();
     for (const line of (await this.#mailbox?.collect()) ?? []) {
       this.#hasMailboxUsers = true;
-      if (isFarewell(line)) this.#farewells.add(line);
+      if (isFarewellMessage(line)) this.#farewells.add(line);
       else this.#receipts.push(line);
     }
   }

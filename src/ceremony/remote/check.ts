@@ -1,12 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
+import type { CeremonyContext } from '../kind.ts';
 import { sha256 } from '../record/line.ts';
-import { handedOut } from './handed-out.ts';
-import { type Invitation, scriptDigest } from './invitation.ts';
+import { listSentInvitations } from './handed-out.ts';
+import { type Invitation, hashInvitationScript } from './invitation.ts';
 import type { Receipt, ReceiptBody } from './receipt.ts';
 
 /** Someone whose receipt counts, and what is known of their share. */
-export interface Signer {
+export interface ReceiptSigner {
   readonly holder: string;
   /** The fingerprint of their SSH key, `SHA256:...`. */
   readonly ssh?: string | undefined;
@@ -21,13 +21,13 @@ export interface Signer {
  * @throws QuorateError `signature-invalid`, `receipt-mismatch`, `receipt-duplicate`.
  */
 export function checkReceipt(
-  run: Pick<Run, 'events' | 'cluster'>,
+  run: Pick<CeremonyContext, 'events' | 'cluster'>,
   invitation: Invitation,
-  signers: readonly Signer[],
+  signers: readonly ReceiptSigner[],
   held: readonly ReceiptBody[],
   { body }: Receipt,
   key: string | undefined,
-): Signer {
+): ReceiptSigner {
   const signer = signers.find(({ ssh }) => ssh !== undefined && ssh === key);
   if (key === undefined || signer?.holder !== body.custodian) {
     const whose = signer === undefined ? 'a key that belongs to no custodian of this ceremony' : signer.holder;
@@ -39,7 +39,7 @@ export function checkReceipt(
       { hint: 'Call the custodian. They must sign receipts with their SSH key from the roster.' },
     );
   }
-  const mismatch = firstMismatch(run, invitation, body);
+  const mismatch = findFirstMismatch(run, invitation, body);
   if (mismatch !== undefined) {
     throw new QuorateError('receipt-mismatch', `${body.custodian}'s receipt is for another ${mismatch}`, {
       hint: 'The receipt or its invitation is out of date. Send the custodian the newest invitation.',
@@ -63,40 +63,43 @@ export function checkReceipt(
  * Whether a receipt is for an invitation of this ceremony that is over, signed by whom it names, and not kept yet:
  * whoever ran the ceremony was away when it came. It tells what happened, and counts for nothing any more.
  */
-export function isLate(
-  run: Pick<Run, 'events'>,
+export function isLateReceipt(
+  run: Pick<CeremonyContext, 'events'>,
   { task, round, ...invitation }: Invitation,
-  signers: readonly Signer[],
+  signers: readonly ReceiptSigner[],
   { body, bytes }: Receipt,
   key: string | undefined,
 ): boolean {
   const now = body.nonce === task.nonce && body.round === round;
-  const mine = body.ceremony === invitation.ceremony && body.script === scriptDigest(invitation);
-  if (now || !mine || !isHandedOut(run, body)) return false;
+  const mine = body.ceremony === invitation.ceremony && body.script === hashInvitationScript(invitation);
+  if (now || !mine || !matchesSentInvitation(run, body)) return false;
   const digest = sha256(bytes);
   if (run.events.some((one) => one.event === 'receipt' && one.digest === digest)) return false;
   return key !== undefined && signers.some(({ holder, ssh }) => ssh === key && holder === body.custodian);
 }
 
 /** Whether the receipt says of its invitation what was recorded when that was handed out. */
-function isHandedOut({ events }: Pick<Run, 'events'>, { invitation, give, step, nonce }: ReceiptBody): boolean {
-  return handedOut(events).some(
+function matchesSentInvitation(
+  { events }: Pick<CeremonyContext, 'events'>,
+  { invitation, give, step, nonce }: ReceiptBody,
+): boolean {
+  return listSentInvitations(events).some(
     (one) => one.digest === invitation && one.give === give && one.step === step && one.nonce === nonce,
   );
 }
 
-function firstMismatch(
-  run: Pick<Run, 'events' | 'cluster'>,
+function findFirstMismatch(
+  run: Pick<CeremonyContext, 'events' | 'cluster'>,
   { task, round, ...invitation }: Invitation,
   body: ReceiptBody,
 ): string | undefined {
   if (body.ceremony !== invitation.ceremony) return 'ceremony';
-  if (body.script !== scriptDigest(invitation)) return 'script';
+  if (body.script !== hashInvitationScript(invitation)) return 'script';
   // A resumed ceremony may ask for the same in a later step: then the nonce is the same.
   if (body.give !== task.give) return 'step';
   if (body.nonce !== task.nonce) return body.step === invitation.step.id ? 'nonce' : 'step';
   if (body.round !== round) return 'round of shares';
-  if (!isHandedOut(run, body)) return 'invitation';
+  if (!matchesSentInvitation(run, body)) return 'invitation';
   // Of a namespace the leader takes the shares, whichever it is.
   const names = new Set([...run.cluster.peers.map(({ name }) => name), run.cluster.namespace]);
   return body.said.every(({ peer, answer }) => answer === 'elsewhere' || names.has(peer)) ? undefined : 'cluster';

@@ -1,7 +1,7 @@
 import type { Invitation } from './invitation.ts';
 import type { Receipt } from './receipt.ts';
-import type { SessionKey } from './session-key.ts';
-import type { Status } from './status.ts';
+import type { SessionSigningKey } from './session-key.ts';
+import type { CeremonyStatusMessage } from './status.ts';
 
 /** The tickets in the invitations, each encrypted to its holder. */
 export interface SessionTickets {
@@ -10,19 +10,19 @@ export interface SessionTickets {
 }
 
 /** The state of the latest invitation, as the custodians are told it. */
-export type Progress = Pick<Status, 'state' | 'received' | 'turns' | 'refused'>;
+export type InvitationProgress = Pick<CeremonyStatusMessage, 'state' | 'received' | 'turns' | 'refused'>;
 
 /**
  * The way to custodians who take part from their own machines, as a ceremony sees it: invitations go out, receipts
  * come in. No share takes it.
  */
 export interface RemoteCustodians {
-  readonly key: SessionKey;
+  readonly key: SessionSigningKey;
   /** Set by the first invitation that needs tickets. */
   tickets?: SessionTickets | undefined;
   /** Hands out an invitation, with the words that people compare. */
-  invite(invitation: Invitation, progress: Progress): Promise<void>;
-  report(progress: Progress): Promise<void>;
+  invite(invitation: Invitation, progress: InvitationProgress): Promise<void>;
+  report(progress: InvitationProgress): Promise<void>;
   /**
    * The next line that was handed in, by any channel; undefined when none came within `patience` milliseconds,
    * and null when people say that none will come. @throws QuorateError `cancelled`.

@@ -1,27 +1,33 @@
-import { assertFault, QuorateError } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext } from '../kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { Progress, RemoteCustodians } from './custodians.ts';
-import { checkReceipt, isLate, type Signer } from './check.ts';
+import type { InvitationProgress, RemoteCustodians } from './custodians.ts';
+import { checkReceipt, isLateReceipt, type ReceiptSigner } from './check.ts';
 import type { Invitation } from './invitation.ts';
-import { createInvitation, noteTickets } from './inviting.ts';
-import { keepLate, keepReceipt, keptReceipts } from './keeping.ts';
-import { answerLines, mayCount, parseReceipt, type ReceiptBody, receiptLineDigest } from './receipt.ts';
-import type { Task } from './task.ts';
-import { isTurnRequest, Turns } from './turns.ts';
+import { createInvitation, recordLateTickets } from './inviting.ts';
+import { saveLateReceipt, saveReceipt, loadSavedReceipts } from './keeping.ts';
+import {
+  formatReceiptResponses,
+  mayCountTowardThreshold,
+  parseReceipt,
+  type ReceiptBody,
+  hashReceiptLine,
+} from './receipt.ts';
+import type { CustodianTask } from './task.ts';
+import { isTurnRequest, ShareSubmissionQueue } from './turns.ts';
 
-const POLL = 1000;
+const POLL_INTERVAL_MS = 1000;
 /** A receipt travels slower than a share: only after this is it called missing. */
-const TELL_AFTER = 5000;
-const FELL_WAIT = 10_000;
+const MISSING_RECEIPT_NOTICE_MS = 5000;
+const PROGRESS_RESET_WAIT_MS = 10_000;
 /** After the servers have said that all is done; from then on a receipt only explains it. */
-const LOST_AFTER = 900_000;
+const LOST_RECEIPT_TIMEOUT_MS = 900_000;
 /** When more custodians answer than are needed, a surplus receipt can overtake the one that has the result. */
 const CLEAR_RECEIPT_WAIT_MS = 5000;
 const MAX_REPORTED_REFUSALS = 20;
 
 /** Where the servers stand, which is what decides; receipts say who, and bring what only one of them was told. */
-export interface Standing {
+export interface ShareCollectionStatus {
   /** How many shares count, all that were needed included. */
   readonly counted: number;
   readonly needed: number;
@@ -34,19 +40,19 @@ export interface Standing {
   readonly peers: readonly { readonly name: string; readonly status: string }[];
 }
 
-interface Gathering {
-  readonly task: Task;
+interface RemoteCollectionOptions {
+  readonly task: CustodianTask;
   readonly set: ShareSet;
   /** Whose receipts count; the roster's holders when left out. */
-  readonly signers?: readonly Signer[];
+  readonly signers?: readonly ReceiptSigner[];
   /** The generation of the shares that a proof is about. */
   readonly generation?: number | undefined;
-  look(held: readonly ReceiptBody[]): Promise<Standing>;
+  look(held: readonly ReceiptBody[]): Promise<ShareCollectionStatus>;
   /** One more check of a genuine receipt before it is kept. Its error refuses the receipt. */
   readonly admit?: (receipt: ReceiptBody) => Promise<void>;
 }
 
-interface Gathered {
+interface RemoteCollectionResult {
   /**
    * `fell`: the set was wrong, and the server counts from zero again. `lost`: a share never arrived. `nobody`: people say
    * that no other will come.
@@ -61,13 +67,17 @@ interface Gathered {
  * another. A receipt that is not right is refused by name, and nothing else happens.
  * @throws QuorateError `roster-invalid` when nobody has an SSH key; whatever `look` throws.
  */
-export async function gather(run: Run, remote: RemoteCustodians, gathering: Gathering): Promise<Gathered> {
-  const signers = gathering.signers ?? signersOf(gathering.set);
+export async function collectRemoteShares(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  gathering: RemoteCollectionOptions,
+): Promise<RemoteCollectionResult> {
+  const signers = gathering.signers ?? listReceiptSigners(gathering.set);
   const invitation = await createInvitation(run, remote, gathering, signers);
   const receipts: Receipts = {
-    held: await heldBefore(run, invitation),
+    held: await loadEarlierReceipts(run, invitation),
     refused: [],
-    turns: new Turns(
+    turns: new ShareSubmissionQueue(
       invitation,
       signers.map(({ holder }) => holder),
     ),
@@ -83,22 +93,22 @@ export async function gather(run: Run, remote: RemoteCustodians, gathering: Gath
 /** The receipts of one invitation so far. */
 interface Receipts {
   readonly held: ReceiptBody[];
-  readonly refused: Progress['refused'];
-  readonly turns: Turns;
+  readonly refused: InvitationProgress['refused'];
+  readonly turns: ShareSubmissionQueue;
 }
 
-function describeProgress(state: Progress['state'], { held, refused, turns }: Receipts): Progress {
+function describeProgress(state: InvitationProgress['state'], { held, refused, turns }: Receipts): InvitationProgress {
   const received = held.map(({ custodian }) => custodian);
   return { state, received, turns: turns.granted, refused: refused.slice(-MAX_REPORTED_REFUSALS) };
 }
 
 async function collectReceipts(
-  run: Run,
+  run: CeremonyContext,
   remote: RemoteCustodians,
   invitation: Invitation,
-  gathering: Gathering & { readonly signers: readonly Signer[] },
+  gathering: RemoteCollectionOptions & { readonly signers: readonly ReceiptSigner[] },
   receipts: Receipts,
-): Promise<Gathered> {
+): Promise<RemoteCollectionResult> {
   const { held, turns } = receipts;
   let [top, said, movedAt, overAt] = [0, 0, Date.now(), 0];
   let fellAt: number | undefined;
@@ -107,60 +117,63 @@ async function collectReceipts(
     const { counted, needed, over, peers, fell = false, lost = false } = await gathering.look(held);
     if (lost) return { kind: 'lost', receipts: held };
     if (counted > top) movedAt = Date.now();
-    const wrong = held.some(saysWrong);
+    const wrong = held.some(reportsWrongShares);
     if (wrong || fell || (!over && counted < top)) fellAt ??= Date.now();
-    const given = held.filter(mayCount).length;
+    const given = held.filter(mayCountTowardThreshold).length;
     // The receipt that says so, or those of the others whose shares fell with it, may still be on their way.
     const told = wrong && given >= needed;
-    if (told || Date.now() - (fellAt ?? Infinity) > FELL_WAIT) return { kind: 'fell', receipts: held };
+    if (told || Date.now() - (fellAt ?? Infinity) > PROGRESS_RESET_WAIT_MS) return { kind: 'fell', receipts: held };
     top = Math.max(top, counted);
     const missing = counted - given;
     if (over && overAt === 0) overAt = Date.now();
     const isOvertaken = over && mayBeOvertaken(gathering.signers, held, counted);
     if (over && missing <= 0 && !(isOvertaken && Date.now() - overAt < CLEAR_RECEIPT_WAIT_MS)) {
-      await noteTickets(run, invitation);
+      await recordLateTickets(run, invitation);
       return { kind: 'over', receipts: held };
     }
-    if (missing > 0 && fellAt === undefined && counted !== said && Date.now() - movedAt > TELL_AFTER) {
+    if (missing > 0 && fellAt === undefined && counted !== said && Date.now() - movedAt > MISSING_RECEIPT_NOTICE_MS) {
       said = counted;
-      tellMissing(run, { counted, needed, missing, peers, over });
+      reportMissingReceipts(run, { counted, needed, missing, peers, over });
     }
     const answered = held.map(({ custodian }) => custodian);
     if (!over && turns.grant(answered, needed - given)) await remote.report(describeProgress('collecting', receipts));
-    const text = over && Date.now() - overAt > LOST_AFTER ? null : await remote.next(POLL);
+    const text = over && Date.now() - overAt > LOST_RECEIPT_TIMEOUT_MS ? null : await remote.next(POLL_INTERVAL_MS);
     if (text === undefined) continue;
     if (text === null) {
       if (!over) return { kind: 'nobody', receipts: held };
-      return missing > 0 ? await giveUp(run, held, missing) : { kind: 'over', receipts: held };
+      return missing > 0 ? await recordMissingReceipts(run, held, missing) : { kind: 'over', receipts: held };
     }
     if (isTurnRequest(text)) {
       turns.request(text);
       continue;
     }
-    await take(run, remote, invitation, gathering, receipts, text);
+    await processReceipt(run, remote, invitation, gathering, receipts, text);
     await remote.report(describeProgress('collecting', receipts));
   }
 }
 
 /** Whether an unclear receipt may be standing in for a clear one that is still on its way. */
-function mayBeOvertaken(signers: readonly Signer[], held: readonly ReceiptBody[], counted: number): boolean {
+function mayBeOvertaken(signers: readonly ReceiptSigner[], held: readonly ReceiptBody[], counted: number): boolean {
   const clear = held.filter(({ said }) => said.some(({ answer }) => answer !== 'unclear' && answer !== 'refused'));
   return clear.length < counted && held.length < signers.length;
 }
 
 /** Receipts from before an interruption that still count; whoever proves is asked again for what was not accepted. */
-async function heldBefore(run: Run, { task: { give, nonce }, round }: Invitation): Promise<ReceiptBody[]> {
+async function loadEarlierReceipts(
+  run: CeremonyContext,
+  { task: { give, nonce }, round }: Invitation,
+): Promise<ReceiptBody[]> {
   if (give === 'proof') return [];
-  const kept = await keptReceipts(run);
+  const kept = await loadSavedReceipts(run);
   return kept.filter((one) => one.give === give && one.nonce === nonce && one.round === round);
 }
 
-function saysWrong({ said }: ReceiptBody): boolean {
+function reportsWrongShares({ said }: ReceiptBody): boolean {
   return said.some(({ answer }) => answer === 'wrong set');
 }
 
 /** Those who hold these shares, with what their receipts must say of them. */
-function signersOf({ roster, name }: ShareSet): readonly Signer[] {
+function listReceiptSigners({ roster, name }: ShareSet): readonly ReceiptSigner[] {
   if (roster === undefined) {
     throw new QuorateError('roster-invalid', `cannot verify receipts for ${name}: there is no roster`, {
       hint: "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.",
@@ -173,11 +186,11 @@ function signersOf({ roster, name }: ShareSet): readonly Signer[] {
   }));
 }
 
-async function take(
-  run: Run,
+async function processReceipt(
+  run: CeremonyContext,
   remote: RemoteCustodians,
   invitation: Invitation,
-  { signers, admit }: Gathering & { readonly signers: readonly Signer[] },
+  { signers, admit }: RemoteCollectionOptions & { readonly signers: readonly ReceiptSigner[] },
   { held, refused }: Receipts,
   text: string,
 ): Promise<void> {
@@ -187,28 +200,28 @@ async function take(
     who = receipt.body.custodian;
     const key = await remote.signer(receipt);
     const everybody = [...signers, ...(run.roster?.shares ?? [])];
-    if (isLate(run, invitation, everybody, receipt, key)) {
-      await keepLate(run, receipt, key ?? '');
+    if (isLateReceipt(run, invitation, everybody, receipt, key)) {
+      await saveLateReceipt(run, receipt, key ?? '');
       run.people.say(`  receipt of ${who}, for an earlier invitation: saved with the record`);
       return;
     }
     const { ssh = '' } = checkReceipt(run, invitation, signers, held, receipt, key);
     await admit?.(receipt.body);
-    await keepReceipt(run, receipt, ssh);
+    await saveReceipt(run, receipt, ssh);
     held.push(receipt.body);
-    run.people.say(`  receipt of ${who}: ${answerLines(receipt.body).join('; ')}`);
+    run.people.say(`  receipt of ${who}: ${formatReceiptResponses(receipt.body).join('; ')}`);
   } catch (error) {
-    assertFault(error);
-    refused.push({ digest: receiptLineDigest(text), code: error.code });
+    rethrowUnexpected(error);
+    refused.push({ digest: hashReceiptLine(text), code: error.code });
     await run.record({ event: 'share.refused', who, reason: error.code });
     run.people.say(`  refused: ${error.message}`);
     if (error.hint !== undefined) run.people.say(`  ${error.hint}`);
   }
 }
 
-function tellMissing(
-  run: Run,
-  { counted, needed, peers, missing, over }: Standing & { readonly missing: number },
+function reportMissingReceipts(
+  run: CeremonyContext,
+  { counted, needed, peers, missing, over }: ShareCollectionStatus & { readonly missing: number },
 ): void {
   const where = peers.map(({ name, status }) => `${name} ${status}`).join(', ');
   const what = missing === 1 ? 'one receipt is' : `${missing} receipts are`;
@@ -221,7 +234,11 @@ function tellMissing(
   if (over) run.people.say('  Type "lost" to continue without it.');
 }
 
-async function giveUp(run: Run, held: readonly ReceiptBody[], missing: number): Promise<Gathered> {
+async function recordMissingReceipts(
+  run: CeremonyContext,
+  held: readonly ReceiptBody[],
+  missing: number,
+): Promise<RemoteCollectionResult> {
   await run.record({
     event: 'exception',
     expected: 'a signed receipt for each accepted share',

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { readdir, rename, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
-import { fileError, isFileFault } from '../../core/files/file-faults.ts';
-import { fillExclusive, readText } from '../../core/files/files.ts';
+import { toFileError, isFileSystemError } from '../../core/files/file-faults.ts';
+import { writeExclusiveWith, readTextFile } from '../../core/files/files.ts';
 
 /** The files of a folder that the administrator and the custodians share. None of them contains a secret. */
 
@@ -17,7 +17,7 @@ export async function writeSharedFile(folder: string, name: string, line: string
   try {
     const { mode } = await stat(folder);
     const readers = (mode & 0o050 ? 0o040 : 0) | (mode & 0o005 ? 0o004 : 0);
-    await fillExclusive(temporary, async (handle) => {
+    await writeExclusiveWith(temporary, async (handle) => {
       await handle.writeFile(`${line}\n`);
       // Network and FAT file systems may refuse modes; their mount options decide who reads.
       await handle.chmod(0o600 | readers).catch(() => undefined);
@@ -26,7 +26,7 @@ export async function writeSharedFile(folder: string, name: string, line: string
     return path;
   } catch (error) {
     await unlink(temporary).catch(() => undefined);
-    throw isFileFault(error) ? fileError(path, error) : error;
+    throw isFileSystemError(error) ? toFileError(path, error) : error;
   }
 }
 
@@ -45,10 +45,10 @@ export async function readSharedFile(path: string): Promise<string | undefined> 
     const file = await stat(path);
     // Reading a named pipe would block.
     if (!file.isFile()) return undefined;
-    const text = await readText(path);
+    const text = await readTextFile(path);
     return text.endsWith('\n') || Date.now() - file.mtimeMs > SETTLED_AFTER_MS ? text : undefined;
   } catch (error) {
-    if (isQuorateError(error) || isFileFault(error)) return undefined;
+    if (isQuorateError(error) || isFileSystemError(error)) return undefined;
     throw error;
   }
 }

@@ -1,12 +1,12 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { canonicalJson, sha256 } from '../record/line.ts';
-import { digestWords } from '../record/words.ts';
+import { digestToPgpWords } from '../record/words.ts';
 import { rosterSchema } from '../roster/schema.ts';
-import { fromLine, parseJson, toLine } from './armour.ts';
-import { hasValidSignature, sessionSchema } from './session-key.ts';
-import { personName } from '../script.ts';
-import { taskSchema } from './task.ts';
+import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './armour.ts';
+import { hasValidSessionSignature, sessionSignatureSchema } from './session-key.ts';
+import { personNameSchema } from '../script.ts';
+import { custodianTaskSchema } from './task.ts';
 
 /**
  * What the administrator hands to custodians who are not in the room: which ceremony, by which script, what is asked
@@ -26,7 +26,7 @@ const invitation = v.strictObject({
   /** The script, byte for byte what was approved. */
   script: v.pipe(v.string(), v.minLength(1), v.maxLength(256 << 10)),
   step: v.strictObject({ number: text(10), id: text(100), title: text(400) }),
-  task: taskSchema,
+  task: custodianTaskSchema,
   /** From 0; counts sets of shares that turned out wrong, after which all are given again. */
   round: v.pipe(v.number(), v.integer(), v.minValue(0)),
   clusterId: v.optional(v.pipe(v.string(), v.uuid())),
@@ -41,16 +41,16 @@ const invitation = v.strictObject({
   /** The generation of the shares that a proof is about. */
   generation: v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(1))),
   /** Armoured OpenPGP messages, each with one custodian's ticket. */
-  tickets: v.optional(v.array(v.strictObject({ holder: personName, ciphertext: v.string() }))),
+  tickets: v.optional(v.array(v.strictObject({ holder: personNameSchema, ciphertext: v.string() }))),
   /** Missing in the invitations of versions whose `join` took part in one step only. */
-  session: v.optional(sessionSchema),
+  session: v.optional(sessionSignatureSchema),
 });
 
 export type Invitation = v.InferOutput<typeof invitation>;
 
 const KIND = 'quorate-invitation';
 /** 96 bits: more than anybody can search for, few enough to be read over a telephone. */
-const WORDS = 12;
+const VERIFICATION_WORD_COUNT = 12;
 
 /** Returns the invitation as a custodian will parse it, so that its signature holds there. @throws QuorateError `bug`. */
 export function normaliseInvitation(one: Invitation): Invitation {
@@ -61,15 +61,16 @@ export function normaliseInvitation(one: Invitation): Invitation {
 
 /** The one line. @throws QuorateError `bug` when a field is not what it must be. */
 export function renderInvitation(one: Invitation): string {
-  return toLine(KIND, canonicalJson(normaliseInvitation(one)));
+  return encodeMessageLine(KIND, canonicalJson(normaliseInvitation(one)));
 }
 
 /** @throws QuorateError `invitation-invalid`; nothing of the line is quoted, for it could be a share. */
 export function parseInvitation(line: string): Invitation {
-  const checked = v.safeParse(invitation, parseJson(fromLine(KIND, line)));
+  const checked = v.safeParse(invitation, parseJsonOrUndefined(decodeMessageLine(KIND, line)));
   if (checked.success) {
     const { session } = checked.output;
-    if (session === undefined || hasValidSignature('invitation', { ...checked.output, session })) return checked.output;
+    if (session === undefined || hasValidSessionSignature('invitation', { ...checked.output, session }))
+      return checked.output;
     throw new QuorateError('invitation-invalid', 'the invitation was modified after it was signed', {
       hint: 'Do not send your share. Call the administrator.',
     });
@@ -80,33 +81,35 @@ export function parseInvitation(line: string): Invitation {
 }
 
 /** The SHA-256 of all that an invitation says. */
-export function invitationDigest(one: Invitation): string {
+export function hashInvitation(one: Invitation): string {
   return sha256(canonicalJson(one));
 }
 
 /** The digest of the parts that all invitations of one session share: the ceremony, its script and the signing key. */
-export function sessionDigest(one: Invitation): string {
-  if (one.session === undefined) return invitationDigest(one);
+export function hashInvitationSession(one: Invitation): string {
+  if (one.session === undefined) return hashInvitation(one);
   const { ceremony, administrator = '', rehearsal, session } = one;
-  return sha256(canonicalJson([ceremony, scriptDigest(one), administrator, rehearsal, session.key, session.started]));
+  return sha256(
+    canonicalJson([ceremony, hashInvitationScript(one), administrator, rehearsal, session.key, session.started]),
+  );
 }
 
 /** The words that the administrator and the custodian compare over the telephone, once for a session. */
-export function invitationWords(one: Invitation): readonly string[] {
-  return digestWords(sessionDigest(one)).slice(0, WORDS);
+export function deriveVerificationWords(one: Invitation): readonly string[] {
+  return digestToPgpWords(hashInvitationSession(one)).slice(0, VERIFICATION_WORD_COUNT);
 }
 
 /** Whether what a person typed names all of the words. */
-export function saysWords(said: string, one: Invitation): boolean {
+export function matchesVerificationWords(said: string, one: Invitation): boolean {
   return (
     said
       .trim()
       .toLowerCase()
       .split(/[\s,-]+/)
-      .join(' ') === invitationWords(one).join(' ').toLowerCase()
+      .join(' ') === deriveVerificationWords(one).join(' ').toLowerCase()
   );
 }
 
-export function scriptDigest(one: Pick<Invitation, 'script'>): string {
+export function hashInvitationScript(one: Pick<Invitation, 'script'>): string {
   return sha256(one.script);
 }

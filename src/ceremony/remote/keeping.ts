@@ -1,21 +1,21 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readBounded, replaceFile } from '../../core/files/files.ts';
-import type { Run } from '../kind.ts';
+import { readFileWithLimit, replaceFile } from '../../core/files/files.ts';
+import type { CeremonyContext } from '../kind.ts';
 import { sha256 } from '../record/line.ts';
-import { signerName } from '../record/participants.ts';
-import { roundOf } from './inviting.ts';
-import { isExpectedRefusal, type Receipt, type ReceiptBody } from './receipt.ts';
+import { toSignerName } from '../record/participants.ts';
+import { countFailedShareRounds } from './inviting.ts';
+import { isExpectedOldShareRejection, type Receipt, type ReceiptBody } from './receipt.ts';
 
 /** Below the ceremony's folder. */
-const RECEIPTS = 'receipts';
+const RECEIPTS_FOLDER = 'receipts';
 
 /** Puts a checked receipt and its signature beside the record, as they were handed over, and records what it says. */
-export async function keepReceipt(run: Run, receipt: Receipt, ssh: string): Promise<void> {
+export async function saveReceipt(run: CeremonyContext, receipt: Receipt, ssh: string): Promise<void> {
   const { body } = receipt;
-  await keep(run, receipt, ssh, answersOf(body));
+  await writeReceipt(run, receipt, ssh, summariseResponses(body));
   for (const { peer, request, answer, progress, nonce } of body.said) {
     if (!['counted', 'again', 'complete', 'opening'].includes(answer)) continue;
     await run.record({
@@ -26,32 +26,39 @@ export async function keepReceipt(run: Run, receipt: Receipt, ssh: string): Prom
       peer,
       request,
       expected: { receipt: true },
-      actual: { answer, ...defined({ progress }) },
+      actual: { answer, ...omitUndefined({ progress }) },
       nonce: nonce === '' ? undefined : nonce,
     });
   }
 }
 
 /** The same for one that counts no more. */
-export async function keepLate(run: Run, receipt: Receipt, ssh: string): Promise<void> {
-  await keep(run, receipt, ssh, `late; ${answersOf(receipt.body)}`);
+export async function saveLateReceipt(run: CeremonyContext, receipt: Receipt, ssh: string): Promise<void> {
+  await writeReceipt(run, receipt, ssh, `late; ${summariseResponses(receipt.body)}`);
 }
 
-async function keep(run: Run, { body, bytes, signature }: Receipt, ssh: string, answer: string): Promise<void> {
+async function writeReceipt(
+  run: CeremonyContext,
+  { body, bytes, signature }: Receipt,
+  ssh: string,
+  answer: string,
+): Promise<void> {
   const number = run.events.filter(({ event }) => event === 'receipt').length + 1;
-  const file = `${RECEIPTS}/${number.toString().padStart(3, '0')}-${signerName(body.custodian)}.json`;
-  await mkdir(join(run.folder, RECEIPTS), { recursive: true, mode: 0o700 });
+  const file = `${RECEIPTS_FOLDER}/${number.toString().padStart(3, '0')}-${toSignerName(body.custodian)}.json`;
+  await mkdir(join(run.folder, RECEIPTS_FOLDER), { recursive: true, mode: 0o700 });
   await replaceFile(join(run.folder, `${file}.sig`), signature);
   await replaceFile(join(run.folder, file), bytes);
   await run.record({ event: 'receipt', who: body.custodian, ssh, file, digest: sha256(bytes), answer });
 }
 
 /** What this ceremony has taken so far, sessions before an interruption included. @throws QuorateError `record-invalid`. */
-export async function keptReceipts(run: Pick<Run, 'events' | 'folder'>): Promise<readonly ReceiptBody[]> {
+export async function loadSavedReceipts(
+  run: Pick<CeremonyContext, 'events' | 'folder'>,
+): Promise<readonly ReceiptBody[]> {
   const kept: ReceiptBody[] = [];
   for (const one of run.events) {
     if (one.event !== 'receipt') continue;
-    const bytes = await readBounded(join(run.folder, one.file));
+    const bytes = await readFileWithLimit(join(run.folder, one.file));
     if (sha256(bytes) !== one.digest) {
       throw new QuorateError('record-invalid', `the receipt ${one.file} does not match its hash in the record`, {
         hint: "Restore the ceremony's folder from an unmodified copy.",
@@ -67,16 +74,16 @@ export async function keptReceipts(run: Pick<Run, 'events' | 'folder'>): Promise
  * The receipts for shares given to this rotation since its set last turned out wrong, of all sessions.
  * @throws QuorateError `record-invalid`.
  */
-export async function receiptsTo(run: Run, nonce: string): Promise<readonly ReceiptBody[]> {
-  const round = roundOf(run);
-  const kept = await keptReceipts(run);
+export async function loadRotationReceipts(run: CeremonyContext, nonce: string): Promise<readonly ReceiptBody[]> {
+  const round = countFailedShareRounds(run);
+  const kept = await loadSavedReceipts(run);
   return kept.filter((one) => one.give === 'rotation' && one.nonce === nonce && one.round === round);
 }
 
-function answersOf(body: ReceiptBody): string {
+function summariseResponses(body: ReceiptBody): string {
   return body.said
     .map(({ peer, answer, progress }) => {
-      const word = isExpectedRefusal(body, answer) ? 'refused, as expected' : answer;
+      const word = isExpectedOldShareRejection(body, answer) ? 'refused, as expected' : answer;
       return `${peer}: ${word}${progress === undefined ? '' : ` ${progress}`}`;
     })
     .join(', ')

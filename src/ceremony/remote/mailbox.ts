@@ -1,6 +1,6 @@
-import { assertFault } from '../../core/errors.ts';
-import type { Method, Peer, Reply, Session } from '../../vault/peer.ts';
-import { LOCK_PLACE } from '../lock.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import type { HttpMethod, Peer, VaultResponse, PeerSession } from '../../vault/peer.ts';
+import { CEREMONY_LOCK_LOCATION } from '../lock.ts';
 import { sha256 } from '../record/line.ts';
 
 /**
@@ -10,9 +10,9 @@ import { sha256 } from '../record/line.ts';
 
 const REQUEST_TIMEOUT_MS = 3000;
 
-type Login = (peer: Peer) => Promise<Session>;
+type Login = (peer: Peer) => Promise<PeerSession>;
 
-export class Mailbox {
+export class KvMailbox {
   readonly #ceremony: string;
   readonly #peers: Peer[];
   readonly #login: Login;
@@ -61,7 +61,7 @@ export class Mailbox {
   }
 
   #path(section: 'data' | 'metadata', entry: string): string {
-    return `${LOCK_PLACE.mount}/${section}/remote/${this.#ceremony}/${entry}`;
+    return `${CEREMONY_LOCK_LOCATION.mount}/${section}/remote/${this.#ceremony}/${entry}`;
   }
 
   async #write(entry: string, lines: readonly string[]): Promise<boolean> {
@@ -81,7 +81,7 @@ export class Mailbox {
   }
 
   /** Any unsealed peer serves or forwards these requests. A peer that fails moves to the end of the list. */
-  async #request(method: Method, path: string, body?: unknown): Promise<Reply | undefined> {
+  async #request(method: HttpMethod, path: string, body?: unknown): Promise<VaultResponse | undefined> {
     let isDenied = false;
     for (const peer of this.#peers.slice()) {
       const reply = await this.#requestAt(peer, method, path, body);
@@ -96,13 +96,13 @@ export class Mailbox {
     return undefined;
   }
 
-  async #requestAt(peer: Peer, method: Method, path: string, body: unknown): Promise<Reply | undefined> {
-    let session: Session | undefined;
+  async #requestAt(peer: Peer, method: HttpMethod, path: string, body: unknown): Promise<VaultResponse | undefined> {
+    let session: PeerSession | undefined;
     try {
       session = await this.#login(peer);
       return await session.request(method, path, body, { timeout: REQUEST_TIMEOUT_MS, impatient: true });
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       return undefined;
     } finally {
       session?.close();
@@ -111,10 +111,10 @@ export class Mailbox {
 }
 
 /** The message with which a custodian confirms the final status, after which their ticket can be revoked. */
-export const farewellLine = (sessionKey: string, custodian: string): string =>
+export const buildFarewellMessage = (sessionKey: string, custodian: string): string =>
   `quorate-farewell:${sha256(`${sessionKey} ${custodian}`).slice(-32)}`;
 
-export const isFarewell = (line: string): boolean => line.startsWith('quorate-farewell:');
+export const isFarewellMessage = (line: string): boolean => line.startsWith('quorate-farewell:');
 
 function strings(value: unknown): readonly string[] {
   return Array.isArray(value) ? value.filter((item): item is string => typeof item === 'string') : [];

@@ -1,57 +1,57 @@
-import { assertFault } from '../../core/errors.ts';
-import type { Purpose } from '../../vault/flavour.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import type { EndpointPurpose } from '../../vault/flavour.ts';
 import type { Peer } from '../../vault/peer.ts';
-import { isOpenToAnybody } from '../../vault/unauthenticated.ts';
-import { failed, type Finding, notice, passed } from '../findings.ts';
-import type { Kind, PreflightRun } from '../kind.ts';
-import { withLogin } from '../leadership.ts';
-import { custodiansOf } from '../load.ts';
-import type { People } from '../people.ts';
-import { allCanSign, quorumCanSign } from '../rotation/preflight.ts';
+import { allowsUnauthenticatedAccess } from '../../vault/unauthenticated.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../findings.ts';
+import type { CeremonyKind, PreflightContext } from '../kind.ts';
+import { withPeerSession } from '../leadership.ts';
+import { listScriptCustodians } from '../load.ts';
+import type { ParticipantInteraction } from '../people.ts';
+import { checkNewCustodiansHaveSshKeys, checkQuorumHasSshKeys } from '../rotation/preflight.ts';
 import type { CommonScript, Custodian } from '../script.ts';
-import { surveyCluster } from '../survey.ts';
-import { findTicketKeys } from './ticket-keys.ts';
-import { ADD_ROLE, findTicketRoleProblem, type TicketProblem } from './ticket-role-check.ts';
+import { fetchClusterStatus } from '../survey.ts';
+import { findTicketEncryptionKeys } from './ticket-keys.ts';
+import { TICKET_SETUP_HINT, findTicketRoleProblem, type TicketProblem } from './ticket-role-check.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
 
-const SSH_KEYS = 'ssh-keys';
-export const TICKETS = 'tickets';
+const SSH_KEYS_FINDING_CODE = 'ssh-keys';
+export const TICKETS_FINDING_CODE = 'tickets';
 
-const ADD_KEYS =
+const ADD_KEYS_HINT =
   "Put their OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
-const BY_HAND = 'Each custodian needs their own credentials, or a ticket from `quorate custodian ticket`.';
+const MANUAL_TICKETS_HINT = 'Each custodian needs their own credentials, or a ticket from `quorate custodian ticket`.';
 
 interface RemoteCheck {
-  readonly kind: Kind;
+  readonly kind: CeremonyKind;
   readonly script: CommonScript;
   /** The findings of the kind's own preflight. */
-  readonly findings: readonly Finding[];
+  readonly findings: readonly PreflightFinding[];
 }
 
 /**
  * Returns the findings that `--remote` adds. Changes nothing. If tickets cannot be issued, the finding with the code
- * `tickets` fails; the caller passes it to `warnOfTickets` or `askAboutTickets`, because custodians may have logins.
+ * `tickets` fails; the caller passes it to `downgradeTicketFailures` or `confirmWithoutTickets`, because custodians may have logins.
  */
-export async function checkRemote(
-  run: PreflightRun,
+export async function checkRemoteCustodians(
+  run: PreflightContext,
   { kind, script, findings }: RemoteCheck,
-): Promise<readonly Finding[]> {
+): Promise<readonly PreflightFinding[]> {
   if (kind.remoteNeeds === undefined) return [];
-  const surveys = await surveyCluster(run);
+  const surveys = await fetchClusterStatus(run);
   const needs = kind.remoteNeeds(script, surveys.find(({ seal }) => seal !== undefined)?.seal, run.cluster);
   if (needs === undefined) return [];
-  const custodians = custodiansOf(script);
-  const signing = findings.some(({ code }) => code === SSH_KEYS)
+  const custodians = listScriptCustodians(script);
+  const signing = findings.some(({ code }) => code === SSH_KEYS_FINDING_CODE)
     ? []
     : [
         ...(needs.usesRoster ? checkHolders(run, findings) : []),
-        ...(custodians.length > 0 ? allCanSign(run, custodians) : []),
+        ...(custodians.length > 0 ? checkNewCustodiansHaveSshKeys(run, custodians) : []),
       ];
   if (run.cluster.namespace !== undefined) {
     const problem = 'a namespace accepts shares only with a token, and automatic tickets do not cover namespaces';
-    return [...signing, failed(TICKETS, problem, BY_HAND)];
+    return [...signing, failedCheck(TICKETS_FINDING_CODE, problem, MANUAL_TICKETS_HINT)];
   }
   if (needs.operation === undefined) return signing;
   const active = surveys.find(({ state }) => state === 'active')?.peer;
@@ -59,22 +59,25 @@ export async function checkRemote(
   if (active === undefined || hasFailed(findings, 'login')) {
     return [
       ...signing,
-      notice(TICKETS, 'Tickets were not checked: that needs an active node and working credentials.'),
+      preflightNotice(
+        TICKETS_FINDING_CODE,
+        'Tickets were not checked: that needs an active node and working credentials.',
+      ),
     ];
   }
   return [...signing, await checkTickets(run, active, needs.operation, custodians)];
 }
 
-const hasFailed = (findings: readonly Finding[], code: string): boolean =>
+const hasFailed = (findings: readonly PreflightFinding[], code: string): boolean =>
   findings.some((one) => one.code === code && isErrorFinding(one));
 
-function checkHolders(run: PreflightRun, findings: readonly Finding[]): readonly Finding[] {
+function checkHolders(run: PreflightContext, findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
   if (hasFailed(findings, 'roster')) return [];
   const fix = "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.";
   const found =
     run.roster === undefined
-      ? [failed(SSH_KEYS, 'receipts cannot be verified without a roster', fix)]
-      : quorumCanSign(run);
+      ? [failedCheck(SSH_KEYS_FINDING_CODE, 'receipts cannot be verified without a roster', fix)]
+      : checkQuorumHasSshKeys(run);
   // An invitation that no holder can answer fails with this code too.
   const isOnlyCause =
     !findings.some(isErrorFinding) && run.roster?.shares.some(({ ssh }) => ssh !== undefined) !== true;
@@ -82,22 +85,22 @@ function checkHolders(run: PreflightRun, findings: readonly Finding[]): readonly
 }
 
 async function checkTickets(
-  run: PreflightRun,
+  run: PreflightContext,
   active: Peer,
-  operation: Purpose,
+  operation: EndpointPurpose,
   custodians: readonly Custodian[],
-): Promise<Finding> {
+): Promise<PreflightFinding> {
   let role: TicketProblem | undefined;
   try {
-    if (await isOpenToAnybody(active, operation, run.signal)) {
-      return passed(TICKETS, 'custodians need no token: the server accepts their shares without one');
+    if (await allowsUnauthenticatedAccess(active, operation, run.signal)) {
+      return passedCheck(TICKETS_FINDING_CODE, 'custodians need no token: the server accepts their shares without one');
     }
-    role = await withLogin(run, active, (session) => findTicketRoleProblem(session, run.signal));
+    role = await withPeerSession(run, active, (session) => findTicketRoleProblem(session, run.signal));
   } catch (error) {
-    assertFault(error);
-    role = { problem: `the ticket role could not be checked: ${error.message}`, fix: ADD_ROLE };
+    rethrowUnexpected(error);
+    role = { problem: `the ticket role could not be checked: ${error.message}`, fix: TICKET_SETUP_HINT };
   }
-  const keys = await findTicketKeys(run, custodians);
+  const keys = await findTicketEncryptionKeys(run, custodians);
   const { shares = [], threshold = 1 } = run.roster ?? {};
   const names = new Set([...shares.map(({ holder }) => holder), ...custodians.map(({ name }) => name)]);
   const without = [...names].filter((name) => !keys.has(name));
@@ -108,39 +111,46 @@ async function checkTickets(
   const able = candidates.filter(({ holder }) => keys.has(holder)).length;
   const keyProblem = {
     problem: `${able} of the ${threshold} required holders can get a ticket${missing}`,
-    fix: ADD_KEYS,
+    fix: ADD_KEYS_HINT,
   };
   const problems = [...(role === undefined ? [] : [role]), ...(able < threshold ? [keyProblem] : [])];
   if (problems.length === 0)
-    return passed(TICKETS, `${keys.size} of ${names.size} custodians can get a ticket${missing}`);
-  return failed(TICKETS, problems.map(({ problem }) => problem).join('; '), problems.map(({ fix }) => fix).join(' '));
+    return passedCheck(TICKETS_FINDING_CODE, `${keys.size} of ${names.size} custodians can get a ticket${missing}`);
+  return failedCheck(
+    TICKETS_FINDING_CODE,
+    problems.map(({ problem }) => problem).join('; '),
+    problems.map(({ fix }) => fix).join(' '),
+  );
 }
 
-const isTicketProblem = ({ code, severity }: Finding): boolean => code === TICKETS && severity === 'error';
+const isTicketProblem = ({ code, severity }: PreflightFinding): boolean =>
+  code === TICKETS_FINDING_CODE && severity === 'error';
 
-const explain = ({ message: finding, fix = '' }: Finding): readonly string[] => [
+const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly string[] => [
   `Tickets cannot be issued automatically to remote custodians: ${finding}.`,
   fix,
 ];
 
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
-export function warnOfTickets(findings: readonly Finding[]): readonly Finding[] {
+export function downgradeTicketFailures(findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
   const unchecked = 'Not checked whether the custodians have their own credentials, or will get tickets by hand.';
   return findings.flatMap((one) =>
-    isTicketProblem(one) ? [...explain(one), unchecked].map((line) => notice(TICKETS, line)) : [one],
+    isTicketProblem(one)
+      ? [...explain(one), unchecked].map((line) => preflightNotice(TICKETS_FINDING_CODE, line))
+      : [one],
   );
 }
 
 /** Lets a failed ticket finding pass if the administrator confirms that the custodians authenticate in another way. */
-export async function askAboutTickets(
-  findings: readonly Finding[],
-  people: Pick<People, 'say'>,
+export async function confirmWithoutTickets(
+  findings: readonly PreflightFinding[],
+  people: Pick<ParticipantInteraction, 'say'>,
   confirm: (question: string) => Promise<boolean>,
-): Promise<readonly Finding[]> {
+): Promise<readonly PreflightFinding[]> {
   const problem = findings.find(isTicketProblem);
   if (problem === undefined) return findings;
   for (const line of explain(problem)) people.say(line);
   if (!(await confirm('Do they have their own credentials, or will you issue tickets by hand?'))) return findings;
   const confirmed = `the administrator confirmed that custodians have their own credentials or get tickets by hand (${problem.message})`;
-  return findings.map((one) => (one === problem ? passed(TICKETS, confirmed) : one));
+  return findings.map((one) => (one === problem ? passedCheck(TICKETS_FINDING_CODE, confirmed) : one));
 }

@@ -1,10 +1,10 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { canonicalJson, sha256 } from '../record/line.ts';
-import { looksSecret } from '../../core/secret-shapes.ts';
-import { personName } from '../script.ts';
-import { fromLine, parseJson, toLine } from './armour.ts';
-import { taskSchema } from './task.ts';
+import { mayContainSecret } from '../../core/secret-shapes.ts';
+import { personNameSchema } from '../script.ts';
+import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './armour.ts';
+import { custodianTaskSchema } from './task.ts';
 
 /**
  * What a custodian hands back: what they did, for which ceremony, script, step and nonce, and what the servers said,
@@ -12,30 +12,30 @@ import { taskSchema } from './task.ts';
  */
 
 /** What a receipt's signature is made for, so that it can never pass as one of a record or a roster. */
-export const RECEIPT_NAMESPACE = 'quorate-receipt';
+export const RECEIPT_SIGNATURE_NAMESPACE = 'quorate-receipt';
 
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
-const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const spoken = v.pipe(
+const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const freeText = v.pipe(
   v.string(),
   v.maxLength(400),
   v.regex(/^[^\p{Cc}\p{Cs}\u2028\u2029]*$/u),
-  v.check((text) => !looksSecret(text)),
+  v.check((text) => !mayContainSecret(text)),
 );
 const base64 = v.pipe(v.string(), v.base64(), v.maxLength(64 << 10));
 
 /** What one server said to the share, in a word. */
 const said = v.strictObject({
   peer: v.pipe(v.string(), v.minLength(1), v.maxLength(200)),
-  request: spoken,
+  request: freeText,
   /**
    * `again`: it had the share already. `opening`: it had its last share and joins. `unclear`: the reply was lost, and
    * nobody may give that share blindly again. `elsewhere`: nothing was sent (proofs, shares that are only shown).
    */
   answer: v.picklist(['counted', 'again', 'complete', 'opening', 'wrong set', 'refused', 'unclear', 'elsewhere']),
-  progress: v.optional(whole),
+  progress: v.optional(nonNegativeInteger),
   nonce: v.optional(v.pipe(v.string(), v.maxLength(100))),
-  why: v.optional(spoken),
+  why: v.optional(freeText),
 });
 
 const body = v.strictObject({
@@ -44,10 +44,10 @@ const body = v.strictObject({
   script: digest,
   invitation: digest,
   step: v.pipe(v.string(), v.maxLength(100)),
-  give: v.picklist(taskSchema.options.map(({ entries }) => entries.give.literal)),
+  give: v.picklist(custodianTaskSchema.options.map(({ entries }) => entries.give.literal)),
   nonce: v.pipe(v.string(), v.maxLength(64)),
-  round: whole,
-  custodian: personName,
+  round: nonNegativeInteger,
+  custodian: personNameSchema,
   x: v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/)),
   /** As the roster has it, or with `proof` as it was found now. */
   fingerprint: digest,
@@ -69,7 +69,7 @@ const body = v.strictObject({
 });
 
 export type ReceiptBody = v.InferOutput<typeof body>;
-export type Said = v.InferOutput<typeof said>;
+export type ReceiptPeerResponse = v.InferOutput<typeof said>;
 
 /** A receipt as it was handed over; the signature is not checked yet. */
 export interface Receipt {
@@ -84,7 +84,7 @@ const KIND = 'quorate-receipt';
 const ARMOUR = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+-----END SSH SIGNATURE-----\n$/;
 
 /** The bytes that a custodian signs. @throws QuorateError `bug` when a field is not what it must be. */
-export function receiptBytes(one: ReceiptBody): Uint8Array {
+export function serialiseReceiptBody(one: ReceiptBody): Uint8Array {
   if (!v.is(body, one)) throw new QuorateError('bug', 'a receipt does not match its schema');
   return new TextEncoder().encode(`${canonicalJson(one)}\n`);
 }
@@ -92,15 +92,15 @@ export function receiptBytes(one: ReceiptBody): Uint8Array {
 /** The one line. */
 export function renderReceipt({ bytes, signature }: Pick<Receipt, 'bytes' | 'signature'>): string {
   const decode = (some: Uint8Array): string => new TextDecoder().decode(some);
-  return toLine(KIND, JSON.stringify([decode(bytes), decode(signature)]));
+  return encodeMessageLine(KIND, JSON.stringify([decode(bytes), decode(signature)]));
 }
 
 /** @throws QuorateError `receipt-invalid`; nothing of the line is quoted, for it could be a share. */
 export function parseReceipt(line: string): Receipt {
-  const parts = parseJson(fromLine(KIND, line));
+  const parts = parseJsonOrUndefined(decodeMessageLine(KIND, line));
   const [text, signature] = Array.isArray(parts) ? (parts as unknown[]) : [];
   if (typeof text === 'string' && typeof signature === 'string' && ARMOUR.test(signature)) {
-    const checked = v.safeParse(body, parseJson(text));
+    const checked = v.safeParse(body, parseJsonOrUndefined(text));
     if (checked.success && `${canonicalJson(checked.output)}\n` === text) {
       const encode = (some: string): Uint8Array => new TextEncoder().encode(some);
       return { body: checked.output, bytes: encode(text), signature: encode(signature) };
@@ -112,28 +112,31 @@ export function parseReceipt(line: string): Receipt {
 }
 
 /** A share that all servers have refused is none of those that they count. */
-export function mayCount({ said }: ReceiptBody): boolean {
+export function mayCountTowardThreshold({ said }: ReceiptBody): boolean {
   return said.some(({ answer }) => answer !== 'refused');
 }
 
 /** The step of a rotation that shows that the old shares no longer work. */
-export const RETIRE_STEP = 'retire';
+export const RETIRE_OLD_SHARES_STEP = 'retire';
 
-export function isExpectedRefusal({ give, step }: Pick<ReceiptBody, 'give' | 'step'>, answer: Said['answer']): boolean {
-  return answer === 'wrong set' && give === 'rotation' && step === RETIRE_STEP;
+export function isExpectedOldShareRejection(
+  { give, step }: Pick<ReceiptBody, 'give' | 'step'>,
+  answer: ReceiptPeerResponse['answer'],
+): boolean {
+  return answer === 'wrong set' && give === 'rotation' && step === RETIRE_OLD_SHARES_STEP;
 }
 
 /** Identifies a receipt in status messages, however its line was wrapped on the way. */
-export const receiptLineDigest = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
+export const hashReceiptLine = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
 
 /** What a receipt says, for people: one line a server. */
-export function answerLines({ said, give, step }: ReceiptBody): readonly string[] {
+export function formatReceiptResponses({ said, give, step }: ReceiptBody): readonly string[] {
   return said.map(({ peer, answer, progress, why }) => {
     if (answer === 'elsewhere') {
       if (give === 'backup-piece') return `matches the manifest; encrypted to ${peer}`;
       return give === 'proof' ? 'decrypted on their own machine' : 'matches the roster; not sent';
     }
-    if (isExpectedRefusal({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;
+    if (isExpectedOldShareRejection({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;
     const word =
       { counted: 'share accepted', again: 'share already accepted', opening: 'threshold reached, joining the cluster' }[
         answer as string

@@ -8,7 +8,7 @@ import { canonicalJson } from '../record/line.ts';
  * exists only in that process's memory: a resumed ceremony has a new key and new words.
  */
 
-export const sessionSchema = v.strictObject({
+export const sessionSignatureSchema = v.strictObject({
   key: v.pipe(v.string(), v.regex(/^[\w-]{43}$/)),
   /** Orders the sessions of one ceremony. */
   started: v.pipe(v.string(), v.isoTimestamp()),
@@ -17,16 +17,16 @@ export const sessionSchema = v.strictObject({
   signature: v.pipe(v.string(), v.regex(/^[\w-]{86}$/)),
 });
 
-export type SessionSignature = v.InferOutput<typeof sessionSchema>;
+export type SessionSignature = v.InferOutput<typeof sessionSignatureSchema>;
 
 type MessageKind = 'invitation' | 'status';
 
-export interface SessionKey {
+export interface SessionSigningKey {
   /** Returns the message with the next sequence number and a signature. */
   sign<T extends object>(kind: MessageKind, message: T): T & { readonly session: SessionSignature };
 }
 
-export function createSessionKey(now = new Date()): SessionKey {
+export function createSessionSigningKey(now = new Date()): SessionSigningKey {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
   const key = publicKey.export({ format: 'jwk' }).x ?? '';
   let sequence = 0;
@@ -41,7 +41,7 @@ export function createSessionKey(now = new Date()): SessionKey {
 }
 
 /** Checks a message's signature with the key that the message names. The caller decides whether to trust that key. */
-export function hasValidSignature(kind: MessageKind, message: { readonly session: SessionSignature }): boolean {
+export function hasValidSessionSignature(kind: MessageKind, message: { readonly session: SessionSignature }): boolean {
   const { signature, ...session } = message.session;
   try {
     const key = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x: session.key }, format: 'jwk' });

@@ -1,16 +1,16 @@
-import { assertFault, QuorateError } from '../../core/errors.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Peer, Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import type { Run } from '../kind.ts';
-import { withLogin } from '../leadership.ts';
-import { checksOf, openingOf, type RecordLine } from '../record/events.ts';
+import type { Peer, PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { withPeerSession } from '../leadership.ts';
+import { findRecordedChecks, getOpeningEvent, type RecordLine } from '../record/events.ts';
 import type { SessionTickets } from './custodians.ts';
-import { renderOpenTicket } from './joining/ticket.ts';
+import { renderUnwrappedTicket } from './joining/ticket.ts';
 import { findTicketRoleProblem } from './ticket-role-check.ts';
-import { ticketKeys } from './ticket-keys.ts';
+import { loadTicketEncryptionKeys } from './ticket-keys.ts';
 import { TICKET_ROLE, TICKET_TTL_SECONDS } from './ticket-role.ts';
-import { plainName } from './tickets.ts';
+import { toAsciiRoleName } from './tickets.ts';
 
 /** Tickets of the fixed token role. They travel inside the invitations, each encrypted to its custodian's key. */
 
@@ -20,26 +20,26 @@ const TICKET_CHECK = 'ticket';
 const REISSUE_AFTER_MS = (TICKET_TTL_SECONDS - 3600) * 1000;
 const REVOKE_TIMEOUT_MS = 5000;
 
-export const needsReissue = ({ issuedAt }: SessionTickets): boolean => Date.now() - issuedAt > REISSUE_AFTER_MS;
+export const shouldReissueTickets = ({ issuedAt }: SessionTickets): boolean => Date.now() - issuedAt > REISSUE_AFTER_MS;
 
 /**
  * Issues a ticket to every custodian whose public key is found.
  * @returns undefined if the cluster has no ticket role that this login may use; the preflight has reported that.
  * @throws QuorateError `denied` if the role or its policy is not as quorate writes it.
  */
-export async function issueSessionTickets(run: Run, active: Peer): Promise<SessionTickets | undefined> {
-  return withLogin(run, active, async (session) => {
+export async function issueSessionTickets(run: CeremonyContext, active: Peer): Promise<SessionTickets | undefined> {
+  return withPeerSession(run, active, async (session) => {
     const role = await session.request(...apiCall('getTokenRole', { role_name: TICKET_ROLE }));
     if (role.status !== 200) return undefined;
     const changed = await findTicketRoleProblem(session, run.signal);
     if (changed !== undefined) throw new QuorateError('denied', changed.problem, { hint: changed.fix });
-    const { id: ceremony } = openingOf(run.events);
+    const { id: ceremony } = getOpeningEvent(run.events);
     const issued: SessionTickets = { issuedAt: Date.now(), tickets: [] };
-    for (const [holder, key] of await ticketKeys(run)) {
+    for (const [holder, key] of await loadTicketEncryptionKeys(run)) {
       const { token, accessor } = await createToken(session, ceremony, holder);
       const finding = `a ticket was issued to ${holder}, encrypted to their OpenPGP key`;
       await run.record({ event: 'check', code: TICKET_CHECK, ok: true, finding, facts: { holder, accessor } });
-      const plaintext = Buffer.from(renderOpenTicket({ ceremony, holder, token }));
+      const plaintext = Buffer.from(renderUnwrappedTicket({ ceremony, holder, token }));
       const ciphertext = await run.tools.encryptToKey(plaintext, key).finally(() => plaintext.fill(0));
       issued.tickets.push({ holder, ciphertext });
     }
@@ -48,7 +48,7 @@ export async function issueSessionTickets(run: Run, active: Peer): Promise<Sessi
 }
 
 async function createToken(
-  session: Session,
+  session: PeerSession,
   ceremony: string,
   holder: string,
 ): Promise<{ readonly token: string; readonly accessor: string }> {
@@ -56,22 +56,25 @@ async function createToken(
   const reply = await session.request(method, path, {
     policies: [TICKET_ROLE],
     ttl: `${TICKET_TTL_SECONDS}s`,
-    display_name: plainName(holder),
+    display_name: toAsciiRoleName(holder),
     meta: { ceremony, custodian: holder },
   });
-  if (reply.status !== 200) throw refusal(session.peer.name, `POST ${path}`, reply);
+  if (reply.status !== 200) throw toResponseError(session.peer.name, `POST ${path}`, reply);
   const { client_token: token, accessor } = (reply.body as { auth?: Record<string, unknown> } | null)?.auth ?? {};
   if (typeof token === 'string' && typeof accessor === 'string') return { token, accessor };
   throw new QuorateError('server-response', `${session.peer.name} returned no token for the ticket of ${holder}`);
 }
 
 /** Returns the accessors of all tickets in a record, including those of sessions that were killed. */
-export function ticketAccessors(events: readonly RecordLine[]): readonly string[] {
-  return checksOf(events, TICKET_CHECK).map(({ facts }) => String(facts?.['accessor'] ?? ''));
+export function listTicketAccessors(events: readonly RecordLine[]): readonly string[] {
+  return findRecordedChecks(events, TICKET_CHECK).map(({ facts }) => String(facts?.['accessor'] ?? ''));
 }
 
 /** Revokes tickets and looks each one up again. @returns the accessors that are not known to be revoked. */
-export async function revokeSessionTickets(session: Session, accessors: readonly string[]): Promise<readonly string[]> {
+export async function revokeSessionTickets(
+  session: PeerSession,
+  accessors: readonly string[],
+): Promise<readonly string[]> {
   const left: string[] = [];
   const options = { timeout: REVOKE_TIMEOUT_MS, repeatable: true };
   for (const accessor of accessors) {
@@ -80,7 +83,7 @@ export async function revokeSessionTickets(session: Session, accessors: readonly
       const { errors } = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, options);
       if (!errors.some((line) => /invalid accessor|bad token/.test(line))) left.push(accessor);
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       left.push(accessor);
     }
   }

@@ -1,54 +1,54 @@
 import { randomBytes } from 'node:crypto';
-import type { Run } from '../kind.ts';
+import type { CeremonyContext } from '../kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { sha256 } from '../record/line.ts';
 import type { RemoteCustodians } from './custodians.ts';
-import type { Signer } from './check.ts';
-import { gather, type Standing } from './gather.ts';
-import { standingNonce } from './inviting.ts';
+import type { ReceiptSigner } from './check.ts';
+import { collectRemoteShares, type ShareCollectionStatus } from './gather.ts';
+import { findReusableNonce } from './inviting.ts';
 import type { ReceiptBody } from './receipt.ts';
 
 /** Shares that no server sees: each is looked at on its holder's machine, and the receipt says what was found. */
 
 /** A threshold of custodians compare their share with the roster. @returns who did, by their x; fewer when nobody else will. */
-export async function showRemotely(
-  run: Run,
+export async function verifySharesRemotely(
+  run: CeremonyContext,
   remote: RemoteCustodians,
   set: ShareSet,
   threshold: number,
 ): Promise<ReadonlyMap<string, string>> {
-  const { receipts } = await gather(run, remote, {
+  const { receipts } = await collectRemoteShares(run, remote, {
     task: { give: 'nothing', nonce: randomBytes(16).toString('hex') },
     set,
-    look: (held) => Promise.resolve(shown(held, threshold)),
+    look: (held) => Promise.resolve(countReceipts(held, threshold)),
   });
   return new Map(receipts.map(({ x, custodian }) => [x, custodian]));
 }
 
 /** An issued share, and the message that it is in. */
-interface Issued extends Omit<ToProve, 'taken'> {
+interface EncryptedShareToVerify extends Omit<ShareAwaitingProof, 'taken'> {
   readonly ciphertext: Uint8Array;
   /** The fingerprint of the custodian's SSH key. */
   readonly ssh?: string | undefined;
 }
 
 /** All of these custodians decrypt their share; each receipt that is a right proof is given to `accept`. */
-export async function proveRemotely(
-  run: Run,
+export async function collectRemoteShareProofs(
+  run: CeremonyContext,
   remote: RemoteCustodians,
-  issued: readonly Issued[],
+  issued: readonly EncryptedShareToVerify[],
   accept: (proof: ReceiptBody & { readonly proof: object }) => Promise<void>,
 ): Promise<void> {
   const left = new Map(issued.map((one) => [one.name, one]));
   // A receipt names the message that was decrypted: one for an invitation from before an interruption counts.
-  let standing = standingNonce(run, 'proof');
+  let standing = findReusableNonce(run, 'proof');
   while (left.size > 0) {
     const open = [...left.values()];
-    const signers: readonly Signer[] = open.map(({ name, ssh }) => ({ holder: name, ssh }));
+    const signers: readonly ReceiptSigner[] = open.map(({ name, ssh }) => ({ holder: name, ssh }));
     const seen = new Set<string>();
     const nonce = standing ?? randomBytes(16).toString('hex');
     standing = undefined;
-    const { kind } = await gather(run, remote, {
+    const { kind } = await collectRemoteShares(run, remote, {
       task: {
         give: 'proof',
         nonce,
@@ -74,19 +74,19 @@ export async function proveRemotely(
           await accept({ ...receipt, proof });
           left.delete(custodian);
         }
-        return shown(held, open.length);
+        return countReceipts(held, open.length);
       },
     });
     if (kind === 'nobody') return;
   }
 }
 
-function shown(held: readonly ReceiptBody[], needed: number): Standing {
+function countReceipts(held: readonly ReceiptBody[], needed: number): ShareCollectionStatus {
   return { counted: held.length, needed, over: held.length >= needed, peers: [] };
 }
 
 /** An issued share whose holder is to prove that they can read it. */
-export interface ToProve {
+export interface ShareAwaitingProof {
   readonly name: string;
   /** Below the ceremony's folder. */
   readonly file: string;

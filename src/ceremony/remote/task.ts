@@ -1,6 +1,6 @@
 import * as v from 'valibot';
-import type { Purpose } from '../../vault/flavour.ts';
-import { personName } from '../script.ts';
+import type { EndpointPurpose } from '../../vault/flavour.ts';
+import { personNameSchema } from '../script.ts';
 
 /**
  * What a custodian who is not in the room is asked for. The nonce is the server's where the operation has one, else
@@ -13,14 +13,14 @@ const purpose = v.picklist(['rotate-root-key', 'rotate-recovery-key']);
 
 /** An issued share, encrypted to its holder, who is to show that they can read it. */
 const message = v.strictObject({
-  holder: personName,
+  holder: personNameSchema,
   /** Base64 of the binary message. */
   ciphertext: v.pipe(v.string(), v.base64()),
   /** The only share of a 1 of 1. */
   single: v.boolean(),
 });
 
-export const taskSchema = v.variant('give', [
+export const custodianTaskSchema = v.variant('give', [
   /** To each of these peers that is sealed. */
   v.strictObject({ give: v.literal('unseal'), nonce, peers: v.pipe(v.array(peerName), v.minLength(1)) }),
   /** One of today's shares to the active peer; a drill is a rotation that is cancelled. */
@@ -44,10 +44,12 @@ export const taskSchema = v.variant('give', [
   }),
 ]);
 
-export type Task = v.InferOutput<typeof taskSchema>;
+export type CustodianTask = v.InferOutput<typeof custodianTaskSchema>;
 
 /** The kind of operation that the shares are for; undefined where they are for none: a seal, or nobody. */
-export function purposeOf(task: Pick<Task, 'give'> & { readonly purpose?: string }): Purpose | undefined {
+export function getTaskPurpose(
+  task: Pick<CustodianTask, 'give'> & { readonly purpose?: string },
+): EndpointPurpose | undefined {
   if (task.give === 'root-token') return 'generate-root';
-  return task.purpose as Purpose | undefined;
+  return task.purpose as EndpointPurpose | undefined;
 }

@@ -1,45 +1,50 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import * as v from 'valibot';
-import { parseDocument } from '../../core/documents/document.ts';
+import { parseYamlDocument } from '../../core/documents/document.ts';
 import { rethrowBug } from '../../core/errors.ts';
-import { isFileFault } from '../../core/files/file-faults.ts';
-import { readBounded, readText } from '../../core/files/files.ts';
-import type { PublicKeyFacts } from '../../core/openpgp/openpgp.ts';
-import { loadScriptKeys } from '../keys.ts';
-import type { Run } from '../kind.ts';
+import { isFileSystemError } from '../../core/files/file-faults.ts';
+import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
+import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
+import { loadPgpKeys } from '../keys.ts';
+import type { CeremonyContext } from '../kind.ts';
 import { SCRIPT_FILE } from '../record/folder.ts';
-import { type Custodian, custodian } from '../script.ts';
-import type { CeremonyTools } from '../tools.ts';
+import { type Custodian, custodianSchema } from '../script.ts';
+import type { CeremonyDependencies } from '../tools.ts';
 
 /** Finds the OpenPGP public keys to which tickets are encrypted. The roster has only their fingerprints. */
 
 /** Twice the largest number of shares: a folder may also hold an SSH key for each custodian. */
 const MAX_FILES_PER_FOLDER = 512;
 
-type KeySetting = Pick<Run, 'cluster' | 'roster' | 'scriptFolder' | 'tools'>;
+type KeySearchContext = Pick<CeremonyContext, 'cluster' | 'roster' | 'scriptFolder' | 'tools'>;
 
-const scriptCustodians = v.looseObject({ custodians: v.optional(v.array(custodian), []) });
+const scriptCustodians = v.looseObject({ custodians: v.optional(v.array(custodianSchema), []) });
 
 /**
  * Returns the keys of the roster's holders and of the script's custodians, by name. A missing or unusable key is left out.
  * @throws QuorateError `file-missing`, `document-invalid` if the record's copy of the script cannot be read.
  */
-export async function ticketKeys(run: KeySetting & Pick<Run, 'folder'>): Promise<ReadonlyMap<string, PublicKeyFacts>> {
+export async function loadTicketEncryptionKeys(
+  run: KeySearchContext & Pick<CeremonyContext, 'folder'>,
+): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
   const file = join(run.folder, SCRIPT_FILE);
-  return findTicketKeys(run, parseDocument(await readText(file), scriptCustodians, { file }).custodians);
+  return findTicketEncryptionKeys(
+    run,
+    parseYamlDocument(await readTextFile(file), scriptCustodians, { file }).custodians,
+  );
 }
 
 /**
- * Does the same as `ticketKeys` before there is a record. The script's key wins over the roster's, because a rotation
+ * Does the same as `loadTicketEncryptionKeys` before there is a record. The script's key wins over the roster's, because a rotation
  * may be replacing a key that was lost or stolen.
  */
-export async function findTicketKeys(
-  { cluster, roster, scriptFolder, tools }: KeySetting,
+export async function findTicketEncryptionKeys(
+  { cluster, roster, scriptFolder, tools }: KeySearchContext,
   custodians: readonly Custodian[],
-): Promise<ReadonlyMap<string, PublicKeyFacts>> {
+): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
   const named = custodians.flatMap(({ name, pgp }) => (pgp === undefined ? [] : [{ holder: name, pgp }]));
-  const { keys } = await loadScriptKeys(named, scriptFolder, tools, 0);
+  const { keys } = await loadPgpKeys(named, scriptFolder, tools, 0);
   const fingerprints = new Map([
     ...(roster?.shares ?? []).map(({ holder, pgp }) => [holder, pgp] as const),
     ...named.map(({ holder, pgp }) => [holder, pgp.fingerprint] as const),
@@ -53,9 +58,9 @@ export async function findTicketKeys(
 export async function findCustodianKeys(
   folders: readonly string[],
   wanted: readonly { readonly holder: string; readonly pgp: string | undefined }[],
-  tools: Pick<CeremonyTools, 'checkPublicKey' | 'now'>,
-): Promise<ReadonlyMap<string, PublicKeyFacts>> {
-  const found = new Map<string, PublicKeyFacts>();
+  tools: Pick<CeremonyDependencies, 'checkPublicKey' | 'now'>,
+): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
+  const found = new Map<string, PgpPublicKeyInfo>();
   const isComplete = (): boolean => wanted.every(({ holder, pgp }) => pgp === undefined || found.has(holder));
   for (const folder of new Set(folders)) {
     for (const file of await listFolder(folder)) {
@@ -73,20 +78,20 @@ async function listFolder(folder: string): Promise<readonly string[]> {
     const names = (await readdir(folder)).sort();
     return names.slice(0, MAX_FILES_PER_FOLDER).map((name) => join(folder, name));
   } catch (error) {
-    if (isFileFault(error)) return [];
+    if (isFileSystemError(error)) return [];
     throw error;
   }
 }
 
 async function readPublicKey(
   file: string,
-  tools: Pick<CeremonyTools, 'checkPublicKey' | 'now'>,
-): Promise<PublicKeyFacts | undefined> {
+  tools: Pick<CeremonyDependencies, 'checkPublicKey' | 'now'>,
+): Promise<PgpPublicKeyInfo | undefined> {
   // Reading a named pipe would block.
   if ((await stat(file).catch(() => undefined))?.isFile() !== true) return undefined;
   let bytes: Uint8Array | undefined;
   try {
-    bytes = await readBounded(file);
+    bytes = await readFileWithLimit(file);
     return await tools.checkPublicKey(bytes, { now: tools.now(), minimumValidityDays: 0 });
   } catch (error) {
     rethrowBug(error);

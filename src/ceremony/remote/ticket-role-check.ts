@@ -1,14 +1,14 @@
-import { sameField } from '../../core/documents/difference.ts';
+import { matchesServerField } from '../../core/documents/difference.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { payloadOf } from '../../vault/responses.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { getResponseData } from '../../vault/responses.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
-import { LOCK_PLACE } from '../lock.ts';
+import { CEREMONY_LOCK_LOCATION } from '../lock.ts';
 import { missingRules } from '../rights.ts';
-import { REMOTE_POLICY, TICKET_ROLE, ticketRoleWrites } from './ticket-role.ts';
+import { REMOTE_CEREMONY_POLICY, TICKET_ROLE, buildTicketRoleWrites } from './ticket-role.ts';
 
-export const ADD_ROLE =
+export const TICKET_SETUP_HINT =
   'To set up tickets, run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
   '`quorate ceremony new remote-custodians` writes.';
 
@@ -22,9 +22,12 @@ export interface TicketProblem {
  * @returns undefined if tickets can be issued.
  * @throws QuorateError `denied`, `server-error`, or as a request does.
  */
-export async function findTicketRoleProblem(login: Session, signal: AbortSignal): Promise<TicketProblem | undefined> {
+export async function findTicketRoleProblem(
+  login: PeerSession,
+  signal: AbortSignal,
+): Promise<TicketProblem | undefined> {
   const session = login.inNamespace('');
-  const { mount } = LOCK_PLACE;
+  const { mount } = CEREMONY_LOCK_LOCATION;
   const rules: readonly PolicyRule[] = [
     [endpointPath('tokenCreateRole', { role_name: TICKET_ROLE }), 'update'],
     [endpointPath('getTokenRole', { role_name: TICKET_ROLE }), 'read'],
@@ -33,22 +36,24 @@ export async function findTicketRoleProblem(login: Session, signal: AbortSignal)
   ];
   const isAllowed = (await missingRules(session, rules, { reading: false, signal })).length === 0;
   // The login's capabilities are checked instead of its policy, which may have any name.
-  for (const { path, data } of ticketRoleWrites(mount).filter((one) => one.path.endsWith(`/${TICKET_ROLE}`))) {
+  for (const { path, data } of buildTicketRoleWrites(mount).filter((one) => one.path.endsWith(`/${TICKET_ROLE}`))) {
     const reply = await session.request('GET', path, undefined, { signal });
-    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: ADD_ROLE };
+    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: TICKET_SETUP_HINT };
     if (reply.status === 403 && !isAllowed) break;
-    if (reply.status !== 200) throw refusal(session.peer.name, `GET ${path}`, reply);
-    const different = listDifferences(data, payloadOf(reply)).join(', ');
+    if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
+    const different = listDifferences(data, getResponseData(reply)).join(', ');
     if (different !== '')
-      return { problem: `${path} differs from the expected definition in ${different}`, fix: ADD_ROLE };
+      return { problem: `${path} differs from the expected definition in ${different}`, fix: TICKET_SETUP_HINT };
   }
-  return isAllowed ? undefined : { problem: `the ceremony's token lacks the policy ${REMOTE_POLICY}`, fix: ADD_ROLE };
+  return isAllowed
+    ? undefined
+    : { problem: `the ceremony's token lacks the policy ${REMOTE_CEREMONY_POLICY}`, fix: TICKET_SETUP_HINT };
 }
 
 function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {
   return Object.entries(wanted).flatMap(([key, value]) => {
     // An empty list is read back as null.
-    const isSame = sameField(key, value, { ...found, [key]: found[key] ?? [] });
+    const isSame = matchesServerField(key, value, { ...found, [key]: found[key] ?? [] });
     return isSame ? [] : [key];
   });
 }

@@ -7,7 +7,7 @@
 export const TICKET_ROLE = 'quorate-custodian';
 
 /** The policy that lets the ceremony login issue tickets and exchange messages with custodians. */
-export const REMOTE_POLICY = 'ceremony-remote';
+export const REMOTE_CEREMONY_POLICY = 'ceremony-remote';
 
 export const TICKET_TTL_SECONDS = 8 * 60 * 60;
 
@@ -15,10 +15,10 @@ export const TICKET_TTL_SECONDS = 8 * 60 * 60;
  * Returns the writes of the two policies and the role, in order.
  * @param mount the KV version 2 mount of the ceremony lock.
  */
-export function ticketRoleWrites(mount: string): readonly { path: string; data: Record<string, unknown> }[] {
+export function buildTicketRoleWrites(mount: string): readonly { path: string; data: Record<string, unknown> }[] {
   return [
     { path: `sys/policies/acl/${TICKET_ROLE}`, data: { policy: custodianPolicy(mount) } },
-    { path: `sys/policies/acl/${REMOTE_POLICY}`, data: { policy: remotePolicy(mount) } },
+    { path: `sys/policies/acl/${REMOTE_CEREMONY_POLICY}`, data: { policy: remotePolicy(mount) } },
     {
       path: `auth/token/roles/${TICKET_ROLE}`,
       data: {

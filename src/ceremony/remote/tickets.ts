@@ -1,13 +1,13 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
-import { assertFault, QuorateError } from '../../core/errors.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
 import { recordSetup } from '../record/audit/setups.ts';
-import { fileNameOf } from '../script.ts';
+import { slugifyPersonName } from '../script.ts';
 import type { Invitation } from './invitation.ts';
-import { purposeOf } from './task.ts';
+import { getTaskPurpose } from './task.ts';
 import { isLegacyEndpoint } from '../../vault/flavour.ts';
 
 /**
@@ -39,32 +39,35 @@ export interface WrappedTicket {
 }
 
 /** The login that writes the policy and the roles of tickets. */
-export interface TicketLogin {
-  readonly session: Session;
+export interface TicketIssuer {
+  readonly session: PeerSession;
   /** Tells `quorate watch` the paths that are about to change, so that it raises no alert for them. */
   announce(paths: readonly string[]): Promise<void>;
 }
 
 /** For a ceremony, whose record is in `folder`. An announcement that fails costs an alert, and stops nothing. */
-export const ticketLoginOf = (session: Session, folder: string): TicketLogin => ({
+export const createTicketIssuer = (session: PeerSession, folder: string): TicketIssuer => ({
   session,
   async announce(paths) {
-    await recordSetup(dirname(folder), session, { command: 'quorate ceremony', paths: [...paths] }).catch(assertFault);
+    await recordSetup(dirname(folder), session, { command: 'quorate ceremony', paths: [...paths] }).catch(
+      rethrowUnexpected,
+    );
   },
 });
 
 /** A refused call costs a use as well (OpenBao 2.7.2), and a phase takes about six calls. */
-const USES = 200;
+const MAX_TICKET_USES = 200;
 
 const policyName = (ceremony: string): string => `quorate-ticket-${ceremony}`;
-export const roleName = (ceremony: string, holder: string): string => `quorate-ticket-${ceremony}-${plainName(holder)}`;
+export const buildTicketRoleName = (ceremony: string, holder: string): string =>
+  `quorate-ticket-${ceremony}-${toAsciiRoleName(holder)}`;
 
 /**
  * The server takes ASCII alone in the name of a token role (OpenBao 2.7.2: 404 `unsupported path` for others). Names that lose something
  * by that are told apart by a hash.
  */
-export function plainName(holder: string): string {
-  const name = fileNameOf(holder);
+export function toAsciiRoleName(holder: string): string {
+  const name = slugifyPersonName(holder);
   const plain = name.replace(/[^a-z0-9]+/g, '-').replace(/^-+|-+$/g, '');
   if (plain === name) return name;
   const hash = createHash('sha256').update(name).digest('hex').slice(0, 16);
@@ -77,13 +80,13 @@ export function plainName(holder: string): string {
  * @param endpoint where this server has the operation.
  * @throws QuorateError `usage` where the invitation is to a namespace that is not in `home`.
  */
-export function ticketPolicy(
+export function renderTicketPolicy(
   ceremony: string,
   invitation?: Pick<Invitation, 'task' | 'step' | 'namespace'>,
   home = '',
   endpoint = '',
 ): string {
-  const rules = invitation === undefined ? [] : rulesOf(invitation, home, endpoint);
+  const rules = invitation === undefined ? [] : buildTicketRules(invitation, home, endpoint);
   const what = invitation === undefined ? 'nothing yet' : `step ${invitation.step.id}`;
   return [
     `# Tickets of custodians in ${ceremony}: ${what}. Written by quorate, and deleted at the end.`,
@@ -91,26 +94,34 @@ export function ticketPolicy(
   ].join('\n');
 }
 
-function rulesOf(
+function buildTicketRules(
   { task, namespace }: Pick<Invitation, 'task' | 'namespace'>,
   home: string,
   endpoint: string,
 ): readonly string[] {
-  const inside = namespace === undefined ? '' : `${withinHome(namespace, home)}/`;
+  const inside = namespace === undefined ? '' : `${toRelativeNamespace(namespace, home)}/`;
   const seal = namespace === undefined ? undefined : sealPath(inside);
   // A namespace does not even tell whether it is sealed without a token; a cluster does.
-  const looking = seal === undefined ? [] : [reading(seal), reading(`${seal}/seal-status`)];
+  const looking = seal === undefined ? [] : [renderReadRule(seal), renderReadRule(`${seal}/seal-status`)];
   const operation = `${inside}${endpoint}`;
   const update = { read: false, required: !isLegacyEndpoint(endpoint) };
   switch (task.give) {
     case 'rotation':
-      return [...looking, reading(`${operation}/init`), giving(`${operation}/update`, task.nonce, update)];
+      return [
+        ...looking,
+        renderReadRule(`${operation}/init`),
+        renderSubmitRule(`${operation}/update`, task.nonce, update),
+      ];
     case 'verification':
-      return [...looking, giving(`${operation}/verify`, task.nonce, { read: true, required: false })];
+      return [...looking, renderSubmitRule(`${operation}/verify`, task.nonce, { read: true, required: false })];
     case 'root-token':
-      return [...looking, reading(`${operation}/attempt`), giving(`${operation}/update`, task.nonce, update)];
+      return [
+        ...looking,
+        renderReadRule(`${operation}/attempt`),
+        renderSubmitRule(`${operation}/update`, task.nonce, update),
+      ];
     case 'unseal':
-      return seal === undefined ? [] : [...looking, unsealing(`${seal}/unseal`)];
+      return seal === undefined ? [] : [...looking, renderUnsealRule(`${seal}/unseal`)];
     case 'nothing':
     case 'proof':
     case 'backup-piece':
@@ -118,7 +129,7 @@ function rulesOf(
   }
 }
 
-function withinHome(namespace: string, home: string): string {
+function toRelativeNamespace(namespace: string, home: string): string {
   if (home === '') return namespace;
   if (namespace.startsWith(`${home}/`)) return namespace.slice(home.length + 1);
   throw new QuorateError('usage', `tickets issued in the namespace ${home} are not valid in ${namespace}`, {
@@ -133,7 +144,7 @@ function sealPath(inside: string): string {
   return [...names, endpointPath('listNamespaces'), own].join('/');
 }
 
-function reading(path: string): string {
+function renderReadRule(path: string): string {
   return `path "${path}" { capabilities = ["read"] }`;
 }
 
@@ -141,7 +152,7 @@ function reading(path: string): string {
  * Vault 2 shows policies no parameter of these calls: `required_parameters` would deny every share, and
  * `allowed_parameters` denies none. A ticket is bound to the kind of operation there, and not to its nonce.
  */
-function giving(
+function renderSubmitRule(
   path: string,
   nonce: string,
   { read, required }: { readonly read: boolean; readonly required: boolean },
@@ -154,7 +165,7 @@ function giving(
 }
 
 /** Takes a share, and no call that drops those given so far. */
-function unsealing(path: string): string {
+function renderUnsealRule(path: string): string {
   return (
     `path "${path}" {\n  capabilities = ["update"]\n  required_parameters = ["key"]\n` +
     '  allowed_parameters = { "key" = [] }\n}'
@@ -166,8 +177,8 @@ function unsealing(path: string): string {
  * @returns whether there are; undefined when this login may not look.
  * @throws QuorateError `denied` when there are tickets and this login may not bind them.
  */
-export async function pinTickets(
-  login: TicketLogin,
+export async function bindTicketsToInvitation(
+  login: TicketIssuer,
   invitation: Invitation,
   home: string,
 ): Promise<boolean | undefined> {
@@ -175,13 +186,13 @@ export async function pinTickets(
   const found = await login.session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
   if (found.status === 403) return undefined;
   if (found.status === 404) return false;
-  await writePolicy(login, ceremony, invitation, home);
+  await writeTicketPolicy(login, ceremony, invitation, home);
   return true;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
-export async function writePolicy(
-  login: TicketLogin,
+export async function writeTicketPolicy(
+  login: TicketIssuer,
   ceremony: string,
   invitation: Invitation | undefined,
   home: string,
@@ -189,11 +200,11 @@ export async function writePolicy(
   const name = policyName(ceremony);
   const [method, path] = apiCall('putAclPolicy', { name });
   const { session } = login;
-  const purpose = invitation === undefined ? undefined : purposeOf(invitation.task);
+  const purpose = invitation === undefined ? undefined : getTaskPurpose(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
-  const policy = ticketPolicy(ceremony, invitation, home, endpoint);
+  const policy = renderTicketPolicy(ceremony, invitation, home, endpoint);
   await login.announce([path]);
-  await must(session, method, path, { policy });
+  await requestOrThrow(session, method, path, { policy });
   const written = (await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null;
   if (written?.policy === policy) return;
   throw new QuorateError(
@@ -207,18 +218,18 @@ export async function writePolicy(
  * a token role of their own, which names their networks.
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
-export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promise<WrappedTicket> {
+export async function issueTicket(login: TicketIssuer, terms: TicketTerms): Promise<WrappedTicket> {
   const { session } = login;
   const { ceremony, holder, cidrs, ttl, wrapTtl } = terms;
-  const role = roleName(ceremony, holder);
+  const role = buildTicketRoleName(ceremony, holder);
   const [roleMethod, rolePath] = apiCall('addTokenRole', { role_name: role });
   await login.announce([rolePath]);
-  await must(session, roleMethod, rolePath, {
+  await requestOrThrow(session, roleMethod, rolePath, {
     allowed_policies: [policyName(ceremony)],
     token_no_default_policy: true,
     token_bound_cidrs: cidrs,
     token_explicit_max_ttl: ttl,
-    token_num_uses: USES,
+    token_num_uses: MAX_TICKET_USES,
     token_type: 'service',
     // It must outlive the login that issues it.
     orphan: true,
@@ -236,10 +247,10 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
   const body = {
     policies: [policyName(ceremony)],
     ttl: `${ttl}s`,
-    display_name: plainName(holder),
+    display_name: toAsciiRoleName(holder),
     meta: { ceremony, custodian: holder },
   };
-  const reply = await must(session, method, path, body, wrapTtl);
+  const reply = await requestOrThrow(session, method, path, body, wrapTtl);
   const wrap = (reply.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
   if (typeof wrap?.token !== 'string' || wrap.creation_path !== path) {
     throw new QuorateError('server-response', `${session.peer.name} did not return the ticket as a wrapped response`);
@@ -251,31 +262,31 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
  * Ends all tickets of a ceremony: without the policy they open nothing, and no role makes another.
  * @returns whether there were any, as far as this login may look.
  */
-export async function endTickets(login: TicketLogin, ceremony: string): Promise<boolean> {
+export async function deleteTicketPolicyAndRoles(login: TicketIssuer, ceremony: string): Promise<boolean> {
   const { session } = login;
   const [method, path] = apiCall('deleteAclPolicy', { name: policyName(ceremony) });
   const found = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
   if (found.status !== 200) return false;
   await login.announce([path]);
-  await must(session, method, path);
+  await requestOrThrow(session, method, path);
   const roles = (await session.list(listPath('listTokenRoles')))
     .filter((role) => role.startsWith(`${policyName(ceremony)}-`))
     .map((role) => deletePath('removeTokenRole', { role_name: role }));
   await login.announce(roles);
-  for (const role of roles) await must(session, 'DELETE', role);
+  for (const role of roles) await requestOrThrow(session, 'DELETE', role);
   return true;
 }
 
-async function must(
-  session: Session,
+async function requestOrThrow(
+  session: PeerSession,
   method: 'PUT' | 'POST' | 'DELETE',
   path: string,
   body?: unknown,
   wrapTtl?: number,
-): ReturnType<Session['request']> {
+): ReturnType<PeerSession['request']> {
   const reply = await session.request(method, path, body, { wrapTtl });
   if (reply.status < 300) return reply;
-  if (reply.status !== 403) throw refusal(session.peer.name, `${method} ${path}`, reply);
+  if (reply.status !== 403) throw toResponseError(session.peer.name, `${method} ${path}`, reply);
   throw new QuorateError('denied', `${session.peer.name} denied ${method} ${path}`, {
     hint: 'Grant your token the policy ceremony-tickets, which ceremonies/init.yaml defines.',
   });

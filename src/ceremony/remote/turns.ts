@@ -9,25 +9,25 @@ import type { Invitation } from './invitation.ts';
 
 const PREFIX = 'quorate-ready:';
 /** The ending of a request's file in a shared folder. */
-export const TURN_REQUEST_ENDING = '.ready';
+export const TURN_REQUEST_FILE_SUFFIX = '.ready';
 /** A turn without a receipt passes to the next custodian after this long. */
 const TURN_TIMEOUT_MS = 20_000;
 /** A custodian who gets no turn for this long sends the share anyway: the channel may have failed. */
 export const MAX_TURN_WAIT_MS = 30_000;
 
-export function turnRequestLine({ session }: Invitation, custodian: string): string {
+export function buildTurnRequest({ session }: Invitation, custodian: string): string {
   return `${PREFIX}${sha256(`${session?.signature ?? ''} ${custodian}`).slice(-32)}`;
 }
 
 export const isTurnRequest = (line: string): boolean => line.startsWith(PREFIX);
 
-export class Turns {
+export class ShareSubmissionQueue {
   readonly #custodians: ReadonlyMap<string, string>;
   readonly #waiting = new Set<string>();
   readonly #grantedAt = new Map<string, number>();
 
   constructor(invitation: Invitation, custodians: readonly string[]) {
-    this.#custodians = new Map(custodians.map((name) => [turnRequestLine(invitation, name), name]));
+    this.#custodians = new Map(custodians.map((name) => [buildTurnRequest(invitation, name), name]));
   }
 
   get granted(): string[] {

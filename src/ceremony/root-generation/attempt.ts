@@ -1,24 +1,29 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import type { Reply, Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import type { Run } from '../kind.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { isTaken, type OperationStatus, readStatus, requestStart } from '../quorum/answers.ts';
-import { cancelOperation } from '../quorum/server-operation.ts';
-import { isOwn, recordStart } from '../quorum/started.ts';
-import { recordReplyHashes } from '../record/audit/hashes.ts';
+import type { VaultResponse, PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import {
+  isAlreadyInProgress,
+  type OperationStatus,
+  parseOperationStatus,
+  requestOperationStart,
+} from '../quorum/answers.ts';
+import { cancelKeyOperation } from '../quorum/server-operation.ts';
+import { wasStartedByCeremony, recordOperationStart } from '../quorum/started.ts';
+import { recordResponseAuditHashes } from '../record/audit/hashes.ts';
 
 /** `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */
-export interface AttemptStatus extends OperationStatus {
+export interface RootGenerationStatus extends OperationStatus {
   readonly otpLength: number;
 }
 
 /** @throws QuorateError `denied`, `server-unsupported`, `sealed`, `server-error`. */
-export async function readAttempt(session: Session): Promise<AttemptStatus> {
+export async function readRootGenerationStatus(session: PeerSession): Promise<RootGenerationStatus> {
   const path = await attemptPath(session);
-  return statusOf(session, path, await session.request('GET', path));
+  return parseAttemptStatus(session, path, await session.request('GET', path));
 }
 
 /**
@@ -27,20 +32,24 @@ export async function readAttempt(session: Session): Promise<AttemptStatus> {
  * and left alone.
  * @throws QuorateError `ceremony-locked` when one runs already; `denied`, `server-error`; the fault of a lost reply.
  */
-export async function startAttempt(run: Run, session: Session, otp: Secret): Promise<AttemptStatus> {
+export async function startRootGeneration(
+  run: CeremonyContext,
+  session: PeerSession,
+  otp: Secret,
+): Promise<RootGenerationStatus> {
   const path = await attemptPath(session);
-  const reply = await recordStart(run, 'root-token', async () => {
-    const answer = await requestStart(session, path, { otp }).catch(async (error: unknown) => {
+  const reply = await recordOperationStart(run, 'root-token', async () => {
+    const answer = await requestOperationStart(session, path, { otp }).catch(async (error: unknown) => {
       if (!isQuorateError(error)) throw error;
-      const { started, nonce, progress } = await readAttempt(session);
-      if (started && isOwn(run.events, nonce, progress)) await cancelAttempt(session, nonce);
+      const { started, nonce, progress } = await readRootGenerationStatus(session);
+      if (started && wasStartedByCeremony(run.events, nonce, progress)) await cancelRootGeneration(session, nonce);
       throw error;
     });
-    if (isTaken(answer)) throw foreign();
+    if (isAlreadyInProgress(answer)) throw createRootGenerationConflictError();
     return answer;
   });
-  const status = statusOf(session, path, reply);
-  const { otp: other, pgp_fingerprint: key } = payloadOf(reply);
+  const status = parseAttemptStatus(session, path, reply);
+  const { otp: other, pgp_fingerprint: key } = getResponseData(reply);
   const ours = status.started && status.nonce !== '' && (other ?? '') === '' && (key ?? '') === '';
   await run.record({
     event: 'request',
@@ -50,33 +59,37 @@ export async function startAttempt(run: Run, session: Session, otp: Secret): Pro
     actual: { started: status.started, nonce: status.nonce, required: status.required },
   });
   if (ours) {
-    await recordReplyHashes(run, session, { purpose: 'generate-root', nonce: status.nonce, replyText: reply.text });
+    await recordResponseAuditHashes(run, session, {
+      purpose: 'generate-root',
+      nonce: status.nonce,
+      replyText: reply.text,
+    });
     return status;
   }
-  await cancelAttempt(session, status.nonce);
+  await cancelRootGeneration(session, status.nonce);
   throw new QuorateError(
     'server-response',
     `${session.peer.name} did not start the root token generation as requested`,
   );
 }
 
-/** As `cancelOperation`. */
-export async function cancelAttempt(session: Session, nonce: string): Promise<boolean> {
-  return (await cancelOperation(session, await attemptPath(session), nonce)) !== undefined;
+/** As `cancelKeyOperation`. */
+export async function cancelRootGeneration(session: PeerSession, nonce: string): Promise<boolean> {
+  return (await cancelKeyOperation(session, await attemptPath(session), nonce)) !== undefined;
 }
 
-export function foreign(status?: AttemptStatus): QuorateError {
+export function createRootGenerationConflictError(status?: RootGenerationStatus): QuorateError {
   const which = status === undefined ? '' : ` (nonce ${status.nonce}, ${status.progress} shares submitted)`;
   return new QuorateError('ceremony-locked', `another root token generation is in progress${which}`, {
     hint: 'Find out who started it: a share submitted now would count towards their token. Cancel it, then resume.',
   });
 }
 
-async function attemptPath(session: Session): Promise<string> {
+async function attemptPath(session: PeerSession): Promise<string> {
   return readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
 }
 
-function statusOf(session: Session, path: string, reply: Reply): AttemptStatus {
+function parseAttemptStatus(session: PeerSession, path: string, reply: VaultResponse): RootGenerationStatus {
   if (reply.status === 403) {
     throw new QuorateError('denied', `permission denied on ${path}`, {
       hint: `Grant the token's policy create, read, update and delete on ${path}.`,
@@ -88,7 +101,7 @@ function statusOf(session: Session, path: string, reply: Reply): AttemptStatus {
       hint: 'Upgrade to OpenBao 2.6 or later, which supports authenticated root token generation. Until then, disable_unauthed_generate_root_endpoints = false enables the path for every client of a listener.',
     });
   }
-  if (reply.status !== 200) throw refusal(session.peer.name, path, reply);
-  const { otp_length: length } = payloadOf(reply);
-  return { ...readStatus(reply), otpLength: typeof length === 'number' ? length : 26 };
+  if (reply.status !== 200) throw toResponseError(session.peer.name, path, reply);
+  const { otp_length: length } = getResponseData(reply);
+  return { ...parseOperationStatus(reply), otpLength: typeof length === 'number' ? length : 26 };
 }

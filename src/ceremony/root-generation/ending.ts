@@ -1,21 +1,28 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Session } from '../../vault/peer.ts';
-import { serverCli } from '../../vault/server-cli.ts';
-import type { Run } from '../kind.ts';
-import { uninterrupted } from '../lock-steps.ts';
-import { withActive } from '../leadership.ts';
-import { revokeAndProve } from '../way-back.ts';
-import { accessorsBefore, isUnsettled, recordNothing, revokeByAccessor, type RootToken, rootTokens } from './tokens.ts';
-import { isWithoutLogin } from './unauthenticated.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { withoutAbortSignal } from '../lock-steps.ts';
+import { withActivePeerSession } from '../leadership.ts';
+import { revokeTokenAndVerify } from '../way-back.ts';
+import {
+  getBaselineRootAccessors,
+  mayHaveUnrevokedRootToken,
+  recordNoRootTokenLeft,
+  revokeByAccessor,
+  type RootTokenInfo,
+  listRootTokens,
+} from './tokens.ts';
+import { isUnauthenticatedCeremony } from './unauthenticated.ts';
 
-const TRIES = 3;
-const PAUSE = 500;
+const MAX_REVOKE_ATTEMPTS = 3;
+const RETRY_DELAY_MS = 500;
 const EXPECTED = 'the ceremony receives the encoded root token';
 
 /** A root token that is alive, held by this process only. */
-export interface LiveToken {
-  readonly session: Session;
+export interface ActiveRootToken {
+  readonly session: PeerSession;
   /** Undefined when the server was not heard telling it. */
   readonly accessor: string | undefined;
 }
@@ -25,14 +32,17 @@ export interface LiveToken {
  * by itself, else by its accessor with the administrator's login.
  * @throws QuorateError `server-error` while it may live. Resuming the ceremony goes on with this.
  */
-export async function endToken(interrupted: Run, { session, accessor }: LiveToken): Promise<void> {
-  const run = uninterrupted(interrupted);
+export async function revokeRootToken(
+  interrupted: CeremonyContext,
+  { session, accessor }: ActiveRootToken,
+): Promise<void> {
+  const run = withoutAbortSignal(interrupted);
   let last: unknown;
   try {
-    for (let tries = 0; tries < TRIES; tries += 1) {
-      if (tries > 0) await sleep(PAUSE);
+    for (let tries = 0; tries < MAX_REVOKE_ATTEMPTS; tries += 1) {
+      if (tries > 0) await sleep(RETRY_DELAY_MS);
       try {
-        await revokeAndProve(run, session, accessor ?? 'unknown');
+        await revokeTokenAndVerify(run, session, accessor ?? 'unknown');
         return;
       } catch (error) {
         if (!isQuorateError(error)) throw error;
@@ -40,7 +50,7 @@ export async function endToken(interrupted: Run, { session, accessor }: LiveToke
       }
       if (accessor === undefined) continue;
       try {
-        await withActive(run, (other) => revokeByAccessor(run, other, accessor));
+        await withActivePeerSession(run, (other) => revokeByAccessor(run, other, accessor));
         return;
       } catch (error) {
         if (!isQuorateError(error)) throw error;
@@ -59,30 +69,30 @@ export async function endToken(interrupted: Run, { session, accessor }: LiveToke
  * @throws QuorateError `outcome-unknown` when they were not counted, and nobody can tell; `server-error` when one is
  *   left.
  */
-export async function sweepTokens(interrupted: Run): Promise<void> {
+export async function revokeOrphanedRootTokens(interrupted: CeremonyContext): Promise<void> {
   // Without a login, only the next root token can list the others.
-  if (!isUnsettled(interrupted) || isWithoutLogin(interrupted)) return;
-  const run = uninterrupted(interrupted);
-  const before = accessorsBefore(run);
-  await withActive(run, async (session) => {
+  if (!mayHaveUnrevokedRootToken(interrupted) || isUnauthenticatedCeremony(interrupted)) return;
+  const run = withoutAbortSignal(interrupted);
+  const before = getBaselineRootAccessors(run);
+  await withActivePeerSession(run, async (session) => {
     if (before === undefined) {
-      await sweepUncounted(run, session);
+      await revokeWithoutBaseline(run, session);
       return;
     }
-    const strays = (await rootTokens(session)).filter(({ accessor }) => !before.has(accessor));
+    const strays = (await listRootTokens(session)).filter(({ accessor }) => !before.has(accessor));
     const [only, ...more] = strays.filter(({ generated }) => generated);
     if (only === undefined) {
-      await recordNothing(run);
+      await recordNoRootTokenLeft(run);
     } else if (more.length === 0) {
-      await revokeLostToken(run, session, only.accessor);
+      await revokeLostRootToken(run, session, only.accessor);
     } else {
-      await endStrays(run, session, before);
+      await revokeUnexpectedRootTokens(run, session, before);
     }
   });
 }
 
 /** Revokes the root token that a last share generated without this ceremony receiving or keeping it. */
-export async function revokeLostToken(run: Run, session: Session, accessor: string): Promise<void> {
+export async function revokeLostRootToken(run: CeremonyContext, session: PeerSession, accessor: string): Promise<void> {
   await run.record({
     event: 'exception',
     expected: EXPECTED,
@@ -98,8 +108,12 @@ export async function revokeLostToken(run: Run, session: Session, accessor: stri
  * @returns the number of root tokens that are left.
  * @throws QuorateError `server-error` naming those that are left.
  */
-export async function endStrays(run: Run, session: Session, before: ReadonlySet<string>): Promise<number> {
-  const strays = (await rootTokens(session)).filter(({ accessor }) => !before.has(accessor));
+export async function revokeUnexpectedRootTokens(
+  run: CeremonyContext,
+  session: PeerSession,
+  before: ReadonlySet<string>,
+): Promise<number> {
+  const strays = (await listRootTokens(session)).filter(({ accessor }) => !before.has(accessor));
   for (const { accessor, generated } of strays) {
     const how = generated ? 'generated by a quorum' : 'created by another token';
     const question = `A root token appeared during this ceremony, ${how}: accessor ${accessor}. It will be revoked.`;
@@ -113,7 +127,7 @@ export async function endStrays(run: Run, session: Session, before: ReadonlySet<
     });
     await revokeByAccessor(run, session, accessor);
   }
-  const after = await rootTokens(session);
+  const after = await listRootTokens(session);
   const left = after.filter(({ accessor }) => !before.has(accessor));
   if (left.length > 0) {
     const named = left.map(({ accessor }) => accessor).join(', ');
@@ -121,7 +135,7 @@ export async function endStrays(run: Run, session: Session, before: ReadonlySet<
       'server-error',
       `root tokens created during the ceremony are still valid (${left.length}): ${named}`,
       {
-        hint: `Find out who owns these accessors, revoke each with ${serverCli()} token revoke -accessor, then resume.`,
+        hint: `Find out who owns these accessors, revoke each with ${getVaultCliName()} token revoke -accessor, then resume.`,
       },
     );
   }
@@ -134,7 +148,7 @@ export async function endStrays(run: Run, session: Session, before: ReadonlySet<
  * to say that they have looked themselves.
  * @throws QuorateError `outcome-unknown` when nobody says so; `server-error` when the token is still there.
  */
-async function sweepUncounted(run: Run, session: Session): Promise<void> {
+async function revokeWithoutBaseline(run: CeremonyContext, session: PeerSession): Promise<void> {
   const tokens = await generatedTokens(run, session);
   for (const { accessor, made } of tokens ?? []) {
     const which = `generated by a quorum at ${made.toISOString()}: accessor ${accessor}`;
@@ -150,15 +164,19 @@ async function sweepUncounted(run: Run, session: Session): Promise<void> {
     await revokeByAccessor(run, session, accessor);
     return;
   }
-  if (tokens === undefined) await lookByHand(run, 'the ceremony token lacks the capabilities to search for it');
-  else if (tokens.length > 0) await lookByHand(run, 'none of the listed root tokens was revoked');
-  await recordNothing(run);
+  if (tokens === undefined)
+    await confirmManualSearch(run, 'the ceremony token lacks the capabilities to search for it');
+  else if (tokens.length > 0) await confirmManualSearch(run, 'none of the listed root tokens was revoked');
+  await recordNoRootTokenLeft(run);
 }
 
 /** The newest first; undefined where this login may not look. */
-async function generatedTokens(run: Run, session: Session): Promise<readonly RootToken[] | undefined> {
+async function generatedTokens(
+  run: CeremonyContext,
+  session: PeerSession,
+): Promise<readonly RootTokenInfo[] | undefined> {
   try {
-    const tokens = await rootTokens(session, run.signal);
+    const tokens = await listRootTokens(session, run.signal);
     return tokens.filter(({ generated }) => generated).sort((one, other) => other.made.getTime() - one.made.getTime());
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
@@ -166,7 +184,7 @@ async function generatedTokens(run: Run, session: Session): Promise<readonly Roo
   }
 }
 
-async function lookByHand(run: Run, why: string): Promise<void> {
+async function confirmManualSearch(run: CeremonyContext, why: string): Promise<void> {
   const question = `A lost root token may still be valid, and ${why}. With a privileged token, LIST auth/token/accessors, look each up, and revoke the root token that has no known owner.`;
   if (!(await run.people.acceptException(question, 'none is alive'))) {
     throw new QuorateError('outcome-unknown', `a lost root token may still be valid, and ${why}`, {

@@ -1,42 +1,53 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { AskOptions } from '../asking.ts';
-import type { Run } from '../kind.ts';
+import type { SharePromptOptions } from '../asking.ts';
+import type { CeremonyContext } from '../kind.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { readLookup } from '../../vault/responses.ts';
-import { type Leadership, onLeader, START_AGAIN } from '../leadership.ts';
-import { tellNonce, uninterrupted } from '../lock-steps.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { parseTokenLookup } from '../../vault/responses.ts';
+import { type ActiveNodeSession, withLeaderTracking, FAILOVER_ERROR_CODES } from '../leadership.ts';
+import { storeNonceInLock, withoutAbortSignal } from '../lock-steps.ts';
 import { recordAuditHashes } from '../record/audit/hashes.ts';
 import { collectShares } from '../quorum/collect.ts';
-import { ServerOperation } from '../quorum/server-operation.ts';
+import { ServerKeyOperation } from '../quorum/server-operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { isOwn } from '../quorum/started.ts';
-import { type AttemptStatus, cancelAttempt, foreign, readAttempt, startAttempt } from './attempt.ts';
-import { type LiveToken, endToken, sweepTokens } from './ending.ts';
-import { mayCancel } from '../rotation/sweep.ts';
-import { decodeToken, makeOtp } from './otp.ts';
-import { accessorsBefore, isUnsettled, recordLast, recordNothing } from './tokens.ts';
-import { isWithoutLogin } from './unauthenticated.ts';
+import { wasStartedByCeremony } from '../quorum/started.ts';
+import {
+  type RootGenerationStatus,
+  cancelRootGeneration,
+  createRootGenerationConflictError,
+  readRootGenerationStatus,
+  startRootGeneration,
+} from './attempt.ts';
+import { type ActiveRootToken, revokeRootToken, revokeOrphanedRootTokens } from './ending.ts';
+import { confirmCancelOperation } from '../rotation/sweep.ts';
+import { decodeRootToken, generateOtp } from './otp.ts';
+import {
+  getBaselineRootAccessors,
+  mayHaveUnrevokedRootToken,
+  recordLastRootShare,
+  recordNoRootTokenLeft,
+} from './tokens.ts';
+import { isUnauthenticatedCeremony } from './unauthenticated.ts';
 
 /** A cluster whose leadership changes more often than this is not fit for a ceremony. */
-const RESTARTS = 5;
+const MAX_RESTARTS = 5;
 
 /**
  * Custodians give their shares until a root token comes of them. It starts from a clean state, and starts over from
  * one whenever the leadership or the attempt changes or the last reply is lost; whatever stops it leaves no attempt
- * and no root token behind. The caller ends the token with `endToken`.
+ * and no root token behind. The caller ends the token with `revokeRootToken`.
  * @throws QuorateError `ceremony-interrupted` when nobody gives another share; `ceremony-locked` when somebody else
  *   generates one or has taken the lock; `leader-changed` when it had to start over too often; `outcome-unknown`.
  */
-export async function generateRootToken(run: Run, options: AskOptions): Promise<LiveToken> {
-  await sweepTokens(run);
-  for (let restarts = 0; restarts <= RESTARTS; restarts += 1) {
-    const result = await onLeader(run, (leadership) => tryOnce(run, leadership, options));
+export async function generateRootToken(run: CeremonyContext, options: SharePromptOptions): Promise<ActiveRootToken> {
+  await revokeOrphanedRootTokens(run);
+  for (let restarts = 0; restarts <= MAX_RESTARTS; restarts += 1) {
+    const result = await withLeaderTracking(run, (leadership) => tryOnce(run, leadership, options));
     if ('accessor' in result) return result;
-    await tellRestart(run, result.why);
-    await sweepTokens(run);
+    await reportRestart(run, result.why);
+    await revokeOrphanedRootTokens(run);
   }
   throw new QuorateError('leader-changed', 'root token generation was restarted too many times', {
     hint: 'Check quorate status and the server logs. Resume the ceremony when the cluster is stable.',
@@ -48,34 +59,38 @@ interface Restart {
 }
 
 async function announceAndCollect(
-  run: Run,
-  leadership: Leadership,
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
   nonce: string,
-  options: AskOptions,
+  options: SharePromptOptions,
 ): ReturnType<typeof collect> {
-  if (!isWithoutLogin(run)) await tellNonce(run, leadership, nonce);
+  if (!isUnauthenticatedCeremony(run)) await storeNonceInLock(run, leadership, nonce);
   run.people.say(`Generating a root token on ${leadership.peer.name}. Nonce: ${nonce}`);
   return collect(run, leadership, nonce, options);
 }
 
-async function tryOnce(run: Run, leadership: Leadership, options: AskOptions): Promise<LiveToken | Restart> {
+async function tryOnce(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+  options: SharePromptOptions,
+): Promise<ActiveRootToken | Restart> {
   const { session } = leadership;
-  const left = await readAttempt(session);
-  if (left.started) await cancelLeft(run, session, left);
-  const otp = makeOtp(left.otpLength);
+  const left = await readRootGenerationStatus(session);
+  if (left.started) await cancelLeftoverRootGeneration(run, session, left);
+  const otp = generateOtp(left.otpLength);
   let nonce: string | undefined;
   try {
-    const attempt = await startAttempt(run, session, otp).catch(restartable);
+    const attempt = await startRootGeneration(run, session, otp).catch(restartable);
     if ('why' in attempt) return attempt;
     nonce = attempt.nonce;
     const result = await announceAndCollect(run, leadership, nonce, options).catch(restartable);
     if ('why' in result) {
-      await leaveNothing(run, leadership, nonce, false);
+      await cleanUpAttempt(run, leadership, nonce, false);
       return result;
     }
     return await receive(run, leadership, result.encoded, otp);
   } catch (error) {
-    if (nonce !== undefined) await leaveNothing(run, leadership, nonce, true);
+    if (nonce !== undefined) await cleanUpAttempt(run, leadership, nonce, true);
     throw error;
   } finally {
     otp.wipe();
@@ -87,13 +102,17 @@ async function tryOnce(run: Run, leadership: Leadership, options: AskOptions): P
  * at work; or of an earlier ceremony, on a peer that stepped down in it and leads again: nobody sees it before.
  * @throws QuorateError `ceremony-locked` when it is somebody's; `server-error` when it is still there.
  */
-export async function cancelLeft(run: Run, session: Session, left: AttemptStatus): Promise<void> {
-  const own = isOwn(run.events, left.nonce, left.progress);
+export async function cancelLeftoverRootGeneration(
+  run: CeremonyContext,
+  session: PeerSession,
+  left: RootGenerationStatus,
+): Promise<void> {
+  const own = wasStartedByCeremony(run.events, left.nonce, left.progress);
   if (!own) {
     const held = { peer: session.peer, what: 'a root token generation', ...left };
-    if (!(await mayCancel(run, held))) throw foreign(left);
+    if (!(await confirmCancelOperation(run, held))) throw createRootGenerationConflictError(left);
   }
-  await cancelAttempt(session, left.nonce);
+  await cancelRootGeneration(session, left.nonce);
   const whose = own ? "this ceremony's own attempt" : 'an attempt started outside this ceremony, after confirmation,';
   await run.record({ event: 'note', text: `cancelled ${whose} with nonce ${left.nonce}` });
   if (own) await run.record({ event: 'operation.gone', peer: session.peer.name, nonce: left.nonce });
@@ -101,18 +120,18 @@ export async function cancelLeft(run: Run, session: Session, left: AttemptStatus
 
 /** Collects shares until there is a token, or the attempt is gone. */
 async function collect(
-  run: Run,
-  leadership: Leadership,
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
   nonce: string,
-  { roster, unlistedShare }: AskOptions,
+  { roster, unlistedShare }: SharePromptOptions,
 ): Promise<{ readonly encoded: string } | Restart> {
-  const operation = await ServerOperation.on(leadership.session, 'generate-root', { nonce, leadership });
-  const set: ShareSet = { name: 'the shares', ...defined({ roster }) };
+  const operation = await ServerKeyOperation.on(leadership.session, 'generate-root', { nonce, leadership });
+  const set: ShareSet = { name: 'the shares', ...omitUndefined({ roster }) };
   const collected = await collectShares(run, operation, set, {
     task: () => ({ give: 'root-token', nonce }),
     unlistedShare,
     awaits: 'encoded',
-    last: { sending: () => recordLast(run) },
+    last: { sending: () => recordLastRootShare(run) },
   });
   const encoded = collected.kind === 'complete' ? collected.made.encoded : undefined;
   return encoded === undefined
@@ -121,18 +140,23 @@ async function collect(
 }
 
 /** The token itself: decoded here, seen by the server as root, and named in the record by its accessor. */
-async function receive(run: Run, leadership: Leadership, encoded: string, otp: Secret): Promise<LiveToken | Restart> {
+async function receive(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+  encoded: string,
+  otp: Secret,
+): Promise<ActiveRootToken | Restart> {
   const { flavour } = await leadership.peer.sealStatus();
   let token: Secret;
   try {
-    token = decodeToken(encoded, otp, flavour);
+    token = decodeRootToken(encoded, otp, flavour);
   } catch (error) {
     return restartable(error);
   }
   const session = leadership.peer.session(token);
   token.wipe();
   try {
-    const { accessor, policies } = readLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
+    const { accessor, policies } = parseTokenLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
     if (accessor === '' || !policies.includes('root')) {
       throw new QuorateError('server-response', 'the generated token does not have the root policy');
     }
@@ -142,23 +166,29 @@ async function receive(run: Run, leadership: Leadership, encoded: string, otp: S
     return { session, accessor };
   } catch (error) {
     // Its accessor is not known for sure: it goes by itself, or is swept by the list.
-    await endToken(run, { session, accessor: undefined }).catch(() => undefined);
+    await revokeRootToken(run, { session, accessor: undefined }).catch(() => undefined);
     throw error;
   }
 }
 
 /** Cancels the attempt, also after Ctrl-C; then sweeps what the last share may have made. */
-async function leaveNothing(interrupted: Run, leadership: Leadership, nonce: string, sweep: boolean): Promise<void> {
-  const run = uninterrupted(interrupted);
+async function cleanUpAttempt(
+  interrupted: CeremonyContext,
+  leadership: ActiveNodeSession,
+  nonce: string,
+  sweep: boolean,
+): Promise<void> {
+  const run = withoutAbortSignal(interrupted);
   try {
-    const cancelled = await cancelAttempt(leadership.session, nonce);
+    const cancelled = await cancelRootGeneration(leadership.session, nonce);
     // A peer that has stopped leading answers for another, and not for itself.
     const own = await leadership.check(run).then(() => true, isPassing);
     if (own) await run.record({ event: 'operation.gone', peer: leadership.session.peer.name, nonce });
     // It would have ended with the token. Where root tokens were counted, their list shows it better.
-    const uncounted = isUnsettled(run) && (accessorsBefore(run) === undefined || isWithoutLogin(run));
-    if (cancelled && own && uncounted) await recordNothing(run);
-    if (sweep) await sweepTokens(run);
+    const uncounted =
+      mayHaveUnrevokedRootToken(run) && (getBaselineRootAccessors(run) === undefined || isUnauthenticatedCeremony(run));
+    if (cancelled && own && uncounted) await recordNoRootTokenLeft(run);
+    if (sweep) await revokeOrphanedRootTokens(run);
   } catch (error) {
     // The error that led here says more; a resume cancels and sweeps again.
     if (!isQuorateError(error)) throw error;
@@ -175,11 +205,11 @@ function isPassing(error: unknown): false {
 /** Faults on the way, after which a new attempt on whoever leads then is the answer. */
 function restartable(error: unknown): Restart {
   if (!isQuorateError(error)) throw error;
-  if (START_AGAIN.has(error.code) || error.code === 'server-response') return { why: error.message };
+  if (FAILOVER_ERROR_CODES.has(error.code) || error.code === 'server-response') return { why: error.message };
   throw error;
 }
 
-async function tellRestart(run: Run, why: string): Promise<void> {
+async function reportRestart(run: CeremonyContext, why: string): Promise<void> {
   await run.record({
     event: 'exception',
     expected: 'one attempt completes without a leader change',

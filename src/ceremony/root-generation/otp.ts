@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import type { Flavour } from '../../vault/flavour.ts';
+import type { ServerProduct } from '../../vault/flavour.ts';
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 
@@ -9,7 +9,7 @@ const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
  * How root tokens look: 26 characters on OpenBao 2.7.2, with `.` and the namespace's id behind in a namespace, and 28 on
  * Vault 1.14.0. The OTP is as long.
  */
-const SHAPES: Readonly<Record<Flavour | 'recovery', RegExp>> = {
+const SHAPES: Readonly<Record<ServerProduct | 'recovery', RegExp>> = {
   /** The token of a server in recovery mode. */
   recovery: /^(?:hv)?r\.[A-Za-z0-9]{24}$/,
   openbao: /^s\.[A-Za-z0-9]{24}(\.[A-Za-z0-9]{1,16})?$/,
@@ -20,7 +20,7 @@ const SHAPES: Readonly<Record<Flavour | 'recovery', RegExp>> = {
  * A one-time pad for an encoded root token, of as many letters and digits as the server names. It is ours and never
  * leaves this machine but for the start of the attempt, so that only this process can read the token. The caller wipes it.
  */
-export function makeOtp(length: number): Secret {
+export function generateOtp(length: number): Secret {
   if (!Number.isInteger(length) || length < 20 || length > 256) {
     throw new QuorateError('server-response', 'the server reported an invalid length for the one-time password (OTP)');
   }
@@ -38,7 +38,7 @@ export function makeOtp(length: number): Secret {
  * `sys/decode-token`, which answers garbage for a wrong pad (OpenBao 2.7.2). The caller wipes it.
  * @throws QuorateError `server-response` when it is not of the shape that this flavour's root tokens have.
  */
-export function decodeToken(encoded: string, otp: Secret, flavour: keyof typeof SHAPES): Secret {
+export function decodeRootToken(encoded: string, otp: Secret, flavour: keyof typeof SHAPES): Secret {
   const bytes = new Uint8Array(Buffer.from(encoded, 'base64'));
   try {
     otp.expose((pad) => {

@@ -1,7 +1,7 @@
-import type { Run } from '../kind.ts';
-import { surveyCluster } from '../survey.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { fetchClusterStatus } from '../survey.ts';
 import type { RecordLine } from '../record/events.ts';
-import { startedNonce } from '../quorum/started.ts';
+import { getStartedNonce } from '../quorum/started.ts';
 
 /** An attempt of this ceremony whose end its peer was not seen to know. */
 interface StaleAttempt {
@@ -14,7 +14,7 @@ interface StaleAttempt {
  * that nobody sees them or can cancel them before it leads again (both servers). They make no token that anybody could
  * read, since their one-time pad is gone, but they keep others from starting.
  */
-export function staleAttempts(events: readonly RecordLine[]): readonly StaleAttempt[] {
+export function findStaleRootGenerations(events: readonly RecordLine[]): readonly StaleAttempt[] {
   let open: StaleAttempt[] = [];
   let last: string | undefined;
   for (const event of events) {
@@ -22,7 +22,7 @@ export function staleAttempts(events: readonly RecordLine[]): readonly StaleAtte
     if (event.event === 'token.revoked') open = open.filter(({ nonce }) => nonce !== last);
     if (event.event === 'operation.gone')
       open = open.filter(({ peer, nonce }) => peer !== event.peer || nonce !== event.nonce);
-    const nonce = startedNonce(event, 'root-token');
+    const nonce = getStartedNonce(event, 'root-token');
     if (nonce === undefined || event.event !== 'request') continue;
     open.push({ peer: event.peer, nonce });
     last = nonce;
@@ -31,10 +31,10 @@ export function staleAttempts(events: readonly RecordLine[]): readonly StaleAtte
 }
 
 /** Says when a ceremony ends or stops what may come alive later, so that nobody is surprised. */
-export async function tellStale(run: Run): Promise<void> {
-  const stale = staleAttempts(run.events);
+export async function reportStaleRootGenerations(run: CeremonyContext): Promise<void> {
+  const stale = findStaleRootGenerations(run.events);
   if (stale.length === 0) return;
-  const surveys = await surveyCluster(run);
+  const surveys = await fetchClusterStatus(run);
   for (const { peer, nonce } of stale) {
     const survey = surveys.find((one) => one.peer.name === peer);
     // The active node was just asked, and a seal ends every attempt.

@@ -1,13 +1,13 @@
-import { isUnanswered, QuorateError } from '../../core/errors.ts';
+import { isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { apiCall, endpointPath, listPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Run } from '../kind.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { serverCli } from '../../vault/server-cli.ts';
-import { checksOf, type RecordLine } from '../record/events.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
+import { findRecordedChecks, type RecordLine } from '../record/events.ts';
 
 /** A root token by what names it without being it. */
-export interface RootToken {
+export interface RootTokenInfo {
   readonly accessor: string;
   /** Made by a quorum (`auth/token/root`), and not from another token. */
   readonly generated: boolean;
@@ -16,9 +16,9 @@ export interface RootToken {
 }
 
 /** The code of the check that compares the root tokens before and after a ceremony. */
-export const ROOT_TOKENS = 'root-tokens';
+export const ROOT_TOKENS_CHECK_CODE = 'root-tokens';
 
-const AT_ONCE = 8;
+const MAX_CONCURRENT_LOOKUPS = 8;
 const BEFORE = 'root-tokens-before';
 const LOOK_UP = endpointPath('tokenLookupAccessor');
 
@@ -28,12 +28,12 @@ const LOOK_UP = endpointPath('tokenLookupAccessor');
  * @throws QuorateError `denied` when this login may not look; `server-error` when it cannot be told of one whether it
  *   lives: a root token must not be overlooked.
  */
-export async function rootTokens(session: Session, signal?: AbortSignal): Promise<readonly RootToken[]> {
+export async function listRootTokens(session: PeerSession, signal?: AbortSignal): Promise<readonly RootTokenInfo[]> {
   const accessors = await listAccessors(session);
-  const found: RootToken[] = [];
-  for (let start = 0; start < accessors.length; start += AT_ONCE) {
+  const found: RootTokenInfo[] = [];
+  for (let start = 0; start < accessors.length; start += MAX_CONCURRENT_LOOKUPS) {
     const looked = await Promise.all(
-      accessors.slice(start, start + AT_ONCE).map((one) => lookUp(session, one, signal)),
+      accessors.slice(start, start + MAX_CONCURRENT_LOOKUPS).map((one) => lookUp(session, one, signal)),
     );
     found.push(...looked.filter((one) => one !== undefined));
   }
@@ -41,10 +41,10 @@ export async function rootTokens(session: Session, signal?: AbortSignal): Promis
 }
 
 /** By GET with `list=true`, which is the same to both servers: not everything on the way knows the method LIST. */
-async function listAccessors(session: Session): Promise<readonly string[]> {
+async function listAccessors(session: PeerSession): Promise<readonly string[]> {
   const path = listPath('tokenAccessors');
   const reply = await session.request('GET', path, undefined, { query: { list: 'true' } });
-  const { keys } = payloadOf(reply);
+  const { keys } = getResponseData(reply);
   if (reply.status === 200 && Array.isArray(keys)) return keys.map(String);
   // A namespace in which there is none (OpenBao 2.7.2).
   if (reply.status === 404 && reply.errors.length === 0) return [];
@@ -56,7 +56,11 @@ async function listAccessors(session: Session): Promise<readonly string[]> {
   throw new QuorateError('server-error', `cannot list ${path}: status ${reply.status}`);
 }
 
-async function lookUp(session: Session, accessor: string, signal?: AbortSignal): Promise<RootToken | undefined> {
+async function lookUp(
+  session: PeerSession,
+  accessor: string,
+  signal?: AbortSignal,
+): Promise<RootTokenInfo | undefined> {
   const reply = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, { signal });
   if (reply.status === 403) {
     // An accessor without its token, left by a server that was stopped or lost its followers between writing the two:
@@ -80,7 +84,7 @@ async function lookUp(session: Session, accessor: string, signal?: AbortSignal):
       { hint: 'Resume the ceremony when the server responds again.' },
     );
   }
-  const { policies, path, creation_time: seconds } = payloadOf(reply);
+  const { policies, path, creation_time: seconds } = getResponseData(reply);
   if (!Array.isArray(policies) || !policies.includes('root')) return undefined;
   // In a namespace `namespaces/UUID/auth/token/root` (OpenBao 2.7.2).
   const generated = typeof path === 'string' && /^(namespaces\/[^/]+\/)?auth\/token\/root$/.test(path);
@@ -88,14 +92,14 @@ async function lookUp(session: Session, accessor: string, signal?: AbortSignal):
 }
 
 /** Whether the server says that this login may look tokens up, whatever it answers for one of them. */
-async function mayLookUp(session: Session): Promise<boolean> {
+async function mayLookUp(session: PeerSession): Promise<boolean> {
   const reply = await session.request(...apiCall('capabilitiesSelf'), { paths: [LOOK_UP] });
-  const list = reply.status === 200 ? payloadOf(reply)[LOOK_UP] : undefined;
+  const list = reply.status === 200 ? getResponseData(reply)[LOOK_UP] : undefined;
   return Array.isArray(list) && (list.includes('root') || list.includes('update'));
 }
 
 /** Writes the root tokens of now into the record, so that those that come later are known for what they are. */
-export async function recordBefore(run: Run, tokens: readonly RootToken[]): Promise<void> {
+export async function recordRootTokenBaseline(run: CeremonyContext, tokens: readonly RootTokenInfo[]): Promise<void> {
   await run.record({
     event: 'check',
     code: BEFORE,
@@ -109,10 +113,13 @@ export async function recordBefore(run: Run, tokens: readonly RootToken[]): Prom
 }
 
 /** Records how many root tokens there were and are; without `count`, that they were not counted. */
-export async function recordCount(run: Run, count?: { readonly before: number; readonly left: number }): Promise<void> {
+export async function recordRootTokenCount(
+  run: CeremonyContext,
+  count?: { readonly before: number; readonly left: number },
+): Promise<void> {
   await run.record({
     event: 'check',
-    code: ROOT_TOKENS,
+    code: ROOT_TOKENS_CHECK_CODE,
     ok: count !== undefined,
     finding:
       count === undefined
@@ -123,8 +130,8 @@ export async function recordCount(run: Run, count?: { readonly before: number; r
 }
 
 /** The accessors of before, from the record; undefined when they were not counted. */
-export function accessorsBefore(run: Pick<Run, 'events'>): ReadonlySet<string> | undefined {
-  const [counted] = checksOf(run.events, BEFORE);
+export function getBaselineRootAccessors(run: Pick<CeremonyContext, 'events'>): ReadonlySet<string> | undefined {
+  const [counted] = findRecordedChecks(run.events, BEFORE);
   if (counted === undefined) return undefined;
   return new Set(
     Object.entries(counted.facts ?? {}).flatMap(([key, value]) =>
@@ -137,18 +144,18 @@ export function accessorsBefore(run: Pick<Run, 'events'>): ReadonlySet<string> |
  * Revokes a token by its accessor, and proves by the list that it is gone; a lost reply is settled by that.
  * @throws QuorateError `server-error` while it is still there, `denied`.
  */
-export async function revokeByAccessor(run: Run, session: Session, accessor: string): Promise<void> {
+export async function revokeByAccessor(run: CeremonyContext, session: PeerSession, accessor: string): Promise<void> {
   let said = 'no response';
   try {
     const reply = await session.request(...apiCall('tokenRevokeAccessor'), { accessor });
     said = reply.status.toString();
   } catch (error) {
-    if (!isUnanswered(error)) throw error;
+    if (!isNoResponseError(error)) throw error;
   }
   const left = await listAccessors(session);
   if (left.includes(accessor)) {
     throw new QuorateError('server-error', `the root token with accessor ${accessor} could not be revoked (${said})`, {
-      hint: `Resume the ceremony, or revoke it with a privileged token: ${serverCli()} token revoke -accessor.`,
+      hint: `Resume the ceremony, or revoke it with a privileged token: ${getVaultCliName()} token revoke -accessor.`,
     });
   }
   await run.record({
@@ -158,28 +165,28 @@ export async function revokeByAccessor(run: Run, session: Session, accessor: str
   });
 }
 
-export const isLastShare = (one: RecordLine): boolean =>
+export const isLastRootShareEvent = (one: RecordLine): boolean =>
   one.event === 'last-share.sending' && one.operation === 'root-token';
 
 /** Before the share that may make the token, so that a lost reply is known after a crash as well. */
-export async function recordLast(run: Run): Promise<void> {
+export async function recordLastRootShare(run: CeremonyContext): Promise<void> {
   await run.record({ event: 'last-share.sending', operation: 'root-token' });
 }
 
 /** Whether a share was given in this ceremony that may have made a token, whatever became of it. */
-export function wasLastGiven(run: Pick<Run, 'events'>): boolean {
-  return run.events.some(isLastShare);
+export function wasLastRootShareSubmitted(run: Pick<CeremonyContext, 'events'>): boolean {
+  return run.events.some(isLastRootShareEvent);
 }
 
 /** Whether a last share was given after which no token has been revoked: one may be alive. */
-export function isUnsettled(run: Pick<Run, 'events'>): boolean {
-  const given = run.events.findLastIndex(isLastShare);
+export function mayHaveUnrevokedRootToken(run: Pick<CeremonyContext, 'events'>): boolean {
+  const given = run.events.findLastIndex(isLastRootShareEvent);
   const settled = run.events.findLastIndex(
     (one) => one.event === 'token.revoked' || (one.event === 'last-share.void' && one.operation === 'root-token'),
   );
   return given > settled;
 }
 
-export async function recordNothing(run: Run): Promise<void> {
+export async function recordNoRootTokenLeft(run: CeremonyContext): Promise<void> {
   await run.record({ event: 'last-share.void', operation: 'root-token', reason: 'no token alive' });
 }

@@ -8,7 +8,7 @@ const NEWER_ROSTER =
   'If the shares were rotated, this roster is out of date: use the roster.yaml in the record of that rotation.';
 
 /** Whose share it is. Without a roster, or when it is let through unlisted, only that nothing speaks against it. */
-export interface Admission {
+export interface ShareIdentity {
   readonly holder?: string;
   /** SHA-256 as the roster has it: 64 hexadecimal digits. */
   readonly fingerprint?: string;
@@ -16,7 +16,7 @@ export interface Admission {
   readonly generation: number;
 }
 
-export interface AdmitOptions {
+export interface ShareValidationOptions {
   readonly roster?: Roster | undefined;
   /** Rosters of other clusters, so that their shares are called by their name. */
   readonly others?: readonly Roster[] | undefined;
@@ -37,7 +37,7 @@ export interface AdmitOptions {
  * @throws QuorateError `cluster-mismatch` (another cluster's), `share-unknown` (in no generation of the roster),
  *   `share-generation` (an older one's), `share-owner` (somebody else's than was said), `share-duplicate`.
  */
-export function admitShare(share: Share, options: AdmitOptions): Admission {
+export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareIdentity {
   const admission =
     options.roster === undefined ? withoutRoster(share, options) : byRoster(options.roster, share, options);
   const { holder } = admission;
@@ -55,7 +55,7 @@ export function admitShare(share: Share, options: AdmitOptions): Admission {
   return admission;
 }
 
-function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admission {
+function byRoster(roster: Roster, share: Share, options: ShareValidationOptions): ShareIdentity {
   const identity = identifyShare(roster, share);
   if (identity.kind === 'current') {
     const { holder, fingerprint } = identity.entry;
@@ -73,7 +73,7 @@ function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admissio
       },
     );
   }
-  refuseForeign(share, roster.cluster, options);
+  assertNotFromOtherCluster(share, roster.cluster, options);
   if (options.overruled?.has('share-unknown') === true) return { generation: 0 };
   throw new QuorateError(
     'share-unknown',
@@ -82,13 +82,13 @@ function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admissio
   );
 }
 
-function withoutRoster(share: Share, options: AdmitOptions): Admission {
-  refuseForeign(share, undefined, options);
+function withoutRoster(share: Share, options: ShareValidationOptions): ShareIdentity {
+  assertNotFromOtherCluster(share, undefined, options);
   return { generation: 0 };
 }
 
 /** @param own undefined without a roster, as for a server that is named by its address. */
-function refuseForeign(share: Share, own: string | undefined, options: AdmitOptions): void {
+function assertNotFromOtherCluster(share: Share, own: string | undefined, options: ShareValidationOptions): void {
   for (const other of options.others ?? []) {
     const identity = identifyShare(other, share);
     if (identity.kind === 'unknown') continue;
@@ -104,10 +104,10 @@ function refuseForeign(share: Share, own: string | undefined, options: AdmitOpti
 }
 
 function unknownHint(roster: Roster, like: string | undefined): string {
-  return `${whatElse(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
+  return `${describeLikelyCause(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
 }
 
-function whatElse(roster: Roster, like: string | undefined): string {
+function describeLikelyCause(roster: Roster, like: string | undefined): string {
   if (like !== undefined) return `It has the same ending as ${like}'s share, so check it for a typing error.`;
   if ((roster.unlisted ?? 0) > 0)
     return `${roster.unlisted ?? 0} of the cluster's shares are not in the roster yet; this may be one of them, or a typing error.`;
@@ -115,7 +115,7 @@ function whatElse(roster: Roster, like: string | undefined): string {
 }
 
 /** Fingerprints of shares that the roster lists as current, and that a server has refused: of an older generation. */
-export type Refuted = ReadonlySet<string>;
+export type RejectedShareFingerprints = ReadonlySet<string>;
 
 /**
  * The shares of a set that a server refused, where the roster lists enough of them as current: nobody has mistyped one,
@@ -123,11 +123,11 @@ export type Refuted = ReadonlySet<string>;
  * @param set what is known of each share that the server counted in that attempt.
  * @returns their fingerprints; none when one of the set may have been mistyped.
  */
-export function refuted(
+export function findRejectedFingerprints(
   roster: Roster | undefined,
-  set: readonly (Admission | undefined)[],
+  set: readonly (ShareIdentity | undefined)[],
   threshold: number,
-): Refuted {
+): RejectedShareFingerprints {
   const listed = set.flatMap((one) =>
     one?.fingerprint !== undefined && one.generation === roster?.generation ? [one.fingerprint] : [],
   );
@@ -135,14 +135,17 @@ export function refuted(
 }
 
 /** For whoever gave them. */
-export function refutedError(peers: string): QuorateError {
+export function createOutdatedRosterError(peers: string): QuorateError {
   return new QuorateError('shares-wrong', `the shares match the roster, but ${peers} rejected them`, {
     hint: `No share is mistyped. ${NEWER_ROSTER} A peer that missed the rotation, or was restored from an earlier snapshot, needs the earlier shares.`,
   });
 }
 
 /** @throws QuorateError `share-generation` for a share that cost an attempt before. */
-export function refuseRefuted({ holder, fingerprint }: Admission, dead: Refuted | undefined): void {
+export function assertShareNotRejected(
+  { holder, fingerprint }: ShareIdentity,
+  dead: RejectedShareFingerprints | undefined,
+): void {
   if (fingerprint === undefined || dead?.has(fingerprint) !== true) return;
   throw new QuorateError(
     'share-generation',

@@ -1,20 +1,23 @@
 import * as v from 'valibot';
-import { defined } from '../../core/defined.ts';
-import { parseDocument, renderYaml } from '../../core/documents/document.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/document.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { fingerprintShare, type Share } from '../share.ts';
 import { renderRoster } from './roster.ts';
-import { CLUSTER_NAME, entrySchema, type Roster, type RosterEntry } from './schema.ts';
+import { CLUSTER_NAME_PATTERN, rosterEntrySchema, type Roster, type RosterEntry } from './schema.ts';
 
 /**
  * What a custodian of a living cluster hands to the administrator: that they hold a share, told by its fingerprint.
  * Nothing in it is secret, and nothing is proved by it until a drill has covered the share.
  */
 const claim = v.strictObject({
-  'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME, 'must be a cluster name, optionally followed by /NAMESPACE')),
+  'cluster': v.pipe(
+    v.string(),
+    v.regex(CLUSTER_NAME_PATTERN, 'must be a cluster name, optionally followed by /NAMESPACE'),
+  ),
   'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
   'share': v.pipe(
-    entrySchema,
+    rosterEntrySchema,
     v.check(
       (entry) => entry.status === 'claimed',
       'the status of an enrolled share must be claimed; only a ceremony can set proved',
@@ -25,7 +28,7 @@ const claim = v.strictObject({
 type Claim = v.InferOutput<typeof claim>;
 
 /** A claim on `share`. The share is not kept. */
-export function makeClaim(
+export function createShareClaim(
   share: Share,
   who: {
     readonly cluster: string;
@@ -37,23 +40,23 @@ export function makeClaim(
 ): Claim {
   return checkClaim({
     cluster: who.cluster,
-    ...defined({ 'cluster-id': who.clusterId }),
+    ...omitUndefined({ 'cluster-id': who.clusterId }),
     share: {
       holder: who.holder,
       x: share.x,
       fingerprint: fingerprintShare(share),
-      ...defined({ pgp: who.pgp, ssh: who.ssh }),
+      ...omitUndefined({ pgp: who.pgp, ssh: who.ssh }),
       status: 'claimed',
     },
   });
 }
 
 /** @throws QuorateError `document-invalid`; `file` is the name that messages use. */
-export function parseClaim(text: string, file: string): Claim {
-  return parseDocument(text, claim, { file });
+export function parseShareClaim(text: string, file: string): Claim {
+  return parseYamlDocument(text, claim, { file });
 }
 
-export function renderClaim(one: Claim): string {
+export function renderShareClaim(one: Claim): string {
   return renderYaml(one, {
     comment: 'A claimed share, for `quorate custodian enroll --merge`. Nothing here is secret.',
   });
@@ -65,7 +68,7 @@ export function renderClaim(one: Claim): string {
  * @throws QuorateError `cluster-mismatch`; `share-duplicate` (two claims on one x, or a holder with two shares);
  *   `roster-invalid` when there are more claims than shares left to list.
  */
-export function mergeClaims(roster: Roster, claims: readonly Claim[]): Roster {
+export function mergeShareClaims(roster: Roster, claims: readonly Claim[]): Roster {
   const shares: RosterEntry[] = [...roster.shares];
   for (const { cluster, 'cluster-id': id, share } of claims) {
     const otherId = id !== undefined && roster['cluster-id'] !== undefined && id !== roster['cluster-id'];
@@ -100,8 +103,8 @@ export function mergeClaims(roster: Roster, claims: readonly Claim[]): Roster {
   return merged;
 }
 
-/** A roster of a living cluster that has none yet, from the first claims. @throws QuorateError as `mergeClaims`. */
-export function rosterFromClaims(
+/** A roster of a living cluster that has none yet, from the first claims. @throws QuorateError as `mergeShareClaims`. */
+export function createRosterFromClaims(
   claims: readonly Claim[],
   cluster: { readonly shares: number; readonly threshold: number; readonly seal: Roster['seal'] },
 ): Roster {
@@ -111,10 +114,10 @@ export function rosterFromClaims(
       hint: 'Pass the files that the custodians created with quorate custodian enroll.',
     });
   const id = claims.find((one) => one['cluster-id'] !== undefined)?.['cluster-id'];
-  return mergeClaims(
+  return mergeShareClaims(
     {
       cluster: first.cluster,
-      ...defined({ 'cluster-id': id }),
+      ...omitUndefined({ 'cluster-id': id }),
       generation: 1,
       threshold: cluster.threshold,
       seal: cluster.seal,

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { replaceFile } from '../../core/files/files.ts';
-import type { Run } from '../kind.ts';
+import type { CeremonyContext } from '../kind.ts';
 import { renderRoster } from './roster.ts';
 import type { Roster } from './schema.ts';
 import { sha256 } from '../record/line.ts';
@@ -12,7 +12,10 @@ export const ROSTER_FILE = 'roster.yaml';
  * Puts the roster beside the record, which keeps its digest. In one step: an interruption leaves none, or a whole one
  * that is the same when it is made again.
  */
-export async function keepRoster(run: Pick<Run, 'folder' | 'record'>, roster: Roster): Promise<void> {
+export async function saveRosterWithRecord(
+  run: Pick<CeremonyContext, 'folder' | 'record'>,
+  roster: Roster,
+): Promise<void> {
   const text = renderRoster(roster);
   await replaceFile(join(run.folder, ROSTER_FILE), text);
   await run.record({

@@ -1,18 +1,18 @@
 import * as v from 'valibot';
-import { parseDocument, renderYaml } from '../../core/documents/document.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/document.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
-import { hasFingerprint, type Share } from '../share.ts';
-import { type OldEntry, type Roster, type RosterEntry, rosterSchema } from './schema.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import { matchesShareFingerprint, type Share } from '../share.ts';
+import { type PreviousRosterEntry, type Roster, type RosterEntry, rosterSchema } from './schema.ts';
 
 /** @throws QuorateError `document-invalid` with every fault; `file` is the name that messages use. */
 export function parseRoster(text: string, file: string): Roster {
-  return parseDocument(text, rosterSchema, { file });
+  return parseYamlDocument(text, rosterSchema, { file });
 }
 
 /** @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`. */
 export async function loadRoster(path: string): Promise<Roster> {
-  return parseRoster(await readText(path), path);
+  return parseRoster(await readTextFile(path), path);
 }
 
 /**
@@ -43,18 +43,18 @@ export function renderRoster(roster: Roster): string {
 
 type Identity =
   | { readonly kind: 'current'; readonly entry: RosterEntry }
-  | { readonly kind: 'old'; readonly entry: OldEntry }
+  | { readonly kind: 'old'; readonly entry: PreviousRosterEntry }
   /** `like` holds the listed share with the same x, if one has it: then a typing error is likely. */
   | { readonly kind: 'unknown'; readonly like?: RosterEntry };
 
 /** Whose share this is, by its fingerprint alone. */
 export function identifyShare(roster: Roster, share: Share): Identity {
-  const entry = roster.shares.find((one) => one.x === share.x && hasFingerprint(share, one.fingerprint));
+  const entry = roster.shares.find((one) => one.x === share.x && matchesShareFingerprint(share, one.fingerprint));
   if (entry !== undefined) return { kind: 'current', entry };
   // The latest first: a share can be met again only where a roster was put together from copies.
   const old = (roster.previous ?? [])
     .toSorted((a, b) => b.generation - a.generation)
-    .find((one) => one.x === share.x && hasFingerprint(share, one.fingerprint));
+    .find((one) => one.x === share.x && matchesShareFingerprint(share, one.fingerprint));
   if (old !== undefined) return { kind: 'old', entry: old };
   const like = roster.shares.find((one) => one.x === share.x);
   return like === undefined ? { kind: 'unknown' } : { kind: 'unknown', like };
@@ -65,7 +65,7 @@ export function identifyShare(roster: Roster, share: Share): Identity {
  * @throws QuorateError `roster-invalid` when today's roster has unlisted shares that nobody would recognise later
  *   and `options.leaveUnlisted` is not set, or when the new shares break a rule.
  */
-export function nextGeneration(
+export function createNextRosterGeneration(
   roster: Roster,
   shares: readonly RosterEntry[],
   options: { readonly threshold: number; readonly leaveUnlisted?: boolean },
@@ -94,7 +94,7 @@ export function nextGeneration(
 }
 
 /** The same roster with these holders' shares proved at `time` (a drill covered them). */
-export function withProved(roster: Roster, holders: readonly string[], time: Date): Roster {
+export function markSharesVerified(roster: Roster, holders: readonly string[], time: Date): Roster {
   const at = time.toISOString();
   return {
     ...roster,
@@ -105,13 +105,13 @@ export function withProved(roster: Roster, holders: readonly string[], time: Dat
 }
 
 /** Whether a roster that a ceremony has made may take the place of one that is there: it is of the same cluster, and not older. */
-export function follows(next: Roster, there: Roster): boolean {
+export function canReplaceRoster(next: Roster, there: Roster): boolean {
   if (next.cluster !== there.cluster) return false;
   if (next.generation !== there.generation) return next.generation > there.generation;
-  return lastProved(next) >= lastProved(there);
+  return getLastShareVerificationTime(next) >= getLastShareVerificationTime(there);
 }
 
 /** Returns when a share was last proved, in milliseconds since 1970. */
-export function lastProved({ shares }: Roster): number {
+export function getLastShareVerificationTime({ shares }: Roster): number {
   return Math.max(0, ...shares.map((one) => Date.parse(one['proved-at'] ?? '') || 0));
 }

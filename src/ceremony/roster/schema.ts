@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { fileNameOf, personName } from '../script.ts';
+import { slugifyPersonName, personNameSchema } from '../script.ts';
 
 /**
  * The roster's file: who holds which share of a cluster, by what each share is recognised, and how that is known.
@@ -9,7 +9,7 @@ import { fileNameOf, personName } from '../script.ts';
 const MAX_SHARES = 255;
 
 /** A cluster as quorate.yaml calls it; for the shares of a namespace with that behind it: `prod-eu/team/a`. */
-export const CLUSTER_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za-z0-9._-]{0,63})*$/;
+export const CLUSTER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za-z0-9._-]{0,63})*$/;
 
 const whole = v.pipe(v.number(), v.integer(), v.minValue(1));
 const utc = v.pipe(v.string(), v.isoTimestamp());
@@ -34,7 +34,7 @@ const ssh = v.pipe(
 );
 
 const entries = {
-  'holder': personName,
+  'holder': personNameSchema,
   'x': coordinate,
   fingerprint,
   /** The OpenPGP key that the share was encrypted to, and the SSH key that its holder signs with. */
@@ -52,11 +52,14 @@ const entry = v.pipe(
   ),
 );
 
-const old = v.strictObject({ generation: whole, holder: personName, x: coordinate, fingerprint });
+const old = v.strictObject({ generation: whole, holder: personNameSchema, x: coordinate, fingerprint });
 
 const roster = v.pipe(
   v.strictObject({
-    'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME, 'must be a cluster name, optionally followed by /NAMESPACE')),
+    'cluster': v.pipe(
+      v.string(),
+      v.regex(CLUSTER_NAME_PATTERN, 'must be a cluster name, optionally followed by /NAMESPACE'),
+    ),
     'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
     'generation': whole,
     'threshold': whole,
@@ -69,7 +72,7 @@ const roster = v.pipe(
     'previous': v.optional(v.array(old)),
   }),
   v.forward(
-    v.check((one) => one.threshold <= shareCount(one), 'the threshold is larger than the number of shares'),
+    v.check((one) => one.threshold <= countShares(one), 'the threshold is larger than the number of shares'),
     ['threshold'],
   ),
   v.forward(
@@ -78,7 +81,7 @@ const roster = v.pipe(
   ),
   v.forward(
     v.check(
-      (one) => distinct(one.shares.map(({ holder }) => fileNameOf(holder))),
+      (one) => distinct(one.shares.map(({ holder }) => slugifyPersonName(holder))),
       'two holders have the same name, ignoring case and punctuation',
     ),
     ['shares'],
@@ -89,7 +92,7 @@ const roster = v.pipe(
   ),
   v.forward(
     v.check(
-      (one) => one.shares.every(({ x }) => x !== '00') || shareCount(one) === 1,
+      (one) => one.shares.every(({ x }) => x !== '00') || countShares(one) === 1,
       'x may be 00 only if the cluster has a single share',
     ),
     ['shares'],
@@ -103,15 +106,15 @@ const roster = v.pipe(
   ),
 );
 
-export const entrySchema = entry;
+export const rosterEntrySchema = entry;
 export const rosterSchema = roster;
 
 export type RosterEntry = v.InferOutput<typeof entry>;
-export type OldEntry = v.InferOutput<typeof old>;
+export type PreviousRosterEntry = v.InferOutput<typeof old>;
 export type Roster = v.InferOutput<typeof roster>;
 
 /** How many shares the cluster has in all, listed or not. */
-export function shareCount(one: {
+export function countShares(one: {
   readonly shares: readonly unknown[];
   readonly unlisted?: number | undefined;
 }): number {

@@ -1,9 +1,9 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { readBounded, syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { readFileWithLimit, syncFolder, writeExclusive } from '../../core/files/files.ts';
 import type { SshKeygen, SshSigner } from '../../core/programs/ssh-keygen.ts';
-import { fileNameOf } from '../script.ts';
+import { slugifyPersonName } from '../script.ts';
 import { decodeText } from '../../core/text.ts';
 import { parseRoster } from './roster.ts';
 import type { Roster } from './schema.ts';
@@ -12,7 +12,7 @@ import type { Roster } from './schema.ts';
 const ROSTER_NAMESPACE = 'quorate-roster';
 
 /** `roster.signatures/GENERATION` next to the roster, with one `NAME.sig` a signer. */
-export function signatureFolder(rosterPath: string, generation: number): string {
+export function getRosterSignatureFolder(rosterPath: string, generation: number): string {
   const name = basename(rosterPath).replace(/\.ya?ml$/, '');
   return join(dirname(rosterPath), `${name}.signatures`, generation.toString());
 }
@@ -27,7 +27,7 @@ export async function signRoster(
   path: string,
   options: { readonly who: string; readonly key: string; readonly signal?: AbortSignal | undefined },
 ): Promise<string> {
-  const bytes = await readBounded(path);
+  const bytes = await readFileWithLimit(path);
   const { generation } = parseRoster(decodeText(bytes, path), path);
   const signature = await sshKeygen.sign({
     key: options.key,
@@ -35,9 +35,9 @@ export async function signRoster(
     bytes,
     signal: options.signal,
   });
-  const folder = signatureFolder(path, generation);
+  const folder = getRosterSignatureFolder(path, generation);
   await mkdir(folder, { recursive: true });
-  const file = join(folder, `${fileNameOf(options.who)}.sig`);
+  const file = join(folder, `${slugifyPersonName(options.who)}.sig`);
   await writeExclusive(file, signature);
   await syncFolder(dirname(folder));
   return file;
@@ -68,16 +68,16 @@ export async function verifyRoster(
   path: string,
   options: { readonly allowedSigners: string; readonly before?: Roster; readonly signal?: AbortSignal | undefined },
 ): Promise<RosterTrust> {
-  const bytes = await readBounded(path);
+  const bytes = await readFileWithLimit(path);
   const roster = parseRoster(decodeText(bytes, path), path);
-  const signers = signersOf(roster, options.before);
-  const folder = signatureFolder(path, roster.generation);
+  const signers = selectSigningRoster(roster, options.before);
+  const folder = getRosterSignatureFolder(path, roster.generation);
   const files = (await readdir(folder).catch(() => [])).filter((file) => file.endsWith('.sig')).sort();
   const signed: string[] = [];
   const rejected: string[] = [];
   const seenKeys = new Set<string>();
   for (const file of files) {
-    const holder = signers.shares.find((one) => `${fileNameOf(one.holder)}.sig` === file);
+    const holder = signers.shares.find((one) => `${slugifyPersonName(one.holder)}.sig` === file);
     const key = holder === undefined ? undefined : await keyOf(holder.holder, join(folder, file));
     // One key under two names is one person.
     const isGood = key !== undefined && !seenKeys.has(key) && (holder?.ssh === undefined || holder.ssh === key);
@@ -92,7 +92,7 @@ export async function verifyRoster(
   return { roster, signed, void: rejected, needed, trusted: signed.length >= needed };
 
   async function keyOf(holder: string, signature: string): Promise<string | undefined> {
-    for (const identity of new Set([holder, fileNameOf(holder)])) {
+    for (const identity of new Set([holder, slugifyPersonName(holder)])) {
       const verified = await sshKeygen.verify({
         allowedSigners: options.allowedSigners,
         identity,
@@ -108,7 +108,7 @@ export async function verifyRoster(
 }
 
 /** The roster whose holders must have signed; the one before must say of itself what this one says of it. */
-function signersOf(roster: Roster, before: Roster | undefined): Roster {
+function selectSigningRoster(roster: Roster, before: Roster | undefined): Roster {
   if (roster.generation === 1) return roster;
   const name = `generation ${roster.generation} of ${roster.cluster}`;
   const hint = 'Pass the roster of the previous generation, exactly as it was signed.';

@@ -1,8 +1,8 @@
-import type { Run } from '../kind.ts';
-import type { Leadership } from '../leadership.ts';
-import { checksOf, type RecordLine } from '../record/events.ts';
-import { LIVE_SET } from '../record/issued-sets.ts';
-import { startedNonce } from '../quorum/started.ts';
+import type { CeremonyContext } from '../kind.ts';
+import type { ActiveNodeSession } from '../leadership.ts';
+import { findRecordedChecks, type RecordLine } from '../record/events.ts';
+import { VALID_SHARES_CHECK_CODE } from '../record/issued-sets.ts';
+import { getStartedNonce } from '../quorum/started.ts';
 
 /**
  * How far a rotation got, from its record. The servers say what is; the record says which of it is ours, and which
@@ -10,12 +10,12 @@ import { startedNonce } from '../quorum/started.ts';
  */
 
 /** Which set of shares opens the cluster, and what showed it. */
-export interface Live {
+export interface ValidShareSet {
   readonly set: 'new' | 'old';
   readonly by: string;
 }
 
-export interface Attempt {
+export interface RotationAttempt {
   /** From 1; each start counts, so that files of an attempt that came to nothing stay apart. */
   readonly number: number;
   readonly nonce: string;
@@ -23,7 +23,7 @@ export interface Attempt {
   readonly events: readonly RecordLine[];
   /** The share that completes the verification may have been sent: from then on nothing is cancelled. */
   readonly lastCallSent: boolean;
-  readonly live: Live | undefined;
+  readonly live: ValidShareSet | undefined;
   /** From the last call until it is settled nothing is cancelled: what a leader still holds is the repair. */
   readonly isUnsettled: boolean;
   /** From the last call on until the end, the cluster is this ceremony's: nobody else gets the lock. */
@@ -38,19 +38,19 @@ const IN_HAND = 'in hand';
 const NO_LIVE_SET = 'no-live-set';
 
 /** The rotation that counts: the newest one, unless it was found to have changed nothing. */
-export function currentAttempt(events: readonly RecordLine[]): Attempt | undefined {
-  const starts = events.flatMap((event, index) => (startedNonce(event, 'rotation') === undefined ? [] : [index]));
+export function getCurrentRotationAttempt(events: readonly RecordLine[]): RotationAttempt | undefined {
+  const starts = events.flatMap((event, index) => (getStartedNonce(event, 'rotation') === undefined ? [] : [index]));
   const last = starts.at(-1);
   const first = last === undefined ? undefined : events[last];
   if (last === undefined || first === undefined) return undefined;
   const own = events.slice(last);
-  const live = liveOf(own);
+  const live = findRecordedValidSet(own);
   if (live?.set === 'old') return undefined;
   const lastCallSent = wasLastCallSent(own);
   const followsPartlyWritten = mayBePartlyWritten(events.slice(0, last));
   return {
     number: starts.length,
-    nonce: startedNonce(first, 'rotation') ?? '',
+    nonce: getStartedNonce(first, 'rotation') ?? '',
     events: own,
     lastCallSent,
     live,
@@ -63,10 +63,12 @@ export function currentAttempt(events: readonly RecordLine[]): Attempt | undefin
 /** Whether the last call of any of these attempts may have been written in part, and nothing has written all anew since. */
 function mayBePartlyWritten(events: readonly RecordLine[]): boolean {
   const whole = events.findLastIndex(
-    (event) => (event.event === 'check' && event.code === LIVE_SET && event.ok) || event.event === 'quorum.unproved',
+    (event) =>
+      (event.event === 'check' && event.code === VALID_SHARES_CHECK_CODE && event.ok) ||
+      event.event === 'quorum.unproved',
   );
   const since = events.slice(whole + 1);
-  const starts = since.flatMap((event, index) => (startedNonce(event, 'rotation') === undefined ? [] : [index]));
+  const starts = since.flatMap((event, index) => (getStartedNonce(event, 'rotation') === undefined ? [] : [index]));
   return [0, ...starts].some((start, index) => wasLastCallSent(since.slice(start, starts[index])));
 }
 
@@ -81,7 +83,10 @@ function wasLastCallSent(attempt: readonly RecordLine[]): boolean {
  * To be called right before the call that may make a rotation take effect: from here on nothing but a 200 counts. In
  * the room the last share is in hand then; remote custodians are only about to be invited.
  */
-export async function recordLastCall(run: Pick<Run, 'record' | 'remote'>, { peer, term }: Leadership): Promise<void> {
+export async function recordFinalRotationRequest(
+  run: Pick<CeremonyContext, 'record' | 'remote'>,
+  { peer, term }: ActiveNodeSession,
+): Promise<void> {
   const finding = `${peer.name} is the active node for the final request`;
   const facts = { leader: term ?? null, [IN_HAND]: run.remote === undefined };
   await run.record({ event: 'check', code: LAST_CALL, ok: true, finding, facts });
@@ -89,7 +94,7 @@ export async function recordLastCall(run: Pick<Run, 'record' | 'remote'>, { peer
 }
 
 /** Whether the last share was in hand when the last call was recorded, and all others had been given. */
-export function wasInHand(attempt: Attempt): boolean {
+export function wasLastShareEnteredLocally(attempt: RotationAttempt): boolean {
   return lastCallFacts(attempt)?.[IN_HAND] === true;
 }
 
@@ -97,28 +102,28 @@ export function wasInHand(attempt: Attempt): boolean {
  * Whether the last call went to the very leadership that there is now. What it had begun it has ended then: nothing
  * of it can be missing.
  */
-export function sameSinceLastCall(attempt: Attempt, { term }: Leadership): boolean {
+export function hasSameLeaderSinceFinalRequest(attempt: RotationAttempt, { term }: ActiveNodeSession): boolean {
   return term !== undefined && lastCallFacts(attempt)?.['leader'] === term;
 }
 
-function lastCallFacts({ events }: Attempt): Readonly<Record<string, unknown>> | undefined {
-  return checksOf(events, LAST_CALL).at(-1)?.facts;
+function lastCallFacts({ events }: RotationAttempt): Readonly<Record<string, unknown>> | undefined {
+  return findRecordedChecks(events, LAST_CALL).at(-1)?.facts;
 }
 
-export async function recordNoLiveSet(run: Run, finding: string): Promise<void> {
+export async function recordNoValidShares(run: CeremonyContext, finding: string): Promise<void> {
   await run.record({ event: 'check', code: NO_LIVE_SET, ok: false, finding: finding.slice(0, 390) });
 }
 
 /** Whether a rotation ended there: then its snapshot is the way back, even while a peer still serves from memory. */
-export function foundNoLiveSet(events: readonly RecordLine[]): boolean {
+export function foundNoValidShares(events: readonly RecordLine[]): boolean {
   const last = events.findLast(
-    (event) => event.event === 'check' && (event.code === NO_LIVE_SET || event.code === LIVE_SET),
+    (event) => event.event === 'check' && (event.code === NO_LIVE_SET || event.code === VALID_SHARES_CHECK_CODE),
   );
   return last?.event === 'check' && last.code === NO_LIVE_SET;
 }
 
-function liveOf(events: readonly RecordLine[]): Live | undefined {
-  const found = checksOf(events, LIVE_SET).findLast(({ ok }) => ok);
+function findRecordedValidSet(events: readonly RecordLine[]): ValidShareSet | undefined {
+  const found = findRecordedChecks(events, VALID_SHARES_CHECK_CODE).findLast(({ ok }) => ok);
   if (found === undefined) return undefined;
   const { set, by } = found.facts ?? {};
   return set === 'new' || set === 'old' ? { set, by: String(by) } : undefined;

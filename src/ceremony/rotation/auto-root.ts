@@ -1,33 +1,33 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { SealFailure } from '../../vault/seal-failure.ts';
-import { mayCount } from '../remote/receipt.ts';
-import { receiptsTo } from '../remote/keeping.ts';
-import type { Run, Step } from '../kind.ts';
-import { type Leadership, START_AGAIN } from '../leadership.ts';
-import { assertOneCluster } from '../unseal/identity.ts';
-import { waitUntilApplied } from './applied.ts';
-import { currentAttempt, recordLastCall, wasInHand } from './attempt.ts';
-import { choosePeer, coldProved, recordProof } from './cold.ts';
-import { collectToday } from './collect.ts';
-import { type Leading, rotateAnew } from './find-live.ts';
+import { AutoUnsealError } from '../../vault/seal-failure.ts';
+import { mayCountTowardThreshold } from '../remote/receipt.ts';
+import { loadRotationReceipts } from '../remote/keeping.ts';
+import type { CeremonyContext, CeremonyStep } from '../kind.ts';
+import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../leadership.ts';
+import { assertSameClusterId } from '../unseal/identity.ts';
+import { waitForRaftReplication } from './applied.ts';
+import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt.ts';
+import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './cold.ts';
+import { collectCurrentShares } from './collect.ts';
+import { type ActiveNodeRunner, rotateRootKeyWithoutShares } from './find-live.ts';
 import { RotationOperation } from './operation.ts';
-import { haveOpened, restartToOpen } from './opens-itself.ts';
-import { mustBeUnderWay, type Plan } from './plan.ts';
-import { recordLive, untilSettled, warn, withLeader } from './settle.ts';
-import { presentShares } from '../quorum/share-set.ts';
-import { freshSnapshot } from './snapshot.ts';
-import { locked, openStep } from './steps.ts';
-import { sweep } from './sweep.ts';
-import { assertReady } from './verify-step.ts';
-import { cancelOwn, withOperation } from './with-operation.ts';
-import { note } from '../acts.ts';
+import { awaitAutoUnsealAfterCrash, restartAndAwaitAutoUnseal } from './opens-itself.ts';
+import { requireRotationAttempt, type RotationPlan } from './plan.ts';
+import { recordValidShareSet, retryUntilOutcomeKnown, warnOutcomeUnknown, runWhenLeaderElected } from './settle.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { ensureRecentSnapshot } from './snapshot.ts';
+import { withLockRelease, createRotationLockStep } from './steps.ts';
+import { cancelStaleOperations } from './sweep.ts';
+import { assertReadyForFinalRequest } from './verify-step.ts';
+import { cancelOwnRotation, withRotationOperation } from './with-operation.ts';
+import { recordAndShowNote } from '../acts.ts';
 
 /**
  * A new root key under a seal that opens itself. The server issues no shares then and refuses verification (OpenBao
  * 2.7.2): recovery shares authorise it, the last of them takes effect, and a restart is the proof.
  */
 
-type AutoPlan = Pick<Plan, 'snapshot' | 'cold'>;
+type AutoPlan = Pick<RotationPlan, 'snapshot' | 'cold'>;
 
 const CANCELLED =
   'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
@@ -38,53 +38,59 @@ const LIMITS = [
 ];
 
 /** The steps, in the order in which they are printed and run. */
-export function autoRootSteps(plan: AutoPlan): readonly Step[] {
-  return locked([openStep(), rotateStep(plan), settleStep(plan), restartStep(plan), finishStep()]);
+export function createAutoUnsealRotationSteps(plan: AutoPlan): readonly CeremonyStep[] {
+  return withLockRelease([
+    createRotationLockStep(),
+    rotateStep(plan),
+    settleStep(plan),
+    restartStep(plan),
+    finishStep(),
+  ]);
 }
 
-function rotateStep(plan: AutoPlan): Step {
+function rotateStep(plan: AutoPlan): CeremonyStep {
   return {
     id: 'rotate',
     title: 'submit the recovery key shares, with a snapshot before the last one; no new shares are issued',
     who: 'custodians',
-    done: (run) => currentAttempt(run.events)?.lastCallSent === true,
+    done: (run) => getCurrentRotationAttempt(run.events)?.lastCallSent === true,
     async run(run) {
       try {
         await rotate(run, plan);
       } catch (error) {
-        const sent = currentAttempt(run.events)?.lastCallSent === true;
+        const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
         // Remote custodians may have given the last share: the next step settles that.
-        if (!sent || !isQuorateError(error) || !START_AGAIN.has(error.code)) throw error;
+        if (!sent || !isQuorateError(error) || !FAILOVER_ERROR_CODES.has(error.code)) throw error;
         run.people.say(`  ${error.message}`);
       }
     },
   };
 }
 
-async function rotate(run: Run, plan: AutoPlan): Promise<void> {
+async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
   const request = { shares: 1, threshold: 1, pgpKeys: [], backup: false, issuesNothing: true };
-  await withOperation(run, 'rotate-root-key', 'rotation', request, async (started) => {
+  await withRotationOperation(run, 'rotate-root-key', 'rotation', request, async (started) => {
     const { leadership } = started;
-    const outcome = await collectToday(run, started, presentShares(run, 'the recovery shares'), {
+    const outcome = await collectCurrentShares(run, started, getCurrentShareSet(run, 'the recovery shares'), {
       last: {
         decides: true,
         prepare: async () => {
-          await assertReady(run, leadership, CANCELLED);
-          await freshSnapshot(run, plan);
+          await assertReadyForFinalRequest(run, leadership, CANCELLED);
+          await ensureRecentSnapshot(run, plan);
         },
-        sending: () => recordLastCall(run, leadership),
+        sending: () => recordFinalRotationRequest(run, leadership),
         refused: () => recordRefused(run),
       },
     }).catch(async (error: unknown) => {
       // The server could not check the shares: they have authorised nothing, and the rotation must not count as begun.
-      if (error instanceof SealFailure) await recordRefused(run);
+      if (error instanceof AutoUnsealError) await recordRefused(run);
       throw error;
     });
     if (outcome.kind !== 'complete' || outcome.made.issued === undefined) return;
     if (outcome.made.issued.shares.length > 0) {
       throw new QuorateError('server-response', `${started.operation.peer} unexpectedly issued new shares`);
     }
-    await recordLive(
+    await recordValidShareSet(
       run,
       { set: 'new', by: 'the reply' },
       'the server accepted the last recovery share (200): the NEW root key is in effect',
@@ -92,29 +98,29 @@ async function rotate(run: Run, plan: AutoPlan): Promise<void> {
   });
 }
 
-const recordRefused = (run: Run): Promise<void> =>
+const recordRefused = (run: CeremonyContext): Promise<void> =>
   run.record({ event: 'last-share.void', operation: 'rotation', reason: 'refused' });
 
-function settleStep(plan: AutoPlan): Step {
+function settleStep(plan: AutoPlan): CeremonyStep {
   return {
     id: 'settle',
     title: 'confirm that the new root key is in effect, and repair a partial write',
     who: 'administrator',
-    done: (run) => currentAttempt(run.events)?.live !== undefined,
+    done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
     run: (run) => settle(run, plan),
   };
 }
 
-async function settle(run: Run, plan: AutoPlan): Promise<void> {
-  const attempt = mustBeUnderWay(run);
+async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
+  const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
-  warn(run, attempt.events);
-  const leading: Leading = (work) => withLeader(run, work, () => haveOpened(run));
+  warnOutcomeUnknown(run, attempt.events);
+  const leading: ActiveNodeRunner = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
   const look = async (): Promise<'repaired' | 'given again' | undefined> => {
     if (await leading((leadership) => isWithdrawn(run, leadership))) {
       run.people.say('  The last recovery share was not submitted, so nothing has taken effect. Starting again.');
-    } else if ((await leading((leadership) => rotateAnew(run, leadership))) === 'done') {
-      await sweep(run, { tolerate: true });
+    } else if ((await leading((leadership) => rotateRootKeyWithoutShares(run, leadership))) === 'done') {
+      await cancelStaleOperations(run, { tolerate: true });
       if (await isAuthorised(run)) return 'repaired';
       run.people.say(
         '  the root key was rotated again, but no receipts confirm a quorum: submit the recovery shares again',
@@ -123,12 +129,12 @@ async function settle(run: Run, plan: AutoPlan): Promise<void> {
     }
     // Where there is no such call for this login, the recovery shares are given again too.
     await rotate(run, plan);
-    return currentAttempt(run.events)?.live === undefined ? undefined : 'given again';
+    return getCurrentRotationAttempt(run.events)?.live === undefined ? undefined : 'given again';
   };
   const again = { say: 'Retrying; do not restart or seal any peer.', note: 'retrying' };
-  if ((await untilSettled(run, look, again)) === 'given again') return;
+  if ((await retryUntilOutcomeKnown(run, look, again)) === 'given again') return;
   run.people.say('  repaired: the root key was rotated again, and is in effect');
-  await recordLive(
+  await recordValidShareSet(
     run,
     { set: 'new', by: 'rotating the root key once more' },
     'the root key was rotated again, and the server confirmed it: the new key is in effect',
@@ -136,46 +142,46 @@ async function settle(run: Run, plan: AutoPlan): Promise<void> {
 }
 
 /** Whether the leader still waited for shares. A session that was interrupted leaves it so. */
-async function isWithdrawn(run: Run, leadership: Leadership): Promise<boolean> {
-  return cancelOwn(run, leadership, await RotationOperation.on(leadership.session, 'rotate-root-key'));
+async function isWithdrawn(run: CeremonyContext, leadership: ActiveNodeSession): Promise<boolean> {
+  return cancelOwnRotation(run, leadership, await RotationOperation.on(leadership.session, 'rotate-root-key'));
 }
 
 /** Whether a quorum has given its shares: those of remote custodians by their receipts alone. */
-async function isAuthorised(run: Run): Promise<boolean> {
-  const attempt = mustBeUnderWay(run);
-  if (wasInHand(attempt)) return true;
-  const receipts = await receiptsTo(run, attempt.nonce);
-  const givers = new Set(receipts.filter(mayCount).map(({ custodian }) => custodian));
+async function isAuthorised(run: CeremonyContext): Promise<boolean> {
+  const attempt = requireRotationAttempt(run);
+  if (wasLastShareEnteredLocally(attempt)) return true;
+  const receipts = await loadRotationReceipts(run, attempt.nonce);
+  const givers = new Set(receipts.filter(mayCountTowardThreshold).map(({ custodian }) => custodian));
   return givers.size >= (run.roster?.threshold ?? 1);
 }
 
-function restartStep(plan: AutoPlan): Step {
+function restartStep(plan: AutoPlan): CeremonyStep {
   return {
     id: 'cold',
     title: `restart ${plan.cold ?? 'one standby'} to verify that it auto-unseals with the new root key`,
     who: 'administrator',
-    done: coldProved,
+    done: isNewKeyVerified,
     async run(run) {
-      await waitUntilApplied(run, false);
-      const peer = await choosePeer(run, plan);
-      await restartToOpen(run, peer);
-      await recordProof(run, `${peer.name} was restarted, and unsealed itself`);
+      await waitForRaftReplication(run, false);
+      const peer = await choosePeerToRestart(run, plan);
+      await restartAndAwaitAutoUnseal(run, peer);
+      await recordNewKeyVerified(run, `${peer.name} was restarted, and unsealed itself`);
       run.people.say(`  verified by restarting ${peer.name}: the NEW root key is in effect`);
     },
   };
 }
 
-function finishStep(): Step {
+function finishStep(): CeremonyStep {
   return {
     id: 'finish',
     title: 'check that no key operation is in progress, and that all peers are in one cluster',
     who: 'administrator',
     done: () => false,
     async run(run) {
-      await waitUntilApplied(run, true);
-      await sweep(run);
-      await assertOneCluster(run, run.cluster.peers, run.roster?.['cluster-id']);
-      for (const text of LIMITS) await note(run, text);
+      await waitForRaftReplication(run, true);
+      await cancelStaleOperations(run);
+      await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
+      for (const text of LIMITS) await recordAndShowNote(run, text);
     },
   };
 }

@@ -1,37 +1,37 @@
 import { isQuorateError } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
-import type { Leadership } from '../leadership.ts';
+import type { CeremonyContext } from '../kind.ts';
+import type { ActiveNodeSession } from '../leadership.ts';
 import { collectShares } from '../quorum/collect.ts';
-import type { Collected, CollectOptions } from '../quorum/collecting.ts';
-import { ServerOperation } from '../quorum/server-operation.ts';
+import type { ShareCollectionResult, ShareCollectionOptions } from '../quorum/collecting.ts';
+import { ServerKeyOperation } from '../quorum/server-operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { OperationUse } from '../quorum/started.ts';
-import { currentAttempt, recordLastCall } from './attempt.ts';
+import type { KeyOperationPurpose } from '../quorum/started.ts';
+import { getCurrentRotationAttempt, recordFinalRotationRequest } from './attempt.ts';
 import type { RotationOperation, RotationPurpose } from './operation.ts';
 
 /** A rotation that this ceremony has started, for whatever use. */
-export interface Started {
-  readonly use: Exclude<OperationUse, 'root-token'>;
+export interface StartedRotation {
+  readonly use: Exclude<KeyOperationPurpose, 'root-token'>;
   readonly purpose: RotationPurpose;
-  readonly leadership: Leadership;
+  readonly leadership: ActiveNodeSession;
   readonly operation: RotationOperation;
   readonly nonce: string;
 }
 
 /** Collects today's shares until they complete the rotation. */
-export async function collectToday(
-  run: Run,
-  { use, purpose, leadership, nonce }: Started,
+export async function collectCurrentShares(
+  run: CeremonyContext,
+  { use, purpose, leadership, nonce }: StartedRotation,
   set: ShareSet,
-  options: Omit<CollectOptions, 'task'> = {},
-): Promise<Collected> {
+  options: Omit<ShareCollectionOptions, 'task'> = {},
+): Promise<ShareCollectionResult> {
   const vanishes = options.last?.decides === true;
-  const operation = await ServerOperation.on(leadership.session, purpose, { nonce, leadership, vanishes });
+  const operation = await ServerKeyOperation.on(leadership.session, purpose, { nonce, leadership, vanishes });
   return collectShares(run, operation, set, { ...options, task: () => ({ give: 'rotation', nonce, purpose, use }) });
 }
 
 /** What no server has said: looking again would not help. */
-const PEOPLE = new Set<string>([
+const NON_SERVER_ERROR_CODES = new Set<string>([
   'cancelled',
   'bug',
   'ceremony-interrupted',
@@ -47,27 +47,28 @@ const PEOPLE = new Set<string>([
  * @throws QuorateError `leader-changed` (only while the last share was not sent), `ceremony-interrupted`, and what
  *   `prepare` throws.
  */
-export async function collectNew(
-  run: Run,
+export async function collectNewShares(
+  run: CeremonyContext,
   purpose: RotationPurpose,
-  leadership: Leadership,
+  leadership: ActiveNodeSession,
   set: ShareSet,
   prepare: () => Promise<void> = () => Promise.resolve(),
-): Promise<Collected> {
-  const isSent = (): boolean => currentAttempt(run.events)?.lastCallSent === true;
-  const operation = await ServerOperation.on(leadership.session, purpose, { verifies: true, leadership });
+): Promise<ShareCollectionResult> {
+  const isSent = (): boolean => getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+  const operation = await ServerKeyOperation.on(leadership.session, purpose, { verifies: true, leadership });
   try {
     return await collectShares(run, operation, set, {
       task: (nonce) => ({ give: 'verification', nonce, purpose }),
       last: {
         decides: true,
         prepare: () => (isSent() ? Promise.resolve() : prepare()),
-        sending: () => (isSent() ? Promise.resolve() : recordLastCall(run, leadership)),
+        sending: () => (isSent() ? Promise.resolve() : recordFinalRotationRequest(run, leadership)),
       },
     });
   } catch (error) {
     // Remote custodians may have given the last share meanwhile.
-    if (run.remote === undefined || !isSent() || !isQuorateError(error) || PEOPLE.has(error.code)) throw error;
+    if (run.remote === undefined || !isSent() || !isQuorateError(error) || NON_SERVER_ERROR_CODES.has(error.code))
+      throw error;
     return { kind: 'open', why: error.message };
   }
 }

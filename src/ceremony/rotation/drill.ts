@@ -1,12 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
-import { collectToday, type Started } from './collect.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { collectCurrentShares, type StartedRotation } from './collect.ts';
 import type { RotationPurpose } from './operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { sweep } from './sweep.ts';
-import { withOperation } from './with-operation.ts';
+import { cancelStaleOperations } from './sweep.ts';
+import { withRotationOperation } from './with-operation.ts';
 
-interface Drilled {
+interface DrillResult {
   readonly opens: boolean;
   /** Whose shares did, as far as a roster knows. */
   readonly givers: readonly string[];
@@ -17,16 +17,18 @@ interface Drilled {
  * is cancelled once the server has said that the shares are right. Its one void share is encrypted to a key that
  * nobody holds, so that not even a stale operation on another peer can be brought alive.
  */
-export async function shareDrill(
-  run: Run,
+export async function runShareDrill(
+  run: CeremonyContext,
   purpose: RotationPurpose,
   set: ShareSet,
   options: { readonly refusalIsAnswer?: boolean; readonly tolerate?: boolean } = {},
-): Promise<Drilled> {
+): Promise<DrillResult> {
   const { binaryBase64 } = await run.tools.discardedKey();
   const request = { shares: 1, threshold: 1, pgpKeys: [binaryBase64], backup: false };
-  const attempt = async (started: Started): Promise<Drilled> => {
-    const outcome = await collectToday(run, started, set, { refusalIsAnswer: options.refusalIsAnswer ?? false });
+  const attempt = async (started: StartedRotation): Promise<DrillResult> => {
+    const outcome = await collectCurrentShares(run, started, set, {
+      refusalIsAnswer: options.refusalIsAnswer ?? false,
+    });
     const { operation, nonce } = started;
     const issued = outcome.kind === 'complete' ? outcome.made.issued : undefined;
     if (issued !== undefined && issued.fingerprints.length !== 1) {
@@ -38,7 +40,7 @@ export async function shareDrill(
     return { opens: outcome.kind === 'complete', givers: outcome.kind === 'complete' ? outcome.givers : [] };
   };
   const tolerate = options.tolerate ?? false;
-  const drilled = await withOperation(run, purpose, 'drill', request, attempt, { tolerate });
-  await sweep(run, { tolerate });
+  const drilled = await withRotationOperation(run, purpose, 'drill', request, attempt, { tolerate });
+  await cancelStaleOperations(run, { tolerate });
   return drilled;
 }

@@ -1,12 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
-import type { Leadership } from '../leadership.ts';
-import { type Live, recordNoLiveSet, sameSinceLastCall } from './attempt.ts';
-import { shareDrill } from './drill.ts';
-import { mustBeUnderWay, newShares, type Plan } from './plan.ts';
-import { presentShares, type ShareSet } from '../quorum/share-set.ts';
+import type { CeremonyContext } from '../kind.ts';
+import type { ActiveNodeSession } from '../leadership.ts';
+import { type ValidShareSet, recordNoValidShares, hasSameLeaderSinceFinalRequest } from './attempt.ts';
+import { runShareDrill } from './drill.ts';
+import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
+import { getCurrentShareSet, type ShareSet } from '../quorum/share-set.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import { refusal } from '../../vault/refusal.ts';
+import { toResponseError } from '../../vault/refusal.ts';
 
 /*
  * Where the last call made the server write and it was stopped, what is on disk is one of six states: the writes have
@@ -26,14 +26,18 @@ import { refusal } from '../../vault/refusal.ts';
  */
 
 /** Does some work on the peer that leads. */
-export type Leading = <T>(work: (leadership: Leadership) => Promise<T>) => Promise<T>;
+export type ActiveNodeRunner = <T>(work: (leadership: ActiveNodeSession) => Promise<T>) => Promise<T>;
 
 /**
  * Finds out by drills which shares are live, once no leader holds the verification any more: drills cancel nothing
  * then. Afterwards the server's own copy of their key is the same.
  * @throws QuorateError `outcome-unknown` where no set is, and the snapshot is the way back.
  */
-export async function findLive(run: Run, plan: Plan, leading: Leading): Promise<Live> {
+export async function findValidShareSet(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  leading: ActiveNodeRunner,
+): Promise<ValidShareSet> {
   run.people.say(
     '  The active node no longer has the pending verification. Running a drill to find out which shares are valid.',
   );
@@ -41,21 +45,21 @@ export async function findLive(run: Run, plan: Plan, leading: Leading): Promise<
     event: 'note',
     text: 'the pending verification is lost; running a drill to find out which shares are valid',
   });
-  const fresh = newShares(run, plan);
-  const old = presentShares(run, 'the old shares');
+  const fresh = getNewShareSet(run, plan);
+  const old = getCurrentShareSet(run, 'the old shares');
   const fits = await leading((leadership) => fitsNew(run, plan, leadership));
   if (!fits)
     run.people.say('  The seal still has the old share count and threshold: the new shares are not in effect.');
   if (fits && (await isLive(run, plan, fresh))) return confirm(run, plan, leading, fresh, old);
   if (await isLive(run, plan, old)) return { set: 'old', by: 'a share drill' };
   if (plan.purpose === 'rotate-recovery-key') {
-    await recordNoLiveSet(run, `neither the new nor the old recovery shares of ${run.cluster.name} are valid`);
+    await recordNoValidShares(run, `neither the new nor the old recovery shares of ${run.cluster.name} are valid`);
     throw lostRecoveryKey(run);
   }
   run.people.say(
     '  Neither set of shares decrypts the root key: it was only partly written. Rotating the root key again.',
   );
-  const outcome = await leading((leadership) => rotateAnew(run, leadership));
+  const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
   if (outcome === 'denied') throw mayNotRotate();
   if (outcome === 'unknown call') {
     run.people.say('!!  This server has no endpoint that can make the old shares valid again.');
@@ -63,8 +67,8 @@ export async function findLive(run: Run, plan: Plan, leading: Leading): Promise<
     if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
     if (fits && (await isLive(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
   }
-  await recordNoLiveSet(run, `neither the new nor the old shares unseal ${run.cluster.name}`);
-  throw lostSets(run, 'serves');
+  await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name}`);
+  throw createNoValidSharesError(run, 'serves');
 }
 
 /**
@@ -72,15 +76,22 @@ export async function findLive(run: Run, plan: Plan, leading: Leading): Promise<
  * later. Peers could not join then, and the next rotation without shares would bring the old ones back. One such
  * rotation now, with both sets at hand, shows it.
  */
-async function confirm(run: Run, plan: Plan, leading: Leading, fresh: ShareSet, old: ShareSet): Promise<Live> {
-  const byDrill: Live = { set: 'new', by: 'a share drill' };
+async function confirm(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  leading: ActiveNodeRunner,
+  fresh: ShareSet,
+  old: ShareSet,
+): Promise<ValidShareSet> {
+  const byDrill: ValidShareSet = { set: 'new', by: 'a share drill' };
   if (plan.purpose !== 'rotate-root-key') return byDrill;
-  const attempt = mustBeUnderWay(run);
-  if (await leading((leadership) => Promise.resolve(sameSinceLastCall(attempt, leadership)))) return byDrill;
+  const attempt = requireRotationAttempt(run);
+  if (await leading((leadership) => Promise.resolve(hasSameLeaderSinceFinalRequest(attempt, leadership))))
+    return byDrill;
   run.people.say(
     '  The leader changed during the final request, so the stored unseal key may be out of date. Rotating the root key again, then repeating the drill.',
   );
-  const outcome = await leading((leadership) => rotateAnew(run, leadership));
+  const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
   if (outcome !== 'done') {
     const why = outcome === 'denied' ? 'permission denied' : 'not supported by this server';
     const text = `The root key could not be rotated again (${why}). Run a full root key rotation before any peer joins or rejoins.`;
@@ -91,19 +102,19 @@ async function confirm(run: Run, plan: Plan, leading: Leading, fresh: ShareSet, 
   if (await isLive(run, plan, fresh))
     return { set: 'new', by: 'a share drill, and another after the root key was rotated once more' };
   if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
-  await recordNoLiveSet(run, `neither the new nor the old shares unseal ${run.cluster.name} any more`);
-  throw lostSets(run, 'serves');
+  await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name} any more`);
+  throw createNoValidSharesError(run, 'serves');
 }
 
 /** Whether the leader asks for as many shares as the new ones are: that is written last. */
-async function fitsNew(run: Run, plan: Plan, { peer }: Leadership): Promise<boolean> {
+async function fitsNew(run: CeremonyContext, plan: RotationPlan, { peer }: ActiveNodeSession): Promise<boolean> {
   if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return true;
   const { shares, threshold } = await peer.sealStatus({ signal: run.signal });
   return shares === plan.shares && threshold === plan.threshold;
 }
 
-async function isLive(run: Run, plan: Plan, set: ShareSet): Promise<boolean> {
-  const { opens } = await shareDrill(run, plan.purpose, set, { refusalIsAnswer: true, tolerate: true });
+async function isLive(run: CeremonyContext, plan: RotationPlan, set: ShareSet): Promise<boolean> {
+  const { opens } = await runShareDrill(run, plan.purpose, set, { refusalIsAnswer: true, tolerate: true });
   run.people.say(`  ${set.name}: ${opens ? 'valid' : 'refused'}`);
   await run.record({
     event: 'check',
@@ -121,13 +132,13 @@ function mayNotRotate(): QuorateError {
 }
 
 /** The error where no set of shares opens anything; a peer may still serve from what it has in memory. */
-export function lostSets(run: Run, serves?: 'serves'): QuorateError {
+export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'): QuorateError {
   const first =
     serves === 'serves'
       ? 'A peer still serves requests, but only with the keys in its memory: copy the data that you need now, and restart it only for the recovery.'
       : 'Waiting loses no data. Do not change anything on the disks.';
   return new QuorateError('outcome-unknown', `neither the new nor the old shares unseal ${run.cluster.name}`, {
-    hint: `${first} ${wayBack(run, 'the old shares')}`,
+    hint: `${first} ${formatRestoreHint(run, 'the old shares')}`,
   });
 }
 
@@ -135,15 +146,15 @@ export function lostSets(run: Run, serves?: 'serves'): QuorateError {
  * The recovery key and its n and threshold are written one after the other (OpenBao 2.7.2). Between the two, new shares
  * of a higher threshold are refused, because the server combines too few of them.
  */
-function lostRecoveryKey(run: Run): QuorateError {
+function lostRecoveryKey(run: CeremonyContext): QuorateError {
   const text = `neither the new nor the old recovery shares of ${run.cluster.name} are valid: the new recovery key was only partly written`;
   return new QuorateError('outcome-unknown', text, {
-    hint: `The cluster still works and auto-unseals, but no recovery shares can authorise an operation. Schedule the recovery: it discards all data written since the snapshot. ${wayBack(run, 'the old shares')}`,
+    hint: `The cluster still works and auto-unseals, but no recovery shares can authorise an operation. Schedule the recovery: it discards all data written since the snapshot. ${formatRestoreHint(run, 'the old shares')}`,
   });
 }
 
 /** For a hint: the command that brings back what was before the last call. */
-export function wayBack(run: Run, what: string): string {
+export function formatRestoreHint(run: CeremonyContext, what: string): string {
   const snapshot = run.events.findLast(({ event }) => event === 'snapshot');
   const file = snapshot?.event === 'snapshot' ? snapshot.file : 'taken before the final request';
   return `To restore ${what} from the snapshot ${file}, run: quorate recover --record ${run.folder}`;
@@ -156,7 +167,10 @@ export function wayBack(run: Run, what: string): string {
  * @returns `unknown call` on HashiCorp Vault and on OpenBao before 2.4, which have none; `denied` where this login may not.
  * @throws QuorateError `leader-changed`, `sealed`, `server-error`.
  */
-export async function rotateAnew(run: Run, leadership: Leadership): Promise<'done' | 'denied' | 'unknown call'> {
+export async function rotateRootKeyWithoutShares(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+): Promise<'done' | 'denied' | 'unknown call'> {
   const { peer, session } = leadership;
   const path = await peer.endpoint('rotate-root-key');
   if (path !== 'sys/rotate/root') return 'unknown call';
@@ -171,6 +185,6 @@ export async function rotateAnew(run: Run, leadership: Leadership): Promise<'don
     actual: { status: reply.status },
   });
   if (reply.status === 403) return 'denied';
-  if (reply.status >= 300) throw refusal(peer.name, `POST ${path}`, reply);
+  if (reply.status >= 300) throw toResponseError(peer.name, `POST ${path}`, reply);
   return 'done';
 }

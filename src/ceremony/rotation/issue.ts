@@ -1,53 +1,59 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import type { Run, Step } from '../kind.ts';
-import { onLeader } from '../leadership.ts';
-import { proveShares } from '../proving.ts';
-import { fileNameOf } from '../script.ts';
-import { type Attempt, currentAttempt } from './attempt.ts';
-import { collectToday } from './collect.ts';
+import type { CeremonyContext, CeremonyStep } from '../kind.ts';
+import { withLeaderTracking } from '../leadership.ts';
+import { collectDecryptionProofs } from '../proving.ts';
+import { slugifyPersonName } from '../script.ts';
+import { type RotationAttempt, getCurrentRotationAttempt } from './attempt.ts';
+import { collectCurrentShares } from './collect.ts';
 import { RotationOperation } from './operation.ts';
-import { custodianKeys, mustBeUnderWay, newGeneration, type Plan, proofsOf } from './plan.ts';
-import { presentShares } from '../quorum/share-set.ts';
-import { withOperation } from './with-operation.ts';
-import { issuedMessage, placeIssued } from '../issuing.ts';
+import {
+  listCustodianKeys,
+  requireRotationAttempt,
+  getNextGenerationNumber,
+  type RotationPlan,
+  getNewShareProofs,
+} from './plan.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { withRotationOperation } from './with-operation.ts';
+import { decodeEncryptedShare, placeIssued } from '../issuing.ts';
 
 const SHARES_KNOWN =
   'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
 
 /** Where a custodian's new share lies: each attempt has files of its own. */
-function issuedFile(attempt: Attempt, name: string): string {
-  return join(`issued-${attempt.number}`, `${fileNameOf(name)}.pgp`);
+function issuedFile(attempt: RotationAttempt, name: string): string {
+  return join(`issued-${attempt.number}`, `${slugifyPersonName(name)}.pgp`);
 }
 
 /** Today's holders give their shares; what the server then issues is on disk before anything else is done with it. */
-export function collectStep(plan: Plan): Step {
+export function createCollectSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'collect',
     title: 'the current custodians submit their shares, and the server generates new ones',
     who: 'custodians',
     async done(run) {
-      const attempt = currentAttempt(run.events);
+      const attempt = getCurrentRotationAttempt(run.events);
       if (attempt === undefined) return false;
       if (attempt.lastCallSent) return true;
-      return onLeader(run, async ({ session }) =>
+      return withLeaderTracking(run, async ({ session }) =>
         (await RotationOperation.on(session, plan.purpose)).holds(attempt.nonce),
       );
     },
-    run: (run) => collect(run, plan),
+    run: (run) => requestNewShares(run, plan),
   };
 }
 
-export async function collect(run: Run, plan: Plan): Promise<void> {
-  const keys = custodianKeys(plan);
+export async function requestNewShares(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const keys = listCustodianKeys(plan);
   const request = {
     shares: plan.shares,
     threshold: plan.threshold,
     pgpKeys: keys.map(({ binaryBase64 }) => binaryBase64),
     backup: true,
   };
-  await withOperation(run, plan.purpose, 'rotation', request, async (started) => {
-    const outcome = await collectToday(run, started, presentShares(run, 'the old shares'));
+  await withRotationOperation(run, plan.purpose, 'rotation', request, async (started) => {
+    const outcome = await collectCurrentShares(run, started, getCurrentShareSet(run, 'the old shares'));
     if (outcome.kind !== 'complete' || outcome.made.issued === undefined) return;
     const { shares, fingerprints } = outcome.made.issued;
     const expected = keys.map(({ fingerprint }) => fingerprint.toLowerCase());
@@ -60,25 +66,25 @@ export async function collect(run: Run, plan: Plan): Promise<void> {
         },
       );
     }
-    await place(run, plan, shares);
+    await saveIssuedShares(run, plan, shares);
   });
 }
 
 /** Where the reply with the shares was lost, the server's own copy is read. */
-export function fetchStep(plan: Plan): Step {
+export function createSaveSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'fetch',
     title: 'save each new share in a separate file, encrypted to its custodian',
     who: 'administrator',
     done: (run) => isIssued(run, plan),
-    run: (run) => fetchIssued(run, plan),
+    run: (run) => fetchSharesFromBackup(run, plan),
   };
 }
 
-export async function fetchIssued(run: Run, plan: Plan): Promise<void> {
+export async function fetchSharesFromBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   if (isIssued(run, plan)) return;
-  const attempt = mustBeUnderWay(run);
-  return onLeader(run, async (leadership) => {
+  const attempt = requireRotationAttempt(run);
+  return withLeaderTracking(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     const backup = await operation.backup();
     if (backup?.nonce !== attempt.nonce) {
@@ -86,12 +92,12 @@ export async function fetchIssued(run: Run, plan: Plan): Promise<void> {
         hint: 'Nothing has taken effect, and the old shares are still valid. Cancel the rotation and start a new ceremony.',
       });
     }
-    const shares = custodianKeys(plan).map(({ name, fingerprint }) => {
+    const shares = listCustodianKeys(plan).map(({ name, fingerprint }) => {
       const list = backup.shares.get(fingerprint.toLowerCase());
       if (list?.length === 1) return list[0] ?? '';
       throw new QuorateError('server-response', `the server's backup of the new shares has no share for ${name}`);
     });
-    await place(run, plan, shares);
+    await saveIssuedShares(run, plan, shares);
     await run.record({
       event: 'exception',
       expected: 'the response to the last old share contains the new shares',
@@ -102,46 +108,46 @@ export async function fetchIssued(run: Run, plan: Plan): Promise<void> {
   });
 }
 
-function isIssued(run: Run, plan: Plan): boolean {
-  const attempt = currentAttempt(run.events);
+function isIssued(run: CeremonyContext, plan: RotationPlan): boolean {
+  const attempt = getCurrentRotationAttempt(run.events);
   if (attempt === undefined) return false;
   const files = attempt.events.flatMap((event) => (event.event === 'share.issued' ? [event.file] : []));
   return plan.custodians.every(({ name }) => files.includes(issuedFile(attempt, name)));
 }
 
-async function place(run: Run, plan: Plan, shares: readonly string[]): Promise<void> {
-  const attempt = mustBeUnderWay(run);
-  const issued = custodianKeys(plan).map(({ name, fingerprint }, index) => ({
+async function saveIssuedShares(run: CeremonyContext, plan: RotationPlan, shares: readonly string[]): Promise<void> {
+  const attempt = requireRotationAttempt(run);
+  const issued = listCustodianKeys(plan).map(({ name, fingerprint }, index) => ({
     who: name,
     pgp: fingerprint,
     file: issuedFile(attempt, name),
-    content: issuedMessage(shares[index] ?? '', name, SHARES_KNOWN),
+    content: decodeEncryptedShare(shares[index] ?? '', name, SHARES_KNOWN),
   }));
   await placeIssued(run, issued);
 }
 
 /** All n custodians read their new share, before the rotation can take effect. */
-export function proveStep(plan: Plan): Step {
+export function createDecryptionCheckStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'prove',
     title: `all ${plan.shares} new custodians decrypt their share and report its fingerprint`,
     who: 'custodians',
     done: (run) => {
-      const attempt = currentAttempt(run.events);
-      return attempt !== undefined && proofsOf(attempt).size === plan.custodians.length;
+      const attempt = getCurrentRotationAttempt(run.events);
+      return attempt !== undefined && getNewShareProofs(attempt).size === plan.custodians.length;
     },
-    run: (run) => prove(run, plan),
+    run: (run) => verifyCustodiansCanDecrypt(run, plan),
   };
 }
 
-export async function prove(run: Run, plan: Plan): Promise<void> {
-  const attempt = mustBeUnderWay(run);
+export async function verifyCustodiansCanDecrypt(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const attempt = requireRotationAttempt(run);
   const issued = plan.custodians.map(({ name, ssh }) => ({
     name,
     ssh: ssh?.fingerprint,
     file: issuedFile(attempt, name),
     single: plan.shares === 1,
-    generation: newGeneration(run),
+    generation: getNextGenerationNumber(run),
   }));
-  await proveShares(run, issued, () => proofsOf(mustBeUnderWay(run)));
+  await collectDecryptionProofs(run, issued, () => getNewShareProofs(requireRotationAttempt(run)));
 }

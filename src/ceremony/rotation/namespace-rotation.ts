@@ -1,7 +1,7 @@
-import type { PreflightRun, Run } from '../kind.ts';
-import { surveyPeers } from '../survey.ts';
-import { failed, type Finding, passed } from '../findings.ts';
-import { checksOf } from '../record/events.ts';
+import type { PreflightContext, CeremonyContext } from '../kind.ts';
+import { fetchPeerStatuses } from '../survey.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
+import { findRecordedChecks } from '../record/events.ts';
 
 const CODE = 'namespace-rotation';
 
@@ -11,17 +11,17 @@ const CODE = 'namespace-rotation';
  * shares of the cluster write it anew, as long as a peer still leads (OpenBao 2.7.2; a cluster that unseals itself has
  * no such key).
  */
-export async function namespaceRotation(run: PreflightRun): Promise<readonly Finding[]> {
+export async function checkNamespaceRotationSafety(run: PreflightContext): Promise<readonly PreflightFinding[]> {
   const { namespace } = run.cluster;
   if (namespace === undefined) return [];
   const servers = (await run.enter?.(''))?.cluster.peers ?? [];
-  const surveys = await surveyPeers(servers, { signal: run.signal });
+  const surveys = await fetchPeerStatuses(servers, { signal: run.signal });
   const types = surveys.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type]));
   if (types.length > 0 && types.every((type) => type !== 'shamir')) {
-    return [passed(CODE, "the cluster uses auto-unseal, so rotating a namespace's shares is safe")];
+    return [passedCheck(CODE, "the cluster uses auto-unseal, so rotating a namespace's shares is safe")];
   }
   return [
-    failed(
+    failedCheck(
       CODE,
       `rotating the shares of ${namespace} makes this cluster seal itself permanently at the next leader change`,
       "OpenBao 2.7.2 overwrites the cluster's unseal key with the namespace's. To proceed, accept this finding and rotate the cluster's " +
@@ -31,8 +31,8 @@ export async function namespaceRotation(run: PreflightRun): Promise<readonly Fin
 }
 
 /** Says what is left to do, and at once, where the finding was accepted. */
-export async function tellToRotateCluster(run: Run): Promise<void> {
-  if (!checksOf(run.events, CODE).some(({ ok }) => !ok)) return;
+export async function warnToRotateClusterRootKey(run: CeremonyContext): Promise<void> {
+  if (!findRecordedChecks(run.events, CODE).some(({ ok }) => !ok)) return;
   const text =
     "do not restart any peer: rotate the cluster's root key now, with quorate rotate-root-key without the namespace; " +
     'until then, every peer that becomes the leader seals itself, and no shares can unseal it';

@@ -1,10 +1,16 @@
 import { QuorateError } from '../../core/errors.ts';
 import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
-import type { Method, Reply, Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { isTaken, lookAt, type OperationStatus, readStatus, requestStart } from '../quorum/answers.ts';
-import { cancelOperation } from '../quorum/server-operation.ts';
+import type { HttpMethod, VaultResponse, PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import {
+  isAlreadyInProgress,
+  fetchOperationStatus,
+  type OperationStatus,
+  parseOperationStatus,
+  requestOperationStart,
+} from '../quorum/answers.ts';
+import { cancelKeyOperation } from '../quorum/server-operation.ts';
 
 export type RotationPurpose = 'rotate-root-key' | 'rotate-recovery-key';
 
@@ -31,17 +37,17 @@ interface Backup {
  * state is in that one server's memory. Wherever shares are issued, verification is required.
  */
 export class RotationOperation {
-  readonly session: Session;
+  readonly session: PeerSession;
   readonly purpose: RotationPurpose;
   readonly path: string;
 
-  private constructor(session: Session, purpose: RotationPurpose, path: string) {
+  private constructor(session: PeerSession, purpose: RotationPurpose, path: string) {
     this.purpose = purpose;
     this.session = session;
     this.path = path;
   }
 
-  static async on(session: Session, purpose: RotationPurpose): Promise<RotationOperation> {
+  static async on(session: PeerSession, purpose: RotationPurpose): Promise<RotationOperation> {
     return new RotationOperation(session, purpose, await session.peer.endpoint(purpose));
   }
 
@@ -51,7 +57,7 @@ export class RotationOperation {
 
   /** @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares). */
   async status(): Promise<OperationStatus> {
-    return readStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
+    return parseOperationStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
   }
 
   /**
@@ -63,18 +69,18 @@ export class RotationOperation {
     const issuing = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
     const body = { secret_shares: shares, secret_threshold: threshold, ...issuing };
     const path = readPath('readRotationStatus', { operation: this.path });
-    const reply = await requestStart(this.session, path, body);
-    if (isTaken(reply)) {
+    const reply = await requestOperationStart(this.session, path, body);
+    if (isAlreadyInProgress(reply)) {
       throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${this.peer}`, {
         hint: 'That operation was not cancelled. Find out who started it, and resume the ceremony when it has finished.',
       });
     }
-    return { ...readStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
+    return { ...parseOperationStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
   }
 
-  /** As `cancelOperation`, its verification included; the old shares stay valid. */
+  /** As `cancelKeyOperation`, its verification included; the old shares stay valid. */
   cancel(nonce: string): Promise<OperationStatus | undefined> {
-    return cancelOperation(this.session, readPath('readRotationStatus', { operation: this.path }), nonce);
+    return cancelKeyOperation(this.session, readPath('readRotationStatus', { operation: this.path }), nonce);
   }
 
   /** Whether it is the rotation with this nonce, and waits for its new shares. */
@@ -85,7 +91,7 @@ export class RotationOperation {
 
   /** The verification under way, or undefined where the server holds none. */
   verification(): Promise<OperationStatus | undefined> {
-    return lookAt(this.session, readPath('readVerificationStatus', { operation: this.path }));
+    return fetchOperationStatus(this.session, readPath('readVerificationStatus', { operation: this.path }));
   }
 
   /** Undefined where there is none. */
@@ -94,8 +100,8 @@ export class RotationOperation {
     const reply = await this.session.request(method, path);
     const none = reply.errors.some((line) => line.includes('no backed-up keys'));
     if (reply.status === 404 || none) return undefined;
-    if (reply.status !== 200) throw refusal(this.peer, `GET ${path}`, reply);
-    const { nonce, keys_base64: keys } = payloadOf(reply);
+    if (reply.status !== 200) throw toResponseError(this.peer, `GET ${path}`, reply);
+    const { nonce, keys_base64: keys } = getResponseData(reply);
     const entries = typeof keys === 'object' && keys !== null ? Object.entries(keys) : [];
     return {
       nonce: typeof nonce === 'string' ? nonce : '',
@@ -117,12 +123,12 @@ export class RotationOperation {
       : { read: apiCall('readShareBackup', at), delete: apiCall('deleteShareBackup', at) };
   }
 
-  async #must(method: Method, path: string, body?: unknown): Promise<Reply> {
+  async #must(method: HttpMethod, path: string, body?: unknown): Promise<VaultResponse> {
     return this.#accepted(method, path, await this.session.request(method, path, body));
   }
 
-  #accepted(method: Method, path: string, reply: Reply): Reply {
+  #accepted(method: HttpMethod, path: string, reply: VaultResponse): VaultResponse {
     if (reply.status >= 200 && reply.status < 300) return reply;
-    throw refusal(this.peer, `${method} ${path}`, reply);
+    throw toResponseError(this.peer, `${method} ${path}`, reply);
   }
 }

@@ -1,18 +1,25 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { counted } from '../../core/layout.ts';
+import { formatCount } from '../../core/layout.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { PreflightRun } from '../kind.ts';
-import { clocksAgree, liveFindings, oneLeader, reachable, sameVersion, withinPolicy } from '../preflight.ts';
-import { shareCount } from '../roster/schema.ts';
-import { adviseOnRemoved } from '../cluster/diagnosis.ts';
-import { describeState, isRemoved, type PeerSurvey, surveyCluster } from '../survey.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { PreflightContext } from '../kind.ts';
+import {
+  checkClockSkew,
+  runAuthenticatedChecks,
+  checkSingleLeader,
+  checkPeersReachable,
+  checkSameVersion,
+  checkThresholdPolicy,
+} from '../preflight.ts';
+import { countShares } from '../roster/schema.ts';
+import { formatRemovedPeerHint } from '../cluster/diagnosis.ts';
+import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStatus } from '../survey.ts';
 import { RotationOperation, type RotationPurpose } from './operation.ts';
-import { payloadOf } from '../../vault/responses.ts';
+import { getResponseData } from '../../vault/responses.ts';
 import type { OperationStatus } from '../quorum/answers.ts';
-import { sealEncrypts } from './seal-encrypts.ts';
-import { votersHealthy } from './voters.ts';
-import { failed, type Finding, notice, passed } from '../findings.ts';
+import { checkSealCanEncrypt } from './seal-encrypts.ts';
+import { checkRaftVoters } from './voters.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../findings.ts';
 import { lackedRules } from '../rights.ts';
 import type { Custodian } from '../script.ts';
 import type { RotationScript } from './plan.ts';
@@ -20,7 +27,7 @@ import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 /** Which key's shares a cluster has: those of the root key, or under an auto-unseal seal those of the recovery key. */
-export function purposeOf(surveys: readonly PeerSurvey[]): RotationPurpose {
+export function detectRotationPurpose(surveys: readonly PeerStatus[]): RotationPurpose {
   const seal = surveys.find((one) => one.seal !== undefined)?.seal;
   return seal !== undefined && seal.type !== 'shamir' ? 'rotate-recovery-key' : 'rotate-root-key';
 }
@@ -37,18 +44,21 @@ interface RotationPreflight {
 }
 
 /** Everything that can be known before people are asked. Changes nothing. */
-export async function rotationPreflight(run: PreflightRun, options: RotationPreflight): Promise<readonly Finding[]> {
-  const surveys = await surveyCluster(run);
-  const findings: Finding[] = [
-    ...reachable(surveys),
+export async function runRotationPreflight(
+  run: PreflightContext,
+  options: RotationPreflight,
+): Promise<readonly PreflightFinding[]> {
+  const surveys = await fetchClusterStatus(run);
+  const findings: PreflightFinding[] = [
+    ...checkPeersReachable(surveys),
     ...unsealed(surveys),
-    ...sameVersion(surveys),
-    ...clocksAgree(surveys, run.policy),
-    ...(await oneLeader(run)),
+    ...checkSameVersion(surveys),
+    ...checkClockSkew(surveys, run.policy),
+    ...(await checkSingleLeader(run)),
   ];
-  const purpose = options.purpose ?? purposeOf(surveys);
+  const purpose = options.purpose ?? detectRotationPurpose(surveys);
   const shares = options.shares ?? purpose;
-  if (shares !== purposeOf(surveys)) {
+  if (shares !== detectRotationPurpose(surveys)) {
     findings.push({
       code: 'seal',
       severity: 'error',
@@ -65,7 +75,7 @@ export async function rotationPreflight(run: PreflightRun, options: RotationPref
     return findings;
   }
   if (findings.filter(isErrorFinding).some(({ code }) => code === 'leader')) return findings;
-  const more = await liveFindings(run, surveys, async (session) => {
+  const more = await runAuthenticatedChecks(run, surveys, async (session) => {
     const operation = await RotationOperation.on(session, purpose);
     const status = await operation.status().catch((error: unknown) => {
       if (isQuorateError(error, 'denied')) return undefined;
@@ -74,34 +84,36 @@ export async function rotationPreflight(run: PreflightRun, options: RotationPref
     const seal = surveys.find(({ state }) => state === 'active')?.seal;
     const fits = status !== undefined && seal !== undefined;
     return [
-      ...(await rights(session, rightsFor(operation.path, options, surveys))),
-      ...(await votersHealthy(run, session)),
+      ...(await checkCapabilities(session, listRequiredCapabilities(operation.path, options, surveys))),
+      ...(await checkRaftVoters(run, session)),
       ...(await audit(session)),
-      ...(options.takesEffect && purposeOf(surveys) === 'rotate-recovery-key' ? [await sealEncrypts(session)] : []),
+      ...(options.takesEffect && detectRotationPurpose(surveys) === 'rotate-recovery-key'
+        ? [await checkSealCanEncrypt(session)]
+        : []),
       ...(fits ? [rosterFits(run, shares, status, seal.shares), ...unlistedNotice(run)] : []),
     ];
   });
   return [...findings, ...more];
 }
 
-function unsealed(surveys: readonly PeerSurvey[]): Finding[] {
+function unsealed(surveys: readonly PeerStatus[]): PreflightFinding[] {
   const sealed = surveys.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
-  if (sealed.length === 0) return [passed('unsealed', 'all peers are unsealed')];
+  if (sealed.length === 0) return [passedCheck('unsealed', 'all peers are unsealed')];
   return sealed.map((survey) =>
-    failed(
+    failedCheck(
       'unsealed',
-      `${survey.peer.name} is ${describeState(survey)}`,
-      isRemoved(survey)
-        ? adviseOnRemoved([survey.peer.name])
+      `${survey.peer.name} is ${describePeerState(survey)}`,
+      isRemovedFromRaft(survey)
+        ? formatRemovedPeerHint([survey.peer.name])
         : 'Unseal it first: a peer that is sealed during a rotation accepts only the old shares afterwards.',
     ),
   );
 }
 
-function rightsFor(
+function listRequiredCapabilities(
   path: string,
   { takesEffect, shares, also = [] }: RotationPreflight,
-  surveys: readonly PeerSurvey[],
+  surveys: readonly PeerStatus[],
 ): readonly PolicyRule[] {
   const [peer] = surveys.map((survey) => survey.peer);
   const namespace = peer?.namespace ?? '';
@@ -127,31 +139,31 @@ function rightsFor(
 }
 
 /** What the token may do, as the server itself says. */
-async function rights(session: Session, wanted: readonly PolicyRule[]): Promise<Finding[]> {
+async function checkCapabilities(session: PeerSession, wanted: readonly PolicyRule[]): Promise<PreflightFinding[]> {
   const body = { paths: wanted.map(([path]) => path) };
   const reply = await session.inNamespace('').request(...apiCall('capabilitiesSelf'), body);
-  const has = payloadOf(reply);
+  const has = getResponseData(reply);
   if (reply.status !== 200) {
     const finding = `cannot check the token's capabilities (status ${reply.status})`;
-    return [failed('rights', finding, "Grant the token's policy update on sys/capabilities-self.")];
+    return [failedCheck('rights', finding, "Grant the token's policy update on sys/capabilities-self.")];
   }
   const missing = lackedRules(has, wanted).map(([path, ...lacks]) => `${lacks.join(', ')} on ${path}`);
-  if (missing.length === 0) return [passed('rights', 'the token has all required capabilities')];
+  if (missing.length === 0) return [passedCheck('rights', 'the token has all required capabilities')];
   return missing.map((what) =>
-    failed('rights', `the token lacks ${what}`, "Add the missing capabilities to the ceremony token's policy."),
+    failedCheck('rights', `the token lacks ${what}`, "Add the missing capabilities to the ceremony token's policy."),
   );
 }
 
 /** That this is answered at all shows that an audit device took the entry: with a broken one every call fails. */
-async function audit(session: Session): Promise<Finding[]> {
+async function audit(session: PeerSession): Promise<PreflightFinding[]> {
   const reply = await session.inNamespace('').request(...apiCall('audits'));
-  const devices = reply.status === 200 ? Object.keys(payloadOf(reply)).filter((name) => name.endsWith('/')) : [];
+  const devices = reply.status === 200 ? Object.keys(getResponseData(reply)).filter((name) => name.endsWith('/')) : [];
   if (devices.length > 0) {
-    return [passed('audit', `working audit devices: ${devices.join(', ')}`)];
+    return [passedCheck('audit', `working audit devices: ${devices.join(', ')}`)];
   }
   const denied = reply.status === 403;
   return [
-    failed(
+    failedCheck(
       'audit',
       denied ? 'the token is not allowed to list audit devices' : 'the server has no working audit device',
       denied
@@ -161,10 +173,15 @@ async function audit(session: Session): Promise<Finding[]> {
   ];
 }
 
-function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: OperationStatus, shares: number): Finding {
+function rosterFits(
+  run: PreflightContext,
+  purpose: RotationPurpose,
+  status: OperationStatus,
+  shares: number,
+): PreflightFinding {
   const { roster } = run;
-  const enrollmentNeeded = (message: string): Finding => ({
-    ...failed(
+  const enrollmentNeeded = (message: string): PreflightFinding => ({
+    ...failedCheck(
       'roster',
       message,
       'Ask the custodians to enroll (quorate custodian enroll), and set roster in quorate.yaml.',
@@ -174,13 +191,13 @@ function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: Operati
   if (roster === undefined) return enrollmentNeeded('this cluster has no roster of custodians');
   const kind = purpose === 'rotate-recovery-key' ? 'recovery' : 'shamir';
   const server = `${status.required} of ${shares}`;
-  const own = `${roster.threshold} of ${shareCount(roster)}`;
+  const own = `${roster.threshold} of ${countShares(roster)}`;
   if (roster.seal !== kind) {
     return enrollmentNeeded(`the roster is for a ${roster.seal} seal, which does not match the cluster's seal`);
   }
   if (server !== own) {
     const finding = `the roster has a threshold of ${own} shares, but the servers report ${server}`;
-    return failed(
+    return failedCheck(
       'roster',
       finding,
       "Use the roster of the servers' current shares. After a restore, that is the roster from the time of the snapshot.",
@@ -190,54 +207,59 @@ function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: Operati
     const finding = `the roster has only ${roster.shares.length} of the ${roster.threshold} shares that are needed`;
     return enrollmentNeeded(finding);
   }
-  return passed('roster', `the roster matches the cluster: ${own}, generation ${roster.generation}`);
+  return passedCheck('roster', `the roster matches the cluster: ${own}, generation ${roster.generation}`);
 }
 
 /** A custodian who has left cannot enroll, and the rotation that replaces the share must not wait for that. */
-function unlistedNotice({ roster }: PreflightRun): readonly Finding[] {
+function unlistedNotice({ roster }: PreflightContext): readonly PreflightFinding[] {
   const count = roster?.unlisted ?? 0;
   if (count === 0) return [];
-  const shares = counted(count, 'share is', 'shares are');
-  return [notice('roster', `${shares} not in the roster and cannot be used here. Rotate the shares if one is lost.`)];
+  const shares = formatCount(count, 'share is', 'shares are');
+  return [
+    preflightNotice('roster', `${shares} not in the roster and cannot be used here. Rotate the shares if one is lost.`),
+  ];
 }
 
 const FINDING = 'ssh-keys';
 
 /** The same for a rotation that issues shares. */
-export async function issuingPreflight(
-  run: PreflightRun,
+export async function runShareRotationPreflight(
+  run: PreflightContext,
   { shares, threshold, custodians }: Pick<RotationScript, 'shares' | 'threshold' | 'custodians'>,
   purpose: RotationPurpose,
-): Promise<readonly Finding[]> {
+): Promise<readonly PreflightFinding[]> {
   return [
-    ...withinPolicy(shares, threshold, run.policy),
-    ...(await rotationPreflight(run, { purpose, takesEffect: true })),
-    ...quorumCanSign(run),
-    ...allCanSign(run, custodians),
+    ...checkThresholdPolicy(shares, threshold, run.policy),
+    ...(await runRotationPreflight(run, { purpose, takesEffect: true })),
+    ...checkQuorumHasSshKeys(run),
+    ...checkNewCustodiansHaveSshKeys(run, custodians),
   ];
 }
 
 /** Whether custodians who take part remotely can authorise it: only a receipt that they sign shows that they gave their share. */
-export function quorumCanSign({ remote, roster }: Pick<PreflightRun, 'remote' | 'roster'>): readonly Finding[] {
+export function checkQuorumHasSshKeys({
+  remote,
+  roster,
+}: Pick<PreflightContext, 'remote' | 'roster'>): readonly PreflightFinding[] {
   if (remote === undefined || roster === undefined) return [];
   const able = roster.shares.filter(({ ssh }) => ssh !== undefined).length;
   const ok = able >= roster.threshold;
   const finding = `${able} custodians have an SSH key in the roster; ${roster.threshold} must sign`;
   const mend =
     "Add each holder's fingerprint (ssh-keygen -lf) to their entry in the roster, under ssh, or run it without --remote.";
-  return [ok ? passed(FINDING, finding) : failed(FINDING, finding, mend)];
+  return [ok ? passedCheck(FINDING, finding) : failedCheck(FINDING, finding, mend)];
 }
 
 /** The same of those who get new shares: each signs that they can read theirs, or the rotation never takes effect. */
-export function allCanSign(
-  { remote }: Pick<PreflightRun, 'remote'>,
+export function checkNewCustodiansHaveSshKeys(
+  { remote }: Pick<PreflightContext, 'remote'>,
   custodians: readonly Custodian[],
-): readonly Finding[] {
+): readonly PreflightFinding[] {
   if (remote === undefined) return [];
   const without = custodians.filter(({ ssh }) => ssh === undefined).map(({ name }) => name);
-  if (without.length === 0) return [passed(FINDING, 'all new custodians have an SSH key')];
+  if (without.length === 0) return [passedCheck(FINDING, 'all new custodians have an SSH key')];
   return [
-    failed(
+    failedCheck(
       FINDING,
       `no SSH key for ${without.join(', ')}; remote custodians must sign for their new share`,
       'Add the key to the script, under ssh, or run the ceremony without --remote.',

@@ -1,16 +1,16 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { askUntil } from '../by-hand.ts';
-import { type Run, runWith } from '../kind.ts';
-import { describeState, isOpen, type PeerSurvey, surveyCluster } from '../survey.ts';
-import { named, type SealedPeer } from '../unseal/target.ts';
+import { promptUntilDone } from '../by-hand.ts';
+import { type CeremonyContext, overrideCeremonyContext } from '../kind.ts';
+import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../survey.ts';
+import { prefixWithPeerName, type SealedPeer } from '../unseal/target.ts';
 import { unsealPeers } from '../unseal/unsealing.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 
-const LOOK_TIMEOUT = 5000;
+const STATUS_TIMEOUT_MS = 5000;
 const REOPENED = 'reopened';
 
 /** From how many open peers on there is nothing to open again: any, or as many as can elect a leader. */
-type Enough = 'one' | 'a majority';
+type RequiredUnsealedPeers = 'one' | 'a majority';
 
 /**
  * After a crash that left too few peers open: what was in the servers' memory is gone, and with it both repairs, so
@@ -20,20 +20,20 @@ type Enough = 'one' | 'a majority';
  *   `refused` when no set opens any.
  * @throws QuorateError `not-ready` when nobody starts them.
  */
-export async function reopen(
-  run: Run,
+export async function unsealAfterCrash(
+  run: CeremonyContext,
   sets: readonly ShareSet[],
-  enough: Enough = 'one',
+  enough: RequiredUnsealedPeers = 'one',
 ): Promise<'opened' | 'waiting' | 'refused'> {
-  if (await areOpen(run, enough)) return 'waiting';
+  if (await areEnoughPeersUnsealed(run, enough)) return 'waiting';
   run.people.say('');
-  const which = (await areOpen(run, 'one')) ? 'Too few peers' : 'No peer';
+  const which = (await areEnoughPeersUnsealed(run, 'one')) ? 'Too few peers' : 'No peer';
   run.people.say(
     `!!  ${which} of ${run.cluster.name} ${which === 'No peer' ? 'is' : 'are'} still unsealed. The outcome now depends on the data on disk.`,
   );
   await startThoseThatAreDown(run);
-  if (sets.length === 0 || (await areOpen(run, enough))) return 'waiting';
-  const opened = await openSealed(run, sets);
+  if (sets.length === 0 || (await areEnoughPeersUnsealed(run, enough))) return 'waiting';
+  const opened = await tryShareSetsOnSealedPeers(run, sets);
   return opened.size > 0 ? 'opened' : 'refused';
 }
 
@@ -41,7 +41,10 @@ export async function reopen(
  * Tries the sets one after the other on every peer that is sealed.
  * @returns the peers that are open now, and the name of the set that did it.
  */
-export async function openSealed(run: Run, sets: readonly ShareSet[]): Promise<ReadonlyMap<string, string>> {
+export async function tryShareSetsOnSealedPeers(
+  run: CeremonyContext,
+  sets: readonly ShareSet[],
+): Promise<ReadonlyMap<string, string>> {
   const opened = new Map<string, string>();
   for (const set of sets) {
     const sealed = (await look(run)).flatMap(({ state, peer, seal }): SealedPeer[] =>
@@ -61,42 +64,42 @@ export async function openSealed(run: Run, sets: readonly ShareSet[]): Promise<R
 }
 
 /** Whether enough peers are open. */
-export async function areOpen(run: Run, enough: Enough): Promise<boolean> {
+export async function areEnoughPeersUnsealed(run: CeremonyContext, enough: RequiredUnsealedPeers): Promise<boolean> {
   const surveys = await look(run);
-  const open = surveys.filter(isOpen).length;
+  const open = surveys.filter(isPeerUnsealed).length;
   return enough === 'one' ? open > 0 : open * 2 > surveys.length;
 }
 
-function look(run: Run): Promise<readonly PeerSurvey[]> {
-  return surveyCluster(run, LOOK_TIMEOUT);
+function look(run: CeremonyContext): Promise<readonly PeerStatus[]> {
+  return fetchClusterStatus(run, STATUS_TIMEOUT_MS);
 }
 
 /** As many as lead a cluster are enough: one may be beyond help. */
-async function startThoseThatAreDown(run: Run): Promise<void> {
-  const mute = (surveys: readonly PeerSurvey[]): readonly PeerSurvey[] =>
+async function startThoseThatAreDown(run: CeremonyContext): Promise<void> {
+  const mute = (surveys: readonly PeerStatus[]): readonly PeerStatus[] =>
     surveys.filter(({ state }) => state === 'unreachable');
   const down = mute(await look(run));
   if (down.length === 0) return;
   const names = down.map(({ peer }) => peer.name).join(', ');
-  await askUntil(run, {
+  await promptUntilDone(run, {
     say: `Start the servers that are down, with their existing data: ${names}. Do not touch running servers.`,
     async why() {
       const left = mute(await look(run));
       if (left.length * 2 < run.cluster.peers.length) return undefined;
-      return left.map((one) => named(one.peer.name, describeState(one))).join('; ');
+      return left.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))).join('; ');
     },
   });
 }
 
 /** The names of the peers that the set opened. */
-async function tryOn(run: Run, sealed: readonly SealedPeer[], set: ShareSet): Promise<readonly string[]> {
-  const refused: Run['people']['refused'] = (error) =>
+async function tryOn(run: CeremonyContext, sealed: readonly SealedPeer[], set: ShareSet): Promise<readonly string[]> {
+  const refused: CeremonyContext['people']['refused'] = (error) =>
     error.code === 'shares-wrong' ? Promise.reject(error) : run.people.refused(error);
   try {
-    await unsealPeers(runWith(run, { people: { refused } }), sealed, { set });
+    await unsealPeers(overrideCeremonyContext(run, { people: { refused } }), sealed, { set });
   } catch (error) {
     if (!isQuorateError(error, 'shares-wrong')) throw error;
   }
-  const open = (await look(run)).filter(isOpen).map(({ peer }) => peer.name);
+  const open = (await look(run)).filter(isPeerUnsealed).map(({ peer }) => peer.name);
   return sealed.map(({ peer }) => peer.name).filter((name) => open.includes(name));
 }

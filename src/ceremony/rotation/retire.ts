@@ -1,23 +1,23 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Run, Step } from '../kind.ts';
-import { onLeader } from '../leadership.ts';
-import { keepRoster } from '../roster/keep.ts';
-import { type Roster, shareCount } from '../roster/schema.ts';
-import { assertOneCluster } from '../unseal/identity.ts';
-import { waitUntilApplied } from './applied.ts';
-import { currentAttempt } from './attempt.ts';
-import { openWithNew } from './cold.ts';
-import { shareDrill } from './drill.ts';
-import { tellToRotateCluster } from './namespace-rotation.ts';
+import type { CeremonyContext, CeremonyStep } from '../kind.ts';
+import { withLeaderTracking } from '../leadership.ts';
+import { saveRosterWithRecord } from '../roster/keep.ts';
+import { type Roster, countShares } from '../roster/schema.ts';
+import { assertSameClusterId } from '../unseal/identity.ts';
+import { waitForRaftReplication } from './applied.ts';
+import { getCurrentRotationAttempt } from './attempt.ts';
+import { unsealPeersWithNewShares } from './cold.ts';
+import { runShareDrill } from './drill.ts';
+import { warnToRotateClusterRootKey } from './namespace-rotation.ts';
 import { RotationOperation } from './operation.ts';
-import { newRoster, type Plan } from './plan.ts';
-import { presentShares } from '../quorum/share-set.ts';
-import { checksOf } from '../record/events.ts';
-import { RETIRE_STEP } from '../remote/receipt.ts';
-import { sweep } from './sweep.ts';
-import { note } from '../acts.ts';
+import { buildRotatedRoster, type RotationPlan } from './plan.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { RETIRE_OLD_SHARES_STEP } from '../remote/receipt.ts';
+import { cancelStaleOperations } from './sweep.ts';
+import { recordAndShowNote } from '../acts.ts';
 
-const OLD_DEAD = 'old-shares';
+const OLD_SHARES_CHECK_CODE = 'old-shares';
 
 /** What the report says, so that nobody takes more comfort from it than there is. */
 const LIMITS = [
@@ -26,26 +26,26 @@ const LIMITS = [
 ];
 
 /** The old shares are shown to be dead, nothing is left over, and the roster names the new holders. */
-export function retireStep(plan: Plan): Step {
+export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
   return {
-    id: RETIRE_STEP,
+    id: RETIRE_OLD_SHARES_STEP,
     title:
       "verify that the old shares are rejected, delete the server's share backup, cancel leftover operations, and update the roster",
     who: 'administrator, custodians',
-    done: (run) => currentAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,
+    done: (run) => getCurrentRotationAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,
     async run(run) {
       // Somebody restarted more than the one of the proof, or a server crashed: nothing but these shares opens it.
-      if (plan.purpose === 'rotate-root-key') await openWithNew(run, plan);
+      if (plan.purpose === 'rotate-root-key') await unsealPeersWithNewShares(run, plan);
       await run.people.progress('waiting until every peer has caught up with the leader', () =>
-        waitUntilApplied(run, true),
+        waitForRaftReplication(run, true),
       );
-      await showOldDead(run, plan);
+      await verifyOldSharesRejected(run, plan);
       await deleteBackup(run, plan);
-      await sweep(run);
-      await assertOneCluster(run, run.cluster.peers, run.roster?.['cluster-id']);
-      for (const text of LIMITS) await note(run, text);
-      await tellToRotateCluster(run);
-      await keepRoster(run, newRoster(run, plan));
+      await cancelStaleOperations(run);
+      await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
+      for (const text of LIMITS) await recordAndShowNote(run, text);
+      await warnToRotateClusterRootKey(run);
+      await saveRosterWithRecord(run, buildRotatedRoster(run, plan));
     },
   };
 }
@@ -54,10 +54,10 @@ export function retireStep(plan: Plan): Step {
  * Why no drill can show that the shares of this roster are dead, or undefined where one can: a drill takes as many
  * shares as the new threshold says.
  */
-function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<Plan, 'threshold'>): string | undefined {
+function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<RotationPlan, 'threshold'>): string | undefined {
   if (roster === undefined) return undefined;
-  if (shareCount(roster) < threshold) {
-    return `the old shares cannot be tested: there are only ${shareCount(roster)}, fewer than the new threshold`;
+  if (countShares(roster) < threshold) {
+    return `the old shares cannot be tested: there are only ${countShares(roster)}, fewer than the new threshold`;
   }
   // So few of them never make the old key, be it alive or dead: the servers would refuse them either way.
   if (roster.threshold > threshold) {
@@ -70,18 +70,22 @@ function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<Plan, 'thres
   return undefined;
 }
 
-async function showOldDead(run: Run, plan: Plan): Promise<void> {
-  const drilled = checksOf(currentAttempt(run.events)?.events ?? [], OLD_DEAD).map(({ ok }) => ok);
+async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const drilled = findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], OLD_SHARES_CHECK_CODE).map(
+    ({ ok }) => ok,
+  );
   if (drilled.includes(true)) return;
   const none = whyNoDrill(run.roster, plan);
   if (none !== undefined && drilled.length === 0) {
-    await run.record({ event: 'check', code: OLD_DEAD, ok: true, finding: none });
+    await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: true, finding: none });
     run.people.say(`  ${none}`);
     return;
   }
   let opens: boolean;
   try {
-    ({ opens } = await shareDrill(run, plan.purpose, presentShares(run, 'the old shares'), { refusalIsAnswer: true }));
+    ({ opens } = await runShareDrill(run, plan.purpose, getCurrentShareSet(run, 'the old shares'), {
+      refusalIsAnswer: true,
+    }));
   } catch (error) {
     // Once they were seen to open the root key, nothing but a drill that refuses them will do.
     if (!isQuorateError(error, 'ceremony-interrupted') || drilled.length > 0) throw error;
@@ -97,7 +101,7 @@ async function showOldDead(run: Run, plan: Plan): Promise<void> {
     return;
   }
   const finding = opens ? 'the servers still accept the OLD shares' : 'the servers refuse the old shares';
-  await run.record({ event: 'check', code: OLD_DEAD, ok: !opens, finding });
+  await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: !opens, finding });
   run.people.say(`  ${finding}`);
   if (opens) {
     throw new QuorateError('shares-wrong', 'the servers still accept the OLD shares', {
@@ -106,8 +110,8 @@ async function showOldDead(run: Run, plan: Plan): Promise<void> {
   }
 }
 
-async function deleteBackup(run: Run, plan: Plan): Promise<void> {
-  return onLeader(run, async (leadership) => {
+async function deleteBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  return withLeaderTracking(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     await operation.deleteBackup();
     if ((await operation.backup()) !== undefined) {

@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { failed, type Finding, notice, passed } from '../findings.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../findings.ts';
 
 const CODE = 'seal-encrypts';
 
 /** What has to be done before a server can store another key, or make a snapshot. */
-export const MEND_SEAL =
+export const SEAL_UNAVAILABLE_HINT =
   "Make the seal's HSM or key service available again. If one of several HSMs stays offline, lower encrypt_min in the seal stanza, never below the threshold, and restart the peers one by one.";
 
 type SealTrial =
@@ -18,7 +18,7 @@ type SealTrial =
  * Has the seal of a server on Raft storage encrypt a value now. This says nothing about decryption: several HSMs can
  * open a server that cannot encrypt without all of them, and a replaced key encrypts but opens nothing.
  */
-export async function trySealEncryption(session: Session): Promise<SealTrial> {
+export async function trySealEncryption(session: PeerSession): Promise<SealTrial> {
   // The first request of a joining peer. Vault caches the encrypted challenge by id, and would answer a known id
   // without its seal (2.0.1).
   const body = { server_id: `quorate-${randomUUID()}` };
@@ -28,9 +28,10 @@ export async function trySealEncryption(session: Session): Promise<SealTrial> {
 }
 
 /** That a rotation under a seal of its own will not fail at its end, when people have given their shares. */
-export async function sealEncrypts(session: Session): Promise<Finding> {
+export async function checkSealCanEncrypt(session: PeerSession): Promise<PreflightFinding> {
   const trial = await trySealEncryption(session);
-  if (trial.result === 'encrypts') return passed(CODE, 'the seal can encrypt');
-  if (trial.result === 'unknown') return notice(CODE, `Could not check whether the seal can encrypt: ${trial.why}`);
-  return failed(CODE, `the seal of ${session.peer.name} cannot encrypt: ${trial.why}`, MEND_SEAL);
+  if (trial.result === 'encrypts') return passedCheck(CODE, 'the seal can encrypt');
+  if (trial.result === 'unknown')
+    return preflightNotice(CODE, `Could not check whether the seal can encrypt: ${trial.why}`);
+  return failedCheck(CODE, `the seal of ${session.peer.name} cannot encrypt: ${trial.why}`, SEAL_UNAVAILABLE_HINT);
 }

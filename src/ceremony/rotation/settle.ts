@@ -1,64 +1,76 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Run, Step } from '../kind.ts';
-import { Leadership, START_AGAIN } from '../leadership.ts';
-import { surveyCluster } from '../survey.ts';
-import { LIVE_SET } from '../record/issued-sets.ts';
-import { currentAttempt, type Live, recordNoLiveSet } from './attempt.ts';
-import { findLive, type Leading, lostSets } from './find-live.ts';
+import type { CeremonyContext, CeremonyStep } from '../kind.ts';
+import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../leadership.ts';
+import { fetchClusterStatus } from '../survey.ts';
+import { VALID_SHARES_CHECK_CODE } from '../record/issued-sets.ts';
+import { getCurrentRotationAttempt, type ValidShareSet, recordNoValidShares } from './attempt.ts';
+import { findValidShareSet, type ActiveNodeRunner, createNoValidSharesError } from './find-live.ts';
 import { RotationOperation } from './operation.ts';
-import { mustBeUnderWay, newShares, type Plan } from './plan.ts';
-import { areOpen, openSealed, reopen } from './reopen.ts';
-import { presentShares } from '../quorum/share-set.ts';
-import { sweep } from './sweep.ts';
-import { collectNew } from './collect.ts';
-import { note } from '../acts.ts';
+import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
+import { areEnoughPeersUnsealed, tryShareSetsOnSealedPeers, unsealAfterCrash } from './reopen.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { cancelStaleOperations } from './sweep.ts';
+import { collectNewShares } from './collect.ts';
+import { recordAndShowNote } from '../acts.ts';
 
-const LEADER_WAIT = 600_000;
-const POLL = 1000;
-const TRIES = 20;
+const LEADER_TIMEOUT_MS = 600_000;
+const POLL_INTERVAL_MS = 1000;
+const MAX_ATTEMPTS = 20;
 /** A peer that opens and stops as often as this has a partly written root key, and does it again. */
-const STOPS = 2;
+const MAX_CRASHES_AFTER_UNSEAL = 2;
 
 /** While these last, the cluster is finding itself; everything is looked at again. */
-const PASSING = new Set([...START_AGAIN, 'server-error', 'server-response', 'rate-limited', 'token-missing']);
+const TRANSIENT_ERROR_CODES = new Set([
+  ...FAILOVER_ERROR_CODES,
+  'server-error',
+  'server-response',
+  'rate-limited',
+  'token-missing',
+]);
 
 /** What happened is told by the server's 200 alone; without it, by looking, and then it is repaired. */
-export function settleStep(plan: Plan): Step {
+export function createResolveOutcomeStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'settle',
     title: 'determine which shares are valid, and repair the cluster if neither set is',
     who: 'administrator, custodians',
-    done: (run) => currentAttempt(run.events)?.live !== undefined,
+    done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
     run: (run) => settle(run, plan),
   };
 }
 
-export async function recordLive(run: Run, live: Live, finding: string): Promise<void> {
-  await run.record({ event: 'check', code: LIVE_SET, ok: true, finding, facts: { set: live.set, by: live.by } });
+export async function recordValidShareSet(run: CeremonyContext, live: ValidShareSet, finding: string): Promise<void> {
+  await run.record({
+    event: 'check',
+    code: VALID_SHARES_CHECK_CODE,
+    ok: true,
+    finding,
+    facts: { set: live.set, by: live.by },
+  });
 }
 
-async function settle(run: Run, plan: Plan): Promise<void> {
-  const attempt = mustBeUnderWay(run);
+async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
-  warn(run, attempt.events);
+  warnOutcomeUnknown(run, attempt.events);
   const live = await repair(run, plan);
-  const away = new Set(await sweep(run, { tolerate: true }));
+  const away = new Set(await cancelStaleOperations(run, { tolerate: true }));
   for (const name of await leftSealed(run, plan, live)) away.add(name);
   for (const peer of away) {
     const text = `${peer} is unavailable, and may need either the old or the new shares. If it accepts neither, remove it from Raft (remove-peer), wipe its data and let it join again.`;
-    await note(run, text);
+    await recordAndShowNote(run, text);
   }
   if (live.set === 'new') {
     run.people.say('  repaired: the NEW shares are valid');
-    await recordLive(run, live, `the NEW shares are valid, confirmed by ${live.by}`);
+    await recordValidShareSet(run, live, `the NEW shares are valid, confirmed by ${live.by}`);
     return;
   }
   // Before it counts as void: what is left of it must not be taken for something that could still be used.
-  await withLeader(run, async (leadership) => {
+  await runWhenLeaderElected(run, async (leadership) => {
     await (await RotationOperation.on(leadership.session, plan.purpose)).deleteBackup();
   });
-  await recordLive(run, live, `the OLD shares are valid, confirmed by ${live.by}; the new shares are invalid`);
+  await recordValidShareSet(run, live, `the OLD shares are valid, confirmed by ${live.by}; the new shares are invalid`);
   run.people.say('  repaired: the OLD shares are valid, as before the ceremony; the new shares are invalid.');
   throw new QuorateError('ceremony-interrupted', 'the rotation did not take effect: the OLD shares are still valid', {
     hint: 'Nothing is lost. Find the cause, then resume to start the rotation again. The invalid new shares can be destroyed.',
@@ -66,11 +78,11 @@ async function settle(run: Run, plan: Plan): Promise<void> {
 }
 
 /** Those that went down and are up again get the shares that they want, while all who hold some are there. */
-async function leftSealed(run: Run, plan: Plan, live: Live): Promise<readonly string[]> {
+async function leftSealed(run: CeremonyContext, plan: RotationPlan, live: ValidShareSet): Promise<readonly string[]> {
   if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return [];
-  const sets = [newShares(run, plan), presentShares(run, 'the old shares')];
-  await openSealed(run, live.set === 'new' ? sets : sets.reverse());
-  const surveys = await surveyCluster(run);
+  const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
+  await tryShareSetsOnSealedPeers(run, live.set === 'new' ? sets : sets.reverse());
+  const surveys = await fetchClusterStatus(run);
   return surveys.flatMap(({ peer, state }) => (state === 'sealed' ? [peer.name] : []));
 }
 
@@ -79,8 +91,8 @@ async function leftSealed(run: Run, plan: Plan, live: Live): Promise<readonly st
  * @param look undefined where it must begin anew.
  * @param again what is said after a fault that passes, and what the record says.
  */
-export async function untilSettled<T>(
-  run: Run,
+export async function retryUntilOutcomeKnown<T>(
+  run: CeremonyContext,
   look: () => Promise<T | undefined>,
   again: { readonly say: string; readonly note: string },
 ): Promise<T> {
@@ -89,15 +101,18 @@ export async function untilSettled<T>(
       const found = await look();
       if (found !== undefined) return found;
     } catch (error) {
-      if (!isQuorateError(error) || !PASSING.has(error.code) || tries >= TRIES) throw error;
+      if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || tries >= MAX_ATTEMPTS) throw error;
       run.people.say(`  ${error.message}. ${again.say}`);
       await run.record({ event: 'note', text: `determining the outcome: ${error.code}; ${again.note}` });
-      await sleep(POLL, undefined, { signal: run.signal });
+      await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     }
   }
 }
 
-export function warn(run: Run, events: ReturnType<typeof mustBeUnderWay>['events']): void {
+export function warnOutcomeUnknown(
+  run: CeremonyContext,
+  events: ReturnType<typeof requireRotationAttempt>['events'],
+): void {
   const lost = events.findLast((event) => event.event === 'request' && event.actual['said'] !== undefined);
   const why = lost?.event === 'request' ? String(lost.actual['said']) : 'quorate was interrupted';
   const where = lost?.event === 'request' ? ` on ${lost.peer}` : '';
@@ -108,29 +123,33 @@ export function warn(run: Run, events: ReturnType<typeof mustBeUnderWay>['events
 }
 
 /** Says which set is live. Each outcome is recorded as it comes. */
-function repair(run: Run, plan: Plan): Promise<Live> {
+function repair(run: CeremonyContext, plan: RotationPlan): Promise<ValidShareSet> {
   const opened = { without: 0 };
-  const leading: Leading = (work) => withLeader(run, work, () => openAgain(run, plan, opened));
+  const leading: ActiveNodeRunner = (work) => runWhenLeaderElected(run, work, () => openAgain(run, plan, opened));
   let isJustResumed =
     run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
-  const look = async (): Promise<Live> => {
+  const look = async (): Promise<ValidShareSet> => {
     // After a crash of all peers there is no election to wait for.
-    const isAllDown = isJustResumed && !(await areOpen(run, 'one'));
+    const isAllDown = isJustResumed && !(await areEnoughPeersUnsealed(run, 'one'));
     isJustResumed = false;
     if (isAllDown) await openAgain(run, plan, opened);
     const given = await leading((leadership) => {
       opened.without = 0;
       return giveAgain(run, plan, leadership);
     });
-    return given ?? findLive(run, plan, leading);
+    return given ?? findValidShareSet(run, plan, leading);
   };
-  return untilSettled(run, look, { say: 'Checking again; nothing was cancelled.', note: 'checking again' });
+  return retryUntilOutcomeKnown(run, look, { say: 'Checking again; nothing was cancelled.', note: 'checking again' });
 }
 
 /** Repair 1: where the leader still holds the verification, the new shares given there again settle everything. */
-async function giveAgain(run: Run, plan: Plan, leadership: Leadership): Promise<Live | undefined> {
+async function giveAgain(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  leadership: ActiveNodeSession,
+): Promise<ValidShareSet | undefined> {
   const operation = await RotationOperation.on(leadership.session, plan.purpose);
-  const held = (await operation.holds(mustBeUnderWay(run).nonce)) ? await operation.verification() : undefined;
+  const held = (await operation.holds(requireRotationAttempt(run).nonce)) ? await operation.verification() : undefined;
   if (held === undefined) return undefined;
   const count = `${held.progress} of ${held.threshold}`;
   run.people.say(
@@ -143,7 +162,7 @@ async function giveAgain(run: Run, plan: Plan, leadership: Leadership): Promise<
     event: 'note',
     text: `${operation.peer} still has the pending verification (${count}); nothing was cancelled`,
   });
-  const outcome = await collectNew(run, plan.purpose, leadership, newShares(run, plan));
+  const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan));
   if (outcome.kind === 'complete') return { set: 'new', by: 'giving the new shares again' };
   const why = outcome.kind === 'open' ? outcome.why : outcome.kind;
   throw new QuorateError('leader-changed', `the new shares were submitted again, without confirmation: ${why}`);
@@ -153,17 +172,17 @@ async function giveAgain(run: Run, plan: Plan, leadership: Leadership): Promise<
  * Whether shares opened a peer, where too few were open to elect a leader. The new ones come first: whoever holds them
  * is there.
  */
-async function openAgain(run: Run, plan: Plan, opened: { without: number }): Promise<boolean> {
-  if (opened.without >= STOPS && !(await areOpen(run, 'a majority'))) {
+async function openAgain(run: CeremonyContext, plan: RotationPlan, opened: { without: number }): Promise<boolean> {
+  if (opened.without >= MAX_CRASHES_AFTER_UNSEAL && !(await areEnoughPeersUnsealed(run, 'a majority'))) {
     run.people.say(
       '!!  The peers unseal, but stop as soon as they become active: the root key was only partly written.',
     );
-    await recordNoLiveSet(run, `the peers of ${run.cluster.name} unseal, but stop as soon as they become active`);
-    throw lostSets(run);
+    await recordNoValidShares(run, `the peers of ${run.cluster.name} unseal, but stop as soon as they become active`);
+    throw createNoValidSharesError(run);
   }
-  const sets = [newShares(run, plan), presentShares(run, 'the old shares')];
-  const outcome = await reopen(run, plan.purpose === 'rotate-root-key' ? sets : [], 'a majority');
-  if (outcome === 'refused' && !(await areOpen(run, 'one'))) throw lostSets(run);
+  const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
+  const outcome = await unsealAfterCrash(run, plan.purpose === 'rotate-root-key' ? sets : [], 'a majority');
+  if (outcome === 'refused' && !(await areEnoughPeersUnsealed(run, 'one'))) throw createNoValidSharesError(run);
   if (outcome === 'opened') opened.without += 1;
   return outcome === 'opened';
 }
@@ -172,23 +191,23 @@ async function openAgain(run: Run, plan: Plan, opened: { without: number }): Pro
  * Waits for a leader, as long as people do.
  * @param openAgain called when none leads; true when it has changed that.
  */
-export async function withLeader<T>(
-  run: Run,
-  work: (leadership: Leadership) => Promise<T>,
+export async function runWhenLeaderElected<T>(
+  run: CeremonyContext,
+  work: (leadership: ActiveNodeSession) => Promise<T>,
   openAgain: () => Promise<boolean> = () => Promise.resolve(false),
 ): Promise<T> {
-  const deadline = Date.now() + LEADER_WAIT;
+  const deadline = Date.now() + LEADER_TIMEOUT_MS;
   let told = false;
   for (;;) {
-    let leadership: Leadership | undefined;
+    let leadership: ActiveNodeSession | undefined;
     try {
-      leadership = await Leadership.find(run);
+      leadership = await ActiveNodeSession.find(run);
     } catch (error) {
-      if (!isQuorateError(error) || !PASSING.has(error.code) || Date.now() > deadline) throw error;
+      if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || Date.now() > deadline) throw error;
       if (!told) run.people.say('  Waiting for an active node; nothing was cancelled.');
       told = true;
       if (error.code === 'not-ready' && (await openAgain())) continue;
-      await sleep(POLL, undefined, { signal: run.signal });
+      await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
       continue;
     }
     try {

@@ -1,57 +1,57 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
-import type { Run, Step } from '../kind.ts';
-import { onLeader } from '../leadership.ts';
+import type { CeremonyContext, CeremonyStep } from '../kind.ts';
+import { withLeaderTracking } from '../leadership.ts';
 import type { RecordLine } from '../record/events.ts';
-import type { Download, Session } from '../../vault/peer.ts';
-import { currentAttempt } from './attempt.ts';
-import { mustBeUnderWay, type Plan } from './plan.ts';
-import { haveDone, note } from '../acts.ts';
-import { readSnapshot } from '../../vault/raft-snapshot.ts';
+import type { TransferDigest, PeerSession } from '../../vault/peer.ts';
+import { getCurrentRotationAttempt } from './attempt.ts';
+import { requireRotationAttempt, type RotationPlan } from './plan.ts';
+import { performManualStep, recordAndShowNote } from '../acts.ts';
+import { readRaftSnapshotFiles } from '../../vault/raft-snapshot.ts';
 import { downloadSnapshot } from '../snapshot/download.ts';
 
-const NAMES = 1000;
+const MAX_FILE_NAME_ATTEMPTS = 1000;
 
 /** ms. What is written after a snapshot is lost when the old shares are brought back from it. */
-const FRESH = 300_000;
+const MAX_SNAPSHOT_AGE_MS = 300_000;
 
 /** Before people are asked for their new shares, a snapshot from which the old shares can open everything again. */
-export function snapshotStep(plan: Plan): Step {
+export function createRotationSnapshotStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'snapshot',
     title: 'save a snapshot to a new file, and record its hash',
     who: 'administrator',
     done: (run) => {
-      const attempt = currentAttempt(run.events);
+      const attempt = getCurrentRotationAttempt(run.events);
       const there = attempt?.events.some(isSnapshot) ?? false;
       return there || attempt?.lastCallSent === true;
     },
     run: async (run) => {
-      mustBeUnderWay(run);
-      await takeSnapshot(run, plan);
+      requireRotationAttempt(run);
+      await takeCeremonySnapshot(run, plan);
     },
   };
 }
 
-type SnapshotPlan = Pick<Plan, 'snapshot'>;
+type SnapshotPlan = Pick<RotationPlan, 'snapshot'>;
 
 /**
  * Right before the last call: another snapshot, unless there is one that this session has taken of this rotation within
  * the last five minutes. None where an earlier last call may have been written in part: the snapshot would be so too.
  */
-export async function freshSnapshot(run: Run, plan: SnapshotPlan): Promise<void> {
-  const { events, followsPartlyWritten } = mustBeUnderWay(run);
+export async function ensureRecentSnapshot(run: CeremonyContext, plan: SnapshotPlan): Promise<void> {
+  const { events, followsPartlyWritten } = requireRotationAttempt(run);
   if (followsPartlyWritten) {
     const text =
       'no new snapshot was taken, because the stored key may be partly written: keep the previous snapshot for recovery';
-    await note(run, text);
+    await recordAndShowNote(run, text);
     return;
   }
   const last = events.findLastIndex(isSnapshot);
   const session = events.findLastIndex(({ event }) => event === 'ceremony.resumed');
   const age = run.tools.now().getTime() - Date.parse(events[last]?.time ?? '');
-  if (last > session && age >= 0 && age < FRESH) return;
-  await takeSnapshot(run, plan);
+  if (last > session && age >= 0 && age < MAX_SNAPSHOT_AGE_MS) return;
+  await takeCeremonySnapshot(run, plan);
 }
 
 /** Taken here, or by people where the storage is not Raft. */
@@ -63,8 +63,8 @@ function isSnapshot(event: RecordLine): boolean {
  * @throws QuorateError `file-invalid` (a disk that is full too), `file-missing`, `denied`, what `downloadSnapshot` throws, and
  *   what a lost server does.
  */
-export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> {
-  return onLeader(run, async (leadership) => {
+export async function takeCeremonySnapshot(run: CeremonyContext, plan: SnapshotPlan): Promise<void> {
+  return withLeaderTracking(run, async (leadership) => {
     const { storageType } = await leadership.peer.sealStatus({ signal: run.signal });
     if (storageType !== '' && storageType !== 'raft') {
       await run.record({
@@ -72,7 +72,7 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
         text: `storage is ${storageType}: the snapshot must be taken with that backend's tools`,
       });
       const say = `Take a snapshot of the storage (${storageType}) now, with its own tools.`;
-      await haveDone(run, say, { fields: ['where it is'], purpose: 'snapshot' });
+      await performManualStep(run, say, { fields: ['where it is'], purpose: 'snapshot' });
       return;
     }
     const before = run.events.findLast((event) => event.event === 'snapshot');
@@ -84,7 +84,7 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
     if (kept !== '') await run.record({ event: 'note', text: `the snapshot${kept}`.slice(0, 390) });
     if (before?.event !== 'snapshot') return;
     const text = `this snapshot is superseded by a newer one, and must also be destroyed: ${before.file}`;
-    await note(run, text);
+    await recordAndShowNote(run, text);
   });
 }
 
@@ -92,7 +92,11 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
  * Into a new file beside the record, and not in its folder: the record is kept for ever, a snapshot must be destroyed one
  * day. A disk that is full is the fault of this machine and of no server.
  */
-async function download(run: Run, plan: SnapshotPlan, session: Session): Promise<Download & { readonly path: string }> {
+async function download(
+  run: CeremonyContext,
+  plan: SnapshotPlan,
+  session: PeerSession,
+): Promise<TransferDigest & { readonly path: string }> {
   const folder = plan.snapshot?.folder;
   const place = folder === undefined ? dirname(run.folder) : resolve(run.scriptFolder, folder);
   for (let number = 1; ; number += 1) {
@@ -101,11 +105,11 @@ async function download(run: Run, plan: SnapshotPlan, session: Session): Promise
       return { ...(await downloadSnapshot(session, path, readToEnd)), path };
     } catch (error) {
       // One of an earlier session, perhaps cut short by a kill: it stays what it is.
-      if (!isQuorateError(error, 'file-exists') || number > NAMES) throw error;
+      if (!isQuorateError(error, 'file-exists') || number > MAX_FILE_NAME_ATTEMPTS) throw error;
     }
   }
 }
 
 async function readToEnd(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  for await (const _piece of readSnapshot(chunks));
+  for await (const _piece of readRaftSnapshotFiles(chunks));
 }

@@ -1,67 +1,70 @@
-import type { Run, Step } from '../kind.ts';
-import { freeingOnError, notIdle, takeLock, unlockStep } from '../lock-steps.ts';
-import { surveyCluster } from '../survey.ts';
-import { currentAttempt } from './attempt.ts';
-import { coldStep, liveStep, openWithNew } from './cold.ts';
-import { innerColdStep } from './cold-namespace.ts';
-import { collectStep, fetchStep, proveStep } from './issue.ts';
-import type { Plan } from './plan.ts';
-import { retireStep } from './retire.ts';
-import { settleStep } from './settle.ts';
-import { snapshotStep } from './snapshot.ts';
-import { sweep } from './sweep.ts';
-import { verifyStep } from './verify-step.ts';
+import type { CeremonyContext, CeremonyStep } from '../kind.ts';
+import { withLockReleaseOnError, listBusyPeers, acquireAndRecordLock, releaseLockStep } from '../lock-steps.ts';
+import { fetchClusterStatus } from '../survey.ts';
+import { getCurrentRotationAttempt } from './attempt.ts';
+import { createRestartCheckStep, createNewShareDrillStep, unsealPeersWithNewShares } from './cold.ts';
+import { createNamespaceUnsealCheckStep } from './cold-namespace.ts';
+import { createCollectSharesStep, createSaveSharesStep, createDecryptionCheckStep } from './issue.ts';
+import type { RotationPlan } from './plan.ts';
+import { createRetireOldSharesStep } from './retire.ts';
+import { createResolveOutcomeStep } from './settle.ts';
+import { createRotationSnapshotStep } from './snapshot.ts';
+import { cancelStaleOperations } from './sweep.ts';
+import { createVerifyNewSharesStep } from './verify-step.ts';
 
 /** The steps of a rotation that issues shares, in the order in which they are printed and run. */
-export function rotationSteps(plan: Plan): readonly Step[] {
+export function createRotationSteps(plan: RotationPlan): readonly CeremonyStep[] {
   const steps = [
-    openStep(plan),
-    collectStep(plan),
-    fetchStep(plan),
-    proveStep(plan),
-    snapshotStep(plan),
-    verifyStep(plan),
-    settleStep(plan),
+    createRotationLockStep(plan),
+    createCollectSharesStep(plan),
+    createSaveSharesStep(plan),
+    createDecryptionCheckStep(plan),
+    createRotationSnapshotStep(plan),
+    createVerifyNewSharesStep(plan),
+    createResolveOutcomeStep(plan),
     proofStep(plan),
-    retireStep(plan),
+    createRetireOldSharesStep(plan),
   ];
-  return locked(steps);
+  return withLockRelease(steps);
 }
 
-function proofStep(plan: Plan): Step {
-  if (plan.purpose !== 'rotate-root-key') return liveStep(plan);
-  return plan.namespace === undefined ? coldStep(plan) : innerColdStep(plan, plan.namespace);
+function proofStep(plan: RotationPlan): CeremonyStep {
+  if (plan.purpose !== 'rotate-root-key') return createNewShareDrillStep(plan);
+  return plan.namespace === undefined
+    ? createRestartCheckStep(plan)
+    : createNamespaceUnsealCheckStep(plan, plan.namespace);
 }
 
 /** The steps with the lock around them, freed where one fails and leaves nothing. */
-export function locked(steps: readonly Step[]): readonly Step[] {
-  return [...steps.map((step) => freeingOnError(step, leavesNothing)), unlockStep];
+export function withLockRelease(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
+  return [...steps.map((step) => withLockReleaseOnError(step, leavesNothing)), releaseLockStep];
 }
 
 /** Whether others may run a ceremony before this one is resumed. */
-async function leavesNothing(run: Run): Promise<boolean> {
-  return currentAttempt(run.events)?.keepsLock !== true && (await notIdle(run)).length === 0;
+async function leavesNothing(run: CeremonyContext): Promise<boolean> {
+  return getCurrentRotationAttempt(run.events)?.keepsLock !== true && (await listBusyPeers(run)).length === 0;
 }
 
-async function isShut(run: Run): Promise<boolean> {
-  const surveys = await surveyCluster(run);
+async function isClusterSealed(run: CeremonyContext): Promise<boolean> {
+  const surveys = await fetchClusterStatus(run);
   return surveys.some(({ state }) => state === 'sealed') && surveys.every(({ state }) => state !== 'active');
 }
 
-export function openStep(plan?: Plan): Step {
+export function createRotationLockStep(plan?: RotationPlan): CeremonyStep {
   return {
     id: 'open',
     title: 'take the ceremony lock, and check that no key operation is in progress on any peer',
     who: 'administrator',
     done: () => false,
     async run(run) {
-      const attempt = currentAttempt(run.events);
+      const attempt = getCurrentRotationAttempt(run.events);
       if (attempt?.isUnsettled === true) return;
-      if (attempt?.live?.set === 'new' && plan?.purpose === 'rotate-root-key') await openWithNew(run, plan);
+      if (attempt?.live?.set === 'new' && plan?.purpose === 'rotate-root-key')
+        await unsealPeersWithNewShares(run, plan);
       // Sealed for its proof by a session that was interrupted, and locked still: the proof opens it.
-      if (run.cluster.namespace !== undefined && attempt?.live !== undefined && (await isShut(run))) return;
-      await takeLock(run);
-      await sweep(run, attempt === undefined ? {} : { keep: new Set([attempt.nonce]) });
+      if (run.cluster.namespace !== undefined && attempt?.live !== undefined && (await isClusterSealed(run))) return;
+      await acquireAndRecordLock(run);
+      await cancelStaleOperations(run, attempt === undefined ? {} : { keep: new Set([attempt.nonce]) });
     },
   };
 }

@@ -1,14 +1,20 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, QuorateError } from '../../core/errors.ts';
-import type { Run } from '../kind.ts';
+import type { CeremonyContext } from '../kind.ts';
 import type { RecordLine } from '../record/events.ts';
-import { lookAt } from '../quorum/answers.ts';
-import { cancelCommand, cancelOperation } from '../quorum/server-operation.ts';
-import { isOwn } from '../quorum/started.ts';
-import { type Look, LOOK_TIMEOUT, lookForOperations, type UnderWay, withSession } from './under-way.ts';
+import { fetchOperationStatus } from '../quorum/answers.ts';
+import { formatCancelCommand, cancelKeyOperation } from '../quorum/server-operation.ts';
+import { wasStartedByCeremony } from '../quorum/started.ts';
+import {
+  type PendingOperationScan,
+  OPERATION_STATUS_TIMEOUT_MS,
+  findPendingOperations,
+  type PendingKeyOperation,
+  withRotationSession,
+} from './under-way.ts';
 
-const LOOKS = 4;
-const LOOK_AGAIN = 1000;
+const MAX_CHECK_ATTEMPTS = 4;
+const RETRY_DELAY_MS = 1000;
 
 interface SweepOptions {
   /** Nonces that stay. */
@@ -24,11 +30,14 @@ interface SweepOptions {
  * @returns the peers that could not be asked, with `tolerate`.
  * @throws QuorateError `ceremony-locked` when one stays; `not-ready` when a peer cannot be asked.
  */
-export async function sweep(run: Run, options: SweepOptions = {}): Promise<readonly string[]> {
+export async function cancelStaleOperations(
+  run: CeremonyContext,
+  options: SweepOptions = {},
+): Promise<readonly string[]> {
   const { underWay, unknown } = await lookUntilAllAnswer(run);
   for (const one of underWay) {
     if (options.keep?.has(one.nonce) === true) continue;
-    if (options.ownOnly === true && !isOwn(run.events, one.nonce, one.progress)) continue;
+    if (options.ownOnly === true && !wasStartedByCeremony(run.events, one.nonce, one.progress)) continue;
     await cancelOne(run, one);
   }
   if (unknown.length === 0) return [];
@@ -49,25 +58,30 @@ export async function sweep(run: Run, options: SweepOptions = {}): Promise<reado
 }
 
 /** What a peer answers for a moment during an election, and when it was just unsealed: then it sends a login elsewhere. */
-const PASSING: ReadonlySet<ErrorCode> = new Set(['server-error', 'not-ready', 'denied', 'server-redirect']);
+const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
+  'server-error',
+  'not-ready',
+  'denied',
+  'server-redirect',
+]);
 
-async function lookUntilAllAnswer(run: Run): Promise<Look> {
+async function lookUntilAllAnswer(run: CeremonyContext): Promise<PendingOperationScan> {
   for (let looks = 1; ; looks += 1) {
-    const look = await lookForOperations(run);
-    const passing = look.unknown.some(({ code }) => PASSING.has(code));
-    if (!passing || looks === LOOKS) return look;
-    await sleep(LOOK_AGAIN, undefined, { signal: run.signal });
+    const look = await findPendingOperations(run);
+    const passing = look.unknown.some(({ code }) => TRANSIENT_ERROR_CODES.has(code));
+    if (!passing || looks === MAX_CHECK_ATTEMPTS) return look;
+    await sleep(RETRY_DELAY_MS, undefined, { signal: run.signal });
   }
 }
 
-async function cancelOne(run: Run, one: UnderWay): Promise<void> {
-  const own = isOwn(run.events, one.nonce, one.progress);
-  if (!own && !(await mayCancel(run, one))) {
+async function cancelOne(run: CeremonyContext, one: PendingKeyOperation): Promise<void> {
+  const own = wasStartedByCeremony(run.events, one.nonce, one.progress);
+  if (!own && !(await confirmCancelOperation(run, one))) {
     throw new QuorateError(
       'ceremony-locked',
       `${one.peer.name} has ${one.what} in progress that this ceremony did not start`,
       {
-        hint: `Find out who started it. To cancel it: ${cancelCommand(one.peer, one.path, one.nonce)}`,
+        hint: `Find out who started it. To cancel it: ${formatCancelCommand(one.peer, one.path, one.nonce)}`,
       },
     );
   }
@@ -75,9 +89,9 @@ async function cancelOne(run: Run, one: UnderWay): Promise<void> {
 }
 
 /** Whether somebody says that nobody is at it. */
-export function mayCancel(
-  { people }: Pick<Run, 'people'>,
-  { peer, what, nonce, progress }: Omit<UnderWay, 'path'>,
+export function confirmCancelOperation(
+  { people }: Pick<CeremonyContext, 'people'>,
+  { peer, what, nonce, progress }: Omit<PendingKeyOperation, 'path'>,
 ): Promise<boolean> {
   const question = `${peer.name} has ${what} in progress (nonce ${nonce}, progress ${progress}) that this ceremony did not start. Cancel it only if it is abandoned.`;
   return people.acceptException(question, 'cancel');
@@ -91,10 +105,14 @@ const WHY = {
 } as const;
 
 /** Cancels that operation and no other, and sees that it is gone. */
-async function cancel(run: Run, { peer, what, path, nonce }: UnderWay, why: keyof typeof WHY): Promise<void> {
-  const cancelled = await withSession(run, peer, async (session) => {
-    if ((await cancelOperation(session, path, nonce, LOOK_TIMEOUT)) !== undefined) return true;
-    if ((await lookAt(session, path, LOOK_TIMEOUT)) === undefined) return false;
+async function cancel(
+  run: CeremonyContext,
+  { peer, what, path, nonce }: PendingKeyOperation,
+  why: keyof typeof WHY,
+): Promise<void> {
+  const cancelled = await withRotationSession(run, peer, async (session) => {
+    if ((await cancelKeyOperation(session, path, nonce, OPERATION_STATUS_TIMEOUT_MS)) !== undefined) return true;
+    if ((await fetchOperationStatus(session, path, OPERATION_STATUS_TIMEOUT_MS)) === undefined) return false;
     throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${peer.name}`, {
       hint: 'That operation was not cancelled. Find out who started it, and run the ceremony again when it has finished.',
     });
@@ -110,9 +128,9 @@ async function cancel(run: Run, { peer, what, path, nonce }: UnderWay, why: keyo
 }
 
 /** Cancels what another ceremony left, by its record, without asking. */
-export async function cancelThoseOf(run: Run, events: readonly RecordLine[]): Promise<void> {
-  const { underWay } = await lookForOperations(run);
-  for (const one of underWay) if (isOwn(events, one.nonce, one.progress)) await cancel(run, one, 'left');
+export async function cancelOperationsInRecord(run: CeremonyContext, events: readonly RecordLine[]): Promise<void> {
+  const { underWay } = await findPendingOperations(run);
+  for (const one of underWay) if (wasStartedByCeremony(events, one.nonce, one.progress)) await cancel(run, one, 'left');
 }
 
 /**
@@ -120,10 +138,10 @@ export async function cancelThoseOf(run: Run, events: readonly RecordLine[]): Pr
  * the memory of a peer that lost the leadership in one.
  * @returns whether all of it was cancelled. @throws QuorateError `ceremony-locked` when something new was started.
  */
-export async function offerToCancel(run: Run): Promise<boolean> {
-  const { underWay } = await lookForOperations(run);
+export async function offerToCancelOperations(run: CeremonyContext): Promise<boolean> {
+  const { underWay } = await findPendingOperations(run);
   for (const one of underWay) {
-    if (!(await mayCancel(run, one))) return false;
+    if (!(await confirmCancelOperation(run, one))) return false;
     await cancel(run, one, 'agreed');
   }
   return true;

@@ -1,52 +1,52 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Run, Step } from '../kind.ts';
-import { type Leadership, onLeader } from '../leadership.ts';
-import { isOpen, surveyCluster } from '../survey.ts';
-import { currentAttempt } from './attempt.ts';
-import { collect, fetchIssued, prove } from './issue.ts';
+import type { CeremonyContext, CeremonyStep } from '../kind.ts';
+import { type ActiveNodeSession, withLeaderTracking } from '../leadership.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../survey.ts';
+import { getCurrentRotationAttempt } from './attempt.ts';
+import { requestNewShares, fetchSharesFromBackup, verifyCustodiansCanDecrypt } from './issue.ts';
 import { RotationOperation } from './operation.ts';
-import { mustBeUnderWay, newShares, type Plan } from './plan.ts';
-import { recordLive } from './settle.ts';
-import { freshSnapshot, takeSnapshot } from './snapshot.ts';
-import { collectNew } from './collect.ts';
-import { votersHealthy } from './voters.ts';
-import { acceptedIn, failed, faultsIn, toCheckFields } from '../findings.ts';
+import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
+import { recordValidShareSet } from './settle.ts';
+import { ensureRecentSnapshot, takeCeremonySnapshot } from './snapshot.ts';
+import { collectNewShares } from './collect.ts';
+import { checkRaftVoters } from './voters.ts';
+import { readAcceptedFindings, failedCheck, toErrorDetails, toCheckFields } from '../findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
-const TRIES = 3;
-const WAITS =
+const MAX_ATTEMPTS = 3;
+const ROTATION_PENDING_HINT =
   'Nothing has taken effect, and the rotation is pending on the active node. Fix these problems and resume the ceremony.';
 
 /** New shares make the rotation take effect. */
-export function verifyStep(plan: Plan): Step {
+export function createVerifyNewSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'verify',
     title: `submit ${plan.threshold} new shares to make the rotation take effect`,
     who: 'custodians',
-    done: (run) => currentAttempt(run.events)?.lastCallSent === true,
+    done: (run) => getCurrentRotationAttempt(run.events)?.lastCallSent === true,
     async run(run) {
       for (let tries = 1; ; tries += 1) {
         try {
           await verify(run, plan);
           return;
         } catch (error) {
-          const sent = currentAttempt(run.events)?.lastCallSent === true;
-          if (sent || !isQuorateError(error, 'leader-changed') || tries === TRIES) throw error;
+          const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+          if (sent || !isQuorateError(error, 'leader-changed') || tries === MAX_ATTEMPTS) throw error;
           // Nothing has taken effect, and what was issued is void: all of it once more.
           run.people.say(`${error.message}. The rotation starts again from the old shares.`);
-          await collect(run, plan);
-          await fetchIssued(run, plan);
-          await prove(run, plan);
-          await takeSnapshot(run, plan);
+          await requestNewShares(run, plan);
+          await fetchSharesFromBackup(run, plan);
+          await verifyCustodiansCanDecrypt(run, plan);
+          await takeCeremonySnapshot(run, plan);
         }
       }
     },
   };
 }
 
-async function verify(run: Run, plan: Plan): Promise<void> {
-  const { nonce } = mustBeUnderWay(run);
-  return onLeader(run, async (leadership) => {
+async function verify(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const { nonce } = requireRotationAttempt(run);
+  return withLeaderTracking(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     if (!(await operation.holds(nonce))) {
       throw new QuorateError(
@@ -55,13 +55,13 @@ async function verify(run: Run, plan: Plan): Promise<void> {
       );
     }
     // Remote custodians may give the last share from their invitation on: it is looked at right before that.
-    if (run.remote === undefined) await assertReady(run, leadership, WAITS);
-    const outcome = await collectNew(run, plan.purpose, leadership, newShares(run, plan), async () => {
-      await assertReady(run, leadership, WAITS);
-      await freshSnapshot(run, plan);
+    if (run.remote === undefined) await assertReadyForFinalRequest(run, leadership, ROTATION_PENDING_HINT);
+    const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan), async () => {
+      await assertReadyForFinalRequest(run, leadership, ROTATION_PENDING_HINT);
+      await ensureRecentSnapshot(run, plan);
     });
     if (outcome.kind === 'complete') {
-      await recordLive(
+      await recordValidShareSet(
         run,
         { set: 'new', by: 'the reply' },
         'the server accepted the last share (200): the NEW shares are valid',
@@ -76,19 +76,23 @@ async function verify(run: Run, plan: Plan): Promise<void> {
  * @param hint what becomes of the rotation otherwise, and what people do.
  * @throws QuorateError `preflight-failed`; `leader-changed` where another peer leads, whatever else there is.
  */
-export async function assertReady(run: Run, leadership: Leadership, hint: string): Promise<void> {
+export async function assertReadyForFinalRequest(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+  hint: string,
+): Promise<void> {
   await leadership.check(run);
-  const surveys = await surveyCluster(run);
+  const surveys = await fetchClusterStatus(run);
   const sealed = surveys
-    .filter((one) => !isOpen(one))
+    .filter((one) => !isPeerUnsealed(one))
     .map(({ peer, state }) =>
-      failed('unsealed', `${peer.name} is ${state}`, 'Start and unseal every peer, then resume.'),
+      failedCheck('unsealed', `${peer.name} is ${state}`, 'Start and unseal every peer, then resume.'),
     );
-  const voters = sealed.length > 0 ? [] : await votersHealthy(run, leadership.session);
+  const voters = sealed.length > 0 ? [] : await checkRaftVoters(run, leadership.session);
   for (const finding of [...sealed, ...voters]) {
     await run.record({ event: 'check', ...toCheckFields(finding) });
   }
-  const accepted = acceptedIn(run.events);
+  const accepted = readAcceptedFindings(run.events);
   const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
   if (unfit.length === 0) return;
   await leadership.check(run);
@@ -96,7 +100,7 @@ export async function assertReady(run: Run, leadership: Leadership, hint: string
     'preflight-failed',
     'the cluster is not healthy, so the final request of the rotation was not sent',
     {
-      faults: faultsIn(unfit),
+      faults: toErrorDetails(unfit),
       hint,
     },
   );

@@ -1,18 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
-import { counted } from '../../core/layout.ts';
+import { formatCount } from '../../core/layout.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import type { Run } from '../kind.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { failed, type Finding, passed } from '../findings.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
 
 /** The code of its findings. */
-export const VOTERS = 'voters';
-const CATCH_UP = 10_000;
-const HEARD_WITHIN = 10_000;
-const POLL = 500;
+export const VOTERS_CHECK_CODE = 'voters';
+const CATCH_UP_TIMEOUT_MS = 10_000;
+const MAX_LAST_CONTACT_MS = 10_000;
+const POLL_INTERVAL_MS = 500;
 
 const server = v.object({
   name: v.optional(v.string()),
@@ -30,7 +30,7 @@ const autopilot = v.object({
   servers: v.record(v.string(), server),
 });
 
-export type Autopilot = v.InferOutput<typeof autopilot>;
+export type AutopilotState = v.InferOutput<typeof autopilot>;
 
 const FIX_LAG =
   'Start or unseal the peer if necessary, and wait until it has caught up. A lagging peer can miss a rotation.';
@@ -44,45 +44,51 @@ const FIX_MEMBERS =
  * @param patience ms until what is not so yet is a finding; more where peers have just been restarted.
  * @param index a Raft index that autopilot must show for every peer. Its own numbers are seconds old.
  */
-export async function votersHealthy(
-  run: Pick<Run, 'cluster' | 'signal'>,
-  session: Session,
-  patience = CATCH_UP,
+export async function checkRaftVoters(
+  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
+  session: PeerSession,
+  patience = CATCH_UP_TIMEOUT_MS,
   index = 0,
-): Promise<readonly Finding[]> {
+): Promise<readonly PreflightFinding[]> {
   const { storageType } = await session.peer.sealStatus({ signal: run.signal });
   if (storageType !== '' && storageType !== 'raft') {
-    return [passed(VOTERS, `storage is ${storageType}: check its health with that backend's tools`)];
+    return [passedCheck(VOTERS_CHECK_CODE, `storage is ${storageType}: check its health with that backend's tools`)];
   }
   const first = await readState(run, session);
   if (!('servers' in first)) return [first];
   const start = Math.max(index, ...Object.values(first.servers).map((one) => one.last_index));
   const deadline = Date.now() + patience;
   let state = first;
-  let faults = voterFaults(state, start, run.cluster.peers.length);
+  let faults = findVoterProblems(state, start, run.cluster.peers.length);
   while (faults.length > 0 && Date.now() < deadline) {
-    await sleep(POLL, undefined, { signal: run.signal });
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     const next = await readState(run, session);
     if (!('servers' in next)) return [next];
     state = next;
-    faults = voterFaults(state, start, run.cluster.peers.length);
+    faults = findVoterProblems(state, start, run.cluster.peers.length);
   }
   const count = Object.keys(state.servers).length;
   const fix = count === run.cluster.peers.length ? FIX_LAG : FIX_MEMBERS;
-  if (faults.length > 0) return faults.map((finding) => failed(VOTERS, finding, fix));
+  if (faults.length > 0) return faults.map((finding) => failedCheck(VOTERS_CHECK_CODE, finding, fix));
   return [
-    passed(VOTERS, `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${start}`),
+    passedCheck(
+      VOTERS_CHECK_CODE,
+      `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${start}`,
+    ),
   ];
 }
 
-async function readState(run: Pick<Run, 'signal'>, session: Session): Promise<Autopilot | Finding> {
+async function readState(
+  run: Pick<CeremonyContext, 'signal'>,
+  session: PeerSession,
+): Promise<AutopilotState | PreflightFinding> {
   const [method, path] = apiCall('readAutopilotState');
   const reply = await session.inNamespace('').request(method, path, undefined, { signal: run.signal });
-  const parsed = v.safeParse(autopilot, payloadOf(reply));
+  const parsed = v.safeParse(autopilot, getResponseData(reply));
   if (reply.status === 200 && parsed.success) return parsed.output;
-  return failed(
-    VOTERS,
-    `cannot read the Raft autopilot state: ${refusal(session.peer.name, `GET ${path}`, reply).message}`,
+  return failedCheck(
+    VOTERS_CHECK_CODE,
+    `cannot read the Raft autopilot state: ${toResponseError(session.peer.name, `GET ${path}`, reply).message}`,
     `Grant the ceremony token read on ${path}.`,
   );
 }
@@ -92,15 +98,15 @@ async function readState(run: Pick<Run, 'signal'>, session: Session): Promise<Au
  * @param start the index that every peer must have reached.
  * @param peers how many quorate.yaml names.
  */
-export function voterFaults(state: Autopilot, start: number, peers: number): string[] {
+export function findVoterProblems(state: AutopilotState, start: number, peers: number): string[] {
   const servers = Object.entries(state.servers);
   const faults = servers.flatMap(([id, one]) => {
     const name = one.name ?? id;
     if (one.status !== 'leader' && one.status !== 'voter') return [`${name} is not a voter (${one.status})`];
-    if (milliseconds(one.last_contact) > HEARD_WITHIN)
+    if (milliseconds(one.last_contact) > MAX_LAST_CONTACT_MS)
       return [`the last contact with ${name} was ${one.last_contact} ago`];
     const behind = start - one.last_index;
-    if (behind > 0) return [`${name} is ${counted(behind, 'entry', 'entries')} behind`];
+    if (behind > 0) return [`${name} is ${formatCount(behind, 'entry', 'entries')} behind`];
     return one.healthy ? [] : [`${name} is not healthy`];
   });
   if (servers.length !== peers) {

@@ -1,49 +1,55 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { receiptsTo } from '../remote/keeping.ts';
-import type { Run } from '../kind.ts';
-import { Leadership, START_AGAIN } from '../leadership.ts';
-import { tellNonce } from '../lock-steps.ts';
-import { type Attempt, currentAttempt, sameSinceLastCall, wasInHand } from './attempt.ts';
+import { loadRotationReceipts } from '../remote/keeping.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../leadership.ts';
+import { storeNonceInLock } from '../lock-steps.ts';
+import {
+  type RotationAttempt,
+  getCurrentRotationAttempt,
+  hasSameLeaderSinceFinalRequest,
+  wasLastShareEnteredLocally,
+} from './attempt.ts';
 import { RotationOperation, type RotationPurpose, type RotationRequest } from './operation.ts';
 import type { OperationStatus } from '../quorum/answers.ts';
-import { isOwn, recordStart } from '../quorum/started.ts';
-import { sweep } from './sweep.ts';
-import type { Started } from './collect.ts';
-import { recordReplyHashes } from '../record/audit/hashes.ts';
+import { wasStartedByCeremony, recordOperationStart } from '../quorum/started.ts';
+import { cancelStaleOperations } from './sweep.ts';
+import type { StartedRotation } from './collect.ts';
+import { recordResponseAuditHashes } from '../record/audit/hashes.ts';
 
-const TRIES = 4;
-const AFTER_CHANGE = 2000;
+const MAX_ATTEMPTS = 4;
+const LEADER_CHANGE_DELAY_MS = 2000;
 
 /**
  * Starts an operation on the active peer, with nothing else under way on any, and does `work` with it. When the
  * leadership changes, all is cancelled everywhere and it starts again, unless the last call of a rotation may have been
  * made: that is settled first. When `work` fails it is cancelled; when it succeeds it stays as it is.
  */
-export async function withOperation<T>(
-  run: Run,
+export async function withRotationOperation<T>(
+  run: CeremonyContext,
   purpose: RotationPurpose,
-  use: Started['use'],
+  use: StartedRotation['use'],
   request: RotationRequest,
-  work: (started: Started) => Promise<T>,
+  work: (started: StartedRotation) => Promise<T>,
   options: { readonly tolerate?: boolean } = {},
 ): Promise<T> {
   for (let tries = 1; ; tries += 1) {
-    await sweep(run, { tolerate: options.tolerate === true || tries > 1 });
-    let leadership: Leadership | undefined;
+    await cancelStaleOperations(run, { tolerate: options.tolerate === true || tries > 1 });
+    let leadership: ActiveNodeSession | undefined;
     let operation: RotationOperation | undefined;
     try {
-      leadership = await Leadership.find(run);
+      leadership = await ActiveNodeSession.find(run);
       operation = await RotationOperation.on(leadership.session, purpose);
       const nonce = await start(run, leadership, operation, use, request);
-      await tellNonce(run, leadership, nonce);
+      await storeNonceInLock(run, leadership, nonce);
       return await work({ use, purpose, leadership, operation, nonce });
     } catch (error) {
       // An operation without an owner only stands in the way, or comes alive later.
       if (leadership !== undefined && operation !== undefined)
-        await cancelOwn(run, leadership, operation).catch(() => undefined);
-      const unsettled = use === 'rotation' && currentAttempt(run.events)?.lastCallSent === true;
-      if (!isQuorateError(error) || !START_AGAIN.has(error.code) || tries === TRIES || unsettled) throw error;
+        await cancelOwnRotation(run, leadership, operation).catch(() => undefined);
+      const unsettled = use === 'rotation' && getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+      if (!isQuorateError(error) || !FAILOVER_ERROR_CODES.has(error.code) || tries === MAX_ATTEMPTS || unsettled)
+        throw error;
       run.people.say(`${error.message}. The ${use} starts again from the beginning; submit the shares again.`);
       await run.record({
         event: 'exception',
@@ -53,7 +59,7 @@ export async function withOperation<T>(
         by: 'quorate',
       });
       // A peer that has just lost the leadership does not tell at once what it still holds.
-      await sleep(AFTER_CHANGE, undefined, { signal: run.signal });
+      await sleep(LEADER_CHANGE_DELAY_MS, undefined, { signal: run.signal });
     } finally {
       leadership?.close();
     }
@@ -65,11 +71,15 @@ export async function withOperation<T>(
  * have been given, and was not, the record says so from then on.
  * @returns whether it says so. @throws QuorateError as `RotationOperation.cancel`.
  */
-export async function cancelOwn(run: Run, leadership: Leadership, operation: RotationOperation): Promise<boolean> {
+export async function cancelOwnRotation(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+  operation: RotationOperation,
+): Promise<boolean> {
   const { started, nonce, progress } = await operation.status();
-  if (!started || !isOwn(run.events, nonce, progress)) return false;
+  if (!started || !wasStartedByCeremony(run.events, nonce, progress)) return false;
   const before = await operation.cancel(nonce);
-  const attempt = currentAttempt(run.events);
+  const attempt = getCurrentRotationAttempt(run.events);
   if (before === undefined || attempt?.nonce !== nonce || !attempt.lastCallSent) return false;
   if (!(await wasNotGiven(run, leadership, attempt, before))) return false;
   await run.record({ event: 'last-share.void', operation: 'rotation', reason: 'not given' });
@@ -81,31 +91,31 @@ export async function cancelOwn(run: Run, leadership: Leadership, operation: Rot
  * waits for shares again, from none on, as if nobody had given any.
  */
 async function wasNotGiven(
-  run: Run,
-  leadership: Leadership,
-  attempt: Attempt,
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+  attempt: RotationAttempt,
   { progress, required }: OperationStatus,
 ): Promise<boolean> {
   // In the room all but the last were counted when the last was in hand.
-  if (wasInHand(attempt)) return required > 1 && progress === required - 1;
+  if (wasLastShareEnteredLocally(attempt)) return required > 1 && progress === required - 1;
   // Otherwise writes fail with the leadership, or whose share was the last was told of it.
-  if (!sameSinceLastCall(attempt, leadership)) return false;
+  if (!hasSameLeaderSinceFinalRequest(attempt, leadership)) return false;
   const { signal } = new AbortController(); // also after Ctrl-C
   await leadership.check({ signal });
-  const receipts = await receiptsTo(run, attempt.nonce);
+  const receipts = await loadRotationReceipts(run, attempt.nonce);
   const counted = receipts.every(({ said }) => said.every(({ answer }) => ['counted', 'again'].includes(answer)));
   return counted && progress < required;
 }
 
 async function start(
-  run: Run,
-  leadership: Leadership,
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
   operation: RotationOperation,
-  use: Started['use'],
+  use: StartedRotation['use'],
   request: RotationRequest,
 ): Promise<string> {
   await leadership.check(run);
-  const { nonce, shares, threshold, replyText } = await recordStart(run, use, () => operation.start(request));
+  const { nonce, shares, threshold, replyText } = await recordOperationStart(run, use, () => operation.start(request));
   if (nonce === '' || shares !== request.shares || threshold !== request.threshold) {
     throw new QuorateError('server-response', `${operation.peer} started a rotation that does not match the request`);
   }
@@ -116,6 +126,6 @@ async function start(
     expected: { started: true, shares: request.shares, threshold: request.threshold },
     actual: { started: true, shares, threshold, nonce, for: use },
   });
-  await recordReplyHashes(run, operation.session, { purpose: operation.purpose, nonce, replyText });
+  await recordResponseAuditHashes(run, operation.session, { purpose: operation.purpose, nonce, replyText });
   return nonce;
 }

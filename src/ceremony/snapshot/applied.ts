@@ -1,18 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertFault, QuorateError } from '../../core/errors.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/peer.ts';
-import type { Run } from '../kind.ts';
-import { sealOf } from '../survey.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { tryFetchSealStatus } from '../survey.ts';
 import type { ThrowawayKeys } from './throwaway.ts';
 
-const LOOK_TIMEOUT = 5000;
-const POLL = 500;
+const STATUS_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 500;
 /** It stops answering at once when it begins (OpenBao 2.7.2, HashiCorp Vault 1.14.0); this long, and it never will. */
-const BEGINS_WITHIN = 20_000;
+const RESTORE_START_TIMEOUT_MS = 20_000;
 /** A server that is busy with a large snapshot answers nobody, as one that is down. */
-const SILENT = 60_000;
+const UNRESPONSIVE_WARNING_MS = 60_000;
 /** What opens itself may be sealed for some seconds in between. */
-const OPENS_WITHIN = 60_000;
+const AUTO_UNSEAL_TIMEOUT_MS = 60_000;
 
 /**
  * Waits until a peer has become what the snapshot says: the server answers the upload when it begins (204), and one that
@@ -23,8 +23,8 @@ const OPENS_WITHIN = 60_000;
  * @returns false when the peer is still the throwaway one, unsealed.
  * @throws QuorateError `not-ready` when it stays sealed though it should open itself, or has lost its data.
  */
-export async function appliesSnapshot(
-  run: Pick<Run, 'signal' | 'people'>,
+export async function waitForSnapshotApplied(
+  run: Pick<CeremonyContext, 'signal' | 'people'>,
   peer: Peer,
   held: ThrowawayKeys,
   assertRunning?: () => Promise<void>,
@@ -33,7 +33,7 @@ export async function appliesSnapshot(
   let before: string | undefined;
   let isSilenceReported = false;
   for (;;) {
-    const seal = await sealOf(peer, { signal: run.signal, timeout: LOOK_TIMEOUT });
+    const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
     const state = stateOf(seal, held.clusterId);
     if (state !== before) since = Date.now();
     before = state;
@@ -48,15 +48,15 @@ export async function appliesSnapshot(
         },
       );
     }
-    if (state === 'throwaway' && lasted > BEGINS_WITHIN) return false;
+    if (state === 'throwaway' && lasted > RESTORE_START_TIMEOUT_MS) return false;
     if (state === 'silent') await assertRunning?.();
-    if (state === 'silent' && lasted > SILENT && !isSilenceReported) {
+    if (state === 'silent' && lasted > UNRESPONSIVE_WARNING_MS && !isSilenceReported) {
       isSilenceReported = true;
-      run.people.say(describeSilence(peer));
+      run.people.say(describeUnresponsivePeer(peer));
     }
     if (state === 'sealed' && seal !== undefined) {
       if (held.shares.length === 0) {
-        if (lasted > OPENS_WITHIN) throw staysSealed(peer);
+        if (lasted > AUTO_UNSEAL_TIMEOUT_MS) throw staysSealed(peer);
       } else if (seal.shares !== held.shares.length) {
         // Restarted since, under the old seal.
         return true;
@@ -65,12 +65,12 @@ export async function appliesSnapshot(
         if (opened !== undefined) return !opened;
       }
     }
-    await sleep(POLL, undefined, { signal: run.signal });
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
   }
 }
 
 /** A deadlocked Vault cannot be told from a busy one by its API (docs/server-behaviour.md, L13). */
-export function describeSilence({ name }: Peer): string {
+export function describeUnresponsivePeer({ name }: Peer): string {
   return (
     `${name} is not responding. A large snapshot takes time, so check its log. If the last step there is ` +
     '"stopping raft active node", the server is deadlocked: stop it with SIGKILL. If it is not running, start it ' +
@@ -89,7 +89,11 @@ function stateOf(seal: SealStatus | undefined, throwaway: string): State {
 }
 
 /** Whether the throwaway shares still open it; undefined when it did not say. */
-async function opens(run: Pick<Run, 'signal'>, peer: Peer, { shares }: ThrowawayKeys): Promise<boolean | undefined> {
+async function opens(
+  run: Pick<CeremonyContext, 'signal'>,
+  peer: Peer,
+  { shares }: ThrowawayKeys,
+): Promise<boolean | undefined> {
   try {
     let sealed = true;
     for (const share of shares) ({ sealed } = await peer.unseal(share, { signal: run.signal }));
@@ -98,7 +102,7 @@ async function opens(run: Pick<Run, 'signal'>, peer: Peer, { shares }: Throwaway
     await peer.resetUnseal({ signal: run.signal });
     return undefined;
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     return error.code === 'shares-wrong' ? false : undefined;
   }
 }

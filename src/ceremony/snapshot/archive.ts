@@ -1,9 +1,9 @@
 import { createHash, type Hash } from 'node:crypto';
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { MalformedMessage } from '../../core/protobuf.ts';
-import { readSnapshot } from '../../vault/raft-snapshot.ts';
-import { EntrySplitter, type StorageEntry } from './entries.ts';
+import { MalformedProtobufError } from '../../core/protobuf.ts';
+import { readRaftSnapshotFiles } from '../../vault/raft-snapshot.ts';
+import { StorageEntryParser, type StorageEntry } from './entries.ts';
 
 const STATE = 'state.bin';
 const META = 'meta.json';
@@ -16,7 +16,7 @@ const metaSchema = v.object({
 });
 
 /** What the files around a snapshot's storage entries say. */
-export interface ArchiveFacts {
+export interface SnapshotArchiveMetadata {
   /** RFC 3339, by the server's clock. */
   readonly taken: string;
   readonly raftIndex: number;
@@ -25,7 +25,7 @@ export interface ArchiveFacts {
 }
 
 /** The error for a file that no server would restore. */
-export function invalidSnapshot(name: string, why: string): QuorateError {
+export function createInvalidSnapshotError(name: string, why: string): QuorateError {
   return new QuorateError('snapshot-invalid', `${name} ${why}`, {
     hint: 'Use another copy of the snapshot. It must be the file as the server sent it: not unpacked, and not encrypted again.',
   });
@@ -36,13 +36,13 @@ export function invalidSnapshot(name: string, why: string): QuorateError {
  * @param name for messages.
  * @throws QuorateError `snapshot-invalid`; whatever `compressed` throws.
  */
-export async function* readArchive(
+export async function* readSnapshotArchive(
   compressed: AsyncIterable<Uint8Array>,
   name: string,
-): AsyncGenerator<StorageEntry, ArchiveFacts> {
+): AsyncGenerator<StorageEntry, SnapshotArchiveMetadata> {
   const hashes: Readonly<Record<string, Hash>> = { [META]: createHash('sha256'), [STATE]: createHash('sha256') };
   const texts = { [META]: '', [CHECKSUMS]: '' };
-  const splitter = new EntrySplitter();
+  const splitter = new StorageEntryParser();
   let modifiedAt = 0;
   let readError: unknown;
   const source = async function* (): AsyncGenerator<Uint8Array> {
@@ -54,26 +54,27 @@ export async function* readArchive(
     }
   };
   try {
-    for await (const { file, bytes, modified } of readSnapshot(source())) {
+    for await (const { file, bytes, modified } of readRaftSnapshotFiles(source())) {
       if (file === META || file === STATE) hashes[file]?.update(bytes);
       if (file === STATE) yield* splitter.push(bytes);
       if (file !== META && file !== CHECKSUMS) continue;
       texts[file] += Buffer.from(bytes).toString('latin1');
-      if (texts[file].length > MAX_SMALL_FILE_BYTES) throw new MalformedMessage();
+      if (texts[file].length > MAX_SMALL_FILE_BYTES) throw new MalformedProtobufError();
       if (file === META) modifiedAt = modified;
     }
   } catch (error) {
-    if (error === readError || !(error instanceof MalformedMessage || isQuorateError(error, 'file-invalid')))
+    if (error === readError || !(error instanceof MalformedProtobufError || isQuorateError(error, 'file-invalid')))
       throw error;
-    throw invalidSnapshot(name, 'is corrupt or truncated, or is not a Raft snapshot');
+    throw createInvalidSnapshotError(name, 'is corrupt or truncated, or is not a Raft snapshot');
   }
   const listed = texts[CHECKSUMS].split('\n');
   for (const [file, hash] of Object.entries(hashes)) {
     if (listed.includes(`${hash.digest('hex')}  ${file}`)) continue;
-    throw invalidSnapshot(name, `is corrupt: its ${file} does not match its checksum`);
+    throw createInvalidSnapshotError(name, `is corrupt: its ${file} does not match its checksum`);
   }
   const meta = v.safeParse(v.pipe(v.string(), v.parseJson(), metaSchema), texts[META]);
-  if (!meta.success || !splitter.isComplete) throw invalidSnapshot(name, 'is not in the format of a Raft snapshot');
+  if (!meta.success || !splitter.isComplete)
+    throw createInvalidSnapshotError(name, 'is not in the format of a Raft snapshot');
   return {
     taken: new Date(modifiedAt).toISOString(),
     raftIndex: meta.output.Index,

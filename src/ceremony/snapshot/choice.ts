@@ -1,26 +1,26 @@
 import { basename, resolve } from 'node:path';
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { minuteOf } from '../../core/layout.ts';
-import type { PreflightRun, Run } from '../kind.ts';
-import { checksOf } from '../record/events.ts';
+import { formatUtcMinute } from '../../core/layout.ts';
+import type { PreflightContext, CeremonyContext } from '../kind.ts';
+import { findRecordedChecks } from '../record/events.ts';
 import { loadRoster } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
-import { filePath } from '../script.ts';
-import { findRoster } from './generation.ts';
-import { describeQuorum, type SnapshotFacts } from './inspect.ts';
+import { scriptFilePathSchema } from '../script.ts';
+import { findSnapshotRoster } from './generation.ts';
+import { describeQuorum, type SnapshotMetadata } from './inspect.ts';
 import { loadSnapshot, type SnapshotFile } from './load.ts';
 
 /** The entries by which a script names a snapshot and its shares. */
-export const SNAPSHOT_ENTRIES = {
-  file: filePath,
+export const SNAPSHOT_SCRIPT_FIELDS = {
+  file: scriptFilePathSchema,
   /** Either of these, where the snapshot has no manifest and several generations fit. */
   generation: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
-  roster: v.optional(filePath),
+  roster: v.optional(scriptFilePathSchema),
 } as const;
 
-type SnapshotScript = v.InferOutput<v.ObjectSchema<typeof SNAPSHOT_ENTRIES, undefined>>;
-type Reader = Pick<PreflightRun, 'scriptFolder' | 'roster' | 'cluster'>;
+type SnapshotScript = v.InferOutput<v.ObjectSchema<typeof SNAPSHOT_SCRIPT_FIELDS, undefined>>;
+type Reader = Pick<PreflightContext, 'scriptFolder' | 'roster' | 'cluster'>;
 
 export interface ChosenSnapshot {
   readonly snapshot: SnapshotFile;
@@ -38,12 +38,12 @@ const loaded = new WeakMap<SnapshotScript, SnapshotFile>();
 /**
  * Reads the script's snapshot, and finds its roster.
  * @param live the running cluster's own state, for a restore in place.
- * @throws QuorateError `cluster-mismatch` for another cluster's snapshot; as `loadSnapshot` and `findRoster`.
+ * @throws QuorateError `cluster-mismatch` for another cluster's snapshot; as `loadSnapshot` and `findSnapshotRoster`.
  */
 export async function chooseSnapshot(
   run: Reader,
   script: SnapshotScript,
-  live?: SnapshotFacts,
+  live?: SnapshotMetadata,
 ): Promise<ChosenSnapshot> {
   const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
   loaded.set(script, snapshot);
@@ -73,7 +73,7 @@ export async function chooseSnapshot(
     hasCurrentKeys: live?.keyId === keyId ? true : undefined,
     fromManifest: isInDoubt ? undefined : manifest?.roster,
   };
-  const roster = findRoster(snapshot, {
+  const roster = findSnapshotRoster(snapshot, {
     ...clues,
     doubted: isInDoubt ? manifest.roster : undefined,
     current: run.roster,
@@ -83,35 +83,37 @@ export async function chooseSnapshot(
   return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name }, isAssumed };
 }
 
-export function describeChoice({ snapshot, roster, isAssumed }: ChosenSnapshot): string {
+export function describeChosenSnapshot({ snapshot, roster, isAssumed }: ChosenSnapshot): string {
   const { path, taken, entries, seal, quorum } = snapshot;
   const shares = `${describeQuorum(quorum)} ${seal === 'shamir' ? 'unseal' : 'recovery'} shares`;
   const generation =
     roster === undefined ? 'no roster' : `${isAssumed ? 'presumably ' : ''}generation ${roster.generation}`;
-  return `${basename(path).slice(0, 200)} is intact: ${entries} entries, taken ${minuteOf(taken)} UTC; ${shares}, ${generation}`;
+  return `${basename(path).slice(0, 200)} is intact: ${entries} entries, taken ${formatUtcMinute(taken)} UTC; ${shares}, ${generation}`;
 }
 
 /** Binds the ceremony to this file and generation. */
-export async function recordChoice(
-  run: Run,
+export async function recordChosenSnapshot(
+  run: CeremonyContext,
   choice: ChosenSnapshot,
   more: Readonly<Record<string, boolean>> = {},
 ): Promise<void> {
   const { digest, size, taken, raftIndex } = choice.snapshot;
-  const finding = describeChoice(choice);
+  const finding = describeChosenSnapshot(choice);
   const generation = choice.roster?.generation ?? null;
   const facts = { digest, size, taken, 'raft index': raftIndex, generation, ...more };
   await run.record({ event: 'check', code: SNAPSHOT, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
 }
 
-/** Returns the facts that `recordChoice` has recorded last. */
-export const recordedChoice = ({ events }: Pick<Run, 'events'>): Readonly<Record<string, unknown>> | undefined =>
-  checksOf(events, SNAPSHOT).findLast(({ facts }) => facts !== undefined)?.facts;
+/** Returns the facts that `recordChosenSnapshot` has recorded last. */
+export const getRecordedSnapshotFacts = ({
+  events,
+}: Pick<CeremonyContext, 'events'>): Readonly<Record<string, unknown>> | undefined =>
+  findRecordedChecks(events, SNAPSHOT).findLast(({ facts }) => facts !== undefined)?.facts;
 
-/** Returns the choice that `recordChoice` has recorded. @throws QuorateError `record-invalid` if the file is another. */
-export async function resumeChoice(run: Run, script: SnapshotScript): Promise<ChosenSnapshot> {
-  const { digest, generation } = recordedChoice(run) ?? {};
+/** Returns the choice that `recordChosenSnapshot` has recorded. @throws QuorateError `record-invalid` if the file is another. */
+export async function reloadChosenSnapshot(run: CeremonyContext, script: SnapshotScript): Promise<ChosenSnapshot> {
+  const { digest, generation } = getRecordedSnapshotFacts(run) ?? {};
   const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
   if (snapshot.digest !== digest) {
     throw new QuorateError('record-invalid', `${snapshot.path} is not the snapshot that this ceremony began with`, {

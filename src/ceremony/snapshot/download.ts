@@ -1,11 +1,11 @@
 import { PassThrough } from 'node:stream';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { fillExclusive } from '../../core/files/files.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { writeExclusiveWith } from '../../core/files/files.ts';
 import { endpointPath, readPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { MEND_SEAL, trySealEncryption } from '../rotation/seal-encrypts.ts';
-import { inspectSnapshot, readChunks, type SnapshotFacts } from './inspect.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { SEAL_UNAVAILABLE_HINT, trySealEncryption } from '../rotation/seal-encrypts.ts';
+import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspect.ts';
 
 export const SNAPSHOT_PATH = endpointPath('downloadSnapshot');
 
@@ -14,25 +14,25 @@ export const SNAPSHOT_PATH = endpointPath('downloadSnapshot');
  * @throws QuorateError `file-exists`, `file-invalid` (a full disk too), `denied`; as `explainCutOff`; as a lost server.
  */
 export function downloadSnapshot<T>(
-  session: Session,
+  session: PeerSession,
   path: string,
   check: (chunks: AsyncIterable<Uint8Array>) => Promise<T>,
   signal?: AbortSignal,
 ): Promise<{ readonly sha256: string; readonly size: number; readonly checked: T }> {
-  return fillExclusive(path, async (handle) => {
+  return writeExclusiveWith(path, async (handle) => {
     const sink = async (chunk: Uint8Array): Promise<void> => {
       await handle.writeFile(chunk).catch((error: unknown) => {
-        throw fileError(path, error);
+        throw toFileError(path, error);
       });
     };
     const received = await session.inNamespace('').download(readPath('downloadSnapshot'), sink, { signal });
-    const checked = await check(readChunks(path)).catch((error: unknown) => explainCutOff(session, error));
+    const checked = await check(readFileChunks(path)).catch((error: unknown) => explainCutOff(session, error));
     return { ...received, checked };
   });
 }
 
 /** Inspects the cluster's current state by a snapshot that is stored nowhere. @throws as `downloadSnapshot`. */
-export async function inspectLiveSnapshot(session: Session, signal: AbortSignal): Promise<SnapshotFacts> {
+export async function inspectLiveSnapshot(session: PeerSession, signal: AbortSignal): Promise<SnapshotMetadata> {
   const pipe = new PassThrough();
   const sink = (chunk: Uint8Array): Promise<void> =>
     new Promise((resolve) => {
@@ -58,7 +58,7 @@ export async function inspectLiveSnapshot(session: Session, signal: AbortSignal)
  * A server whose seal does not encrypt the checksums cuts the snapshot off, with status 200 (OpenBao 2.7.2).
  * @throws QuorateError `preflight-failed` if that is why the snapshot is not whole, otherwise `server-response`.
  */
-async function explainCutOff(session: Session, error: unknown): Promise<never> {
+async function explainCutOff(session: PeerSession, error: unknown): Promise<never> {
   if (!isQuorateError(error, 'file-invalid') && !isQuorateError(error, 'snapshot-invalid')) throw error;
   const { name } = session.peer;
   const trial = await trySealEncryption(session);
@@ -70,6 +70,6 @@ async function explainCutOff(session: Session, error: unknown): Promise<never> {
   throw new QuorateError(
     'preflight-failed',
     `${name} sent an incomplete snapshot, because its seal cannot encrypt: ${trial.why}`,
-    { hint: MEND_SEAL },
+    { hint: SEAL_UNAVAILABLE_HINT },
   );
 }

@@ -1,4 +1,4 @@
-import { bytesOf, fieldsOf, MalformedMessage } from '../../core/protobuf.ts';
+import { readBytesField, decodeProtobuf, MalformedProtobufError } from '../../core/protobuf.ts';
 
 /** One entry of a server's storage. The value is encrypted, except for a few entries below `core/`. */
 export interface StorageEntry {
@@ -12,7 +12,7 @@ const MAX_LENGTH_BYTES = 5;
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Splits the `state.bin` of a Raft snapshot: protobuf messages {1: key, 2: value}, each after its length as a varint. */
-export class EntrySplitter {
+export class StorageEntryParser {
   #parts: Uint8Array[] = [];
   /** The current message's length, and how much of it has been read. */
   #length = 0;
@@ -37,18 +37,18 @@ export class EntrySplitter {
       this.#missing -= part.length;
       at += part.length;
       if (this.#missing > 0) continue;
-      const fields = fieldsOf(this.#parts.length === 1 ? part : Buffer.concat(this.#parts));
+      const fields = decodeProtobuf(this.#parts.length === 1 ? part : Buffer.concat(this.#parts));
       [this.#parts, this.#length, this.#lengthBytes] = [[], 0, 0];
-      yield { key: UTF8.decode(bytesOf(fields, 1)), value: bytesOf(fields, 2) };
+      yield { key: UTF8.decode(readBytesField(fields, 1)), value: readBytesField(fields, 2) };
     }
   }
 
   #readLength(byte: number): void {
     this.#length += (byte & 0x7f) * 0x80 ** this.#lengthBytes;
     this.#lengthBytes += 1;
-    if (this.#length > MAX_ENTRY_BYTES || this.#lengthBytes > MAX_LENGTH_BYTES) throw new MalformedMessage();
+    if (this.#length > MAX_ENTRY_BYTES || this.#lengthBytes > MAX_LENGTH_BYTES) throw new MalformedProtobufError();
     if (byte >= 0x80) return;
-    if (this.#length === 0) throw new MalformedMessage();
+    if (this.#length === 0) throw new MalformedProtobufError();
     this.#missing = this.#length;
   }
 }

@@ -1,19 +1,19 @@
 import { QuorateError } from '../../core/errors.ts';
-import { type Roster, shareCount } from '../roster/schema.ts';
-import { describeQuorum, isSameQuorum, type SnapshotFacts } from './inspect.ts';
+import { type Roster, countShares } from '../roster/schema.ts';
+import { describeQuorum, isSameQuorum, type SnapshotMetadata } from './inspect.ts';
 
 /* Finds out which generation of shares belongs to a snapshot. A rotation replaces the shares, but not in old snapshots. */
 
-type Keys = Pick<SnapshotFacts, 'seal' | 'quorum'>;
+type Keys = Pick<SnapshotMetadata, 'seal' | 'quorum'>;
 
 const kindOfShares = ({ seal }: Keys): Roster['seal'] => (seal === 'shamir' ? 'shamir' : 'recovery');
 
-export const fitsSnapshot = (roster: Roster, keys: Keys): boolean =>
+export const rosterMatchesSnapshot = (roster: Roster, keys: Keys): boolean =>
   roster.seal === kindOfShares(keys) &&
-  isSameQuorum({ shares: shareCount(roster), threshold: roster.threshold }, keys.quorum);
+  isSameQuorum({ shares: countShares(roster), threshold: roster.threshold }, keys.quorum);
 
 /** What is known about a snapshot's shares, the most reliable source first. */
-export interface GenerationClues {
+export interface ShareGenerationHints {
   /** The roster or the generation that the user named. */
   readonly named?: Roster | undefined;
   readonly generation?: number | undefined;
@@ -30,11 +30,14 @@ export interface GenerationClues {
  * Returns the roster of the snapshot's shares; undefined if no roster is known at all.
  * @throws QuorateError `roster-invalid` if no generation fits, or several do.
  */
-export function findRoster(snapshot: Keys & Pick<SnapshotFacts, 'taken'>, clues: GenerationClues): Roster | undefined {
+export function findSnapshotRoster(
+  snapshot: Keys & Pick<SnapshotMetadata, 'taken'>,
+  clues: ShareGenerationHints,
+): Roster | undefined {
   const { named, generation, hasCurrentKeys, fromManifest, doubted, current } = clues;
   if (named !== undefined) {
-    if (fitsSnapshot(named, snapshot)) return named;
-    throw noFit(snapshot, 'the specified roster does not match');
+    if (rosterMatchesSnapshot(named, snapshot)) return named;
+    throw createRosterMismatchError(snapshot, 'the specified roster does not match');
   }
   const saved = generation === undefined || generation === fromManifest?.generation ? fromManifest : undefined;
   if (current === undefined) return saved;
@@ -46,7 +49,7 @@ export function findRoster(snapshot: Keys & Pick<SnapshotFacts, 'taken'>, clues:
   if (generation !== undefined) {
     const chosen = candidates.find((one) => one.generation === generation);
     if (chosen !== undefined) return chosen;
-    throw noFit(snapshot, `the roster has no matching generation ${generation}`);
+    throw createRosterMismatchError(snapshot, `the roster has no matching generation ${generation}`);
   }
   const plausible = candidates.filter((one) => doubted === undefined || !haveCommonShare(one, doubted));
   const [newest] = plausible;
@@ -59,7 +62,7 @@ export function findRoster(snapshot: Keys & Pick<SnapshotFacts, 'taken'>, clues:
       },
     );
   }
-  if (newest === undefined) throw noFit(snapshot, 'no generation of the roster matches');
+  if (newest === undefined) throw createRosterMismatchError(snapshot, 'no generation of the roster matches');
   if (plausible.length === 1 || (newest === currentFit && wasProvedBefore(current, snapshot.taken))) return newest;
   const numbers = plausible.map((one) => one.generation).join(', ');
   throw new QuorateError('roster-invalid', `the snapshot matches several generations of shares: ${numbers}`, {
@@ -74,7 +77,7 @@ function listGenerations(current: Roster, keys: Keys): readonly Roster[] {
   const earlier = [...new Set((current.previous ?? []).map(({ generation }) => generation))].toSorted((a, b) => b - a);
   const rebuilt = earlier.flatMap((generation) => rebuildGeneration(same, generation, keys) ?? []);
   const complete = rebuilt.filter(({ unlisted }) => unlisted === 0);
-  const exact = [...(fitsSnapshot(same, keys) ? [same] : []), ...complete];
+  const exact = [...(rosterMatchesSnapshot(same, keys) ? [same] : []), ...complete];
   // Shares whose holders never enrolled are missing from the roster's history.
   return exact.length > 0 ? exact : rebuilt;
 }
@@ -105,7 +108,7 @@ const ROTATION_MARGIN_MS = 24 * 3_600_000;
 const wasProvedBefore = ({ shares }: Roster, taken: string): boolean =>
   shares.some((one) => Date.parse(one['proved-at'] ?? '') + ROTATION_MARGIN_MS < Date.parse(taken));
 
-function noFit(keys: Keys, mismatch: string): QuorateError {
+function createRosterMismatchError(keys: Keys, mismatch: string): QuorateError {
   const kind = keys.seal === 'shamir' ? 'unseal' : 'recovery';
   return new QuorateError(
     'roster-invalid',

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import * as v from 'valibot';
-import { fileError } from '../../core/files/file-faults.ts';
-import { compareVersions, type Flavour } from '../../vault/flavour.ts';
-import { type ArchiveFacts, invalidSnapshot, readArchive } from './archive.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { compareVersions, type ServerProduct } from '../../vault/flavour.ts';
+import { type SnapshotArchiveMetadata, createInvalidSnapshotError, readSnapshotArchive } from './archive.ts';
 
 /** How many shares exist, and how many of them are needed. */
 export interface Quorum {
@@ -17,14 +17,14 @@ export const isSameQuorum = (one: Quorum, other: Quorum): boolean =>
   one.shares === other.shares && one.threshold === other.threshold;
 
 /** What a snapshot tells without any key. */
-export interface SnapshotFacts extends ArchiveFacts {
+export interface SnapshotMetadata extends SnapshotArchiveMetadata {
   /** `sha256:` and the hash of the whole file. */
   readonly digest: string;
   /** In bytes. */
   readonly size: number;
   readonly entries: number;
   /** The server that wrote it, judged by the names of its entries. */
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   /** The latest version that ever ran on the cluster. */
   readonly version: string | undefined;
   /** `shamir`, or the type of the auto-unseal seal. */
@@ -62,11 +62,11 @@ const sealConfig = v.pipe(
 );
 
 /** Reads a file in chunks. @throws QuorateError `file-missing`, `file-invalid`. */
-export async function* readChunks(path: string): AsyncGenerator<Uint8Array> {
+export async function* readFileChunks(path: string): AsyncGenerator<Uint8Array> {
   try {
     for await (const chunk of createReadStream(path)) yield chunk as Uint8Array;
   } catch (error) {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
 }
 
@@ -75,7 +75,7 @@ export async function* readChunks(path: string): AsyncGenerator<Uint8Array> {
  * @param name for messages.
  * @throws QuorateError `snapshot-invalid`; whatever `chunks` throws.
  */
-export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: string): Promise<SnapshotFacts> {
+export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: string): Promise<SnapshotMetadata> {
   const hash = createHash('sha256');
   let size = 0;
   const hashed = async function* (): AsyncGenerator<Uint8Array> {
@@ -88,7 +88,7 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
   const kept = new Map<string, Buffer>();
   const counts = { entries: 0, sealableNamespaces: 0 };
   let version: string | undefined;
-  const archive = readArchive(hashed(), name);
+  const archive = readSnapshotArchive(hashed(), name);
   let next = await archive.next();
   for (; next.done !== true; next = await archive.next()) {
     const { key, value } = next.value;
@@ -99,7 +99,8 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
     if (release !== undefined && compareVersions(release, version ?? '') > 0) version = release;
   }
   const seal = readSealConfig(kept, SEAL_CONFIG);
-  if (seal === undefined) throw invalidSnapshot(name, 'contains no seal configuration, so no server could unseal it');
+  if (seal === undefined)
+    throw createInvalidSnapshotError(name, 'contains no seal configuration, so no server could unseal it');
   const isShamir = seal.type === 'shamir' || seal.type === '';
   const numbers = isShamir ? seal : readSealConfig(kept, RECOVERY_CONFIG);
   const fingerprint = (key: string): string =>

@@ -1,13 +1,13 @@
 import { basename } from 'node:path';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { inspectSnapshot, readChunks, type SnapshotFacts } from './inspect.ts';
-import { type Manifest, MANIFEST_SUFFIX, readManifest } from './manifest.ts';
+import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspect.ts';
+import { type SnapshotManifest, MANIFEST_SUFFIX, readSnapshotManifest } from './manifest.ts';
 
 /** A snapshot file whose checksums were verified. */
-export interface SnapshotFile extends SnapshotFacts {
+export interface SnapshotFile extends SnapshotMetadata {
   readonly path: string;
   /** Undefined for a snapshot that another tool saved. */
-  readonly manifest: Manifest | undefined;
+  readonly manifest: SnapshotManifest | undefined;
 }
 
 /**
@@ -21,14 +21,14 @@ export async function loadSnapshot(path: string): Promise<SnapshotFile> {
     });
   }
   const without = `To use the snapshot without its manifest, move ${basename(path)}${MANIFEST_SUFFIX} away.`;
-  const manifest = await readManifest(path).catch((error: unknown) => {
+  const manifest = await readSnapshotManifest(path).catch((error: unknown) => {
     if (!isQuorateError(error, 'document-invalid')) throw error;
     throw new QuorateError('snapshot-invalid', `the manifest of ${path} is corrupt`, {
       faults: error.faults,
       hint: without,
     });
   });
-  const facts = await inspectSnapshot(readChunks(path), path);
+  const facts = await inspectSnapshot(readFileChunks(path), path);
   if (manifest === undefined) return { ...facts, path, manifest };
   if (manifest.digest !== facts.digest) {
     throw new QuorateError('snapshot-invalid', `${path} is not the snapshot that its manifest describes`, {

@@ -1,11 +1,11 @@
 import * as v from 'valibot';
-import { parseDocument, renderYaml } from '../../core/documents/document.ts';
-import { ifThere, readText } from '../../core/files/files.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/document.ts';
+import { ignoreMissingFile, readTextFile } from '../../core/files/files.ts';
 import type { SealStatus } from '../../vault/peer.ts';
-import type { Cluster } from '../kind.ts';
-import { CLUSTER_NAME, type Roster, rosterSchema } from '../roster/schema.ts';
-import { fitsSnapshot } from './generation.ts';
-import type { SnapshotFacts } from './inspect.ts';
+import type { CeremonyCluster } from '../kind.ts';
+import { CLUSTER_NAME_PATTERN, type Roster, rosterSchema } from '../roster/schema.ts';
+import { rosterMatchesSnapshot } from './generation.ts';
+import type { SnapshotMetadata } from './inspect.ts';
 
 /** A manifest's name is the snapshot's, followed by this. */
 export const MANIFEST_SUFFIX = '.manifest.yaml';
@@ -20,7 +20,7 @@ const word = v.pipe(v.string(), v.regex(/^[\w.+-]{0,64}$/));
 /** Not strict, so that later versions can add fields. */
 const manifestSchema = v.object({
   'manifest': v.literal(1),
-  'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME)),
+  'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME_PATTERN)),
   'cluster-id': v.optional(v.pipe(v.string(), v.uuid())),
   'server': v.picklist(['openbao', 'vault']),
   'version': word,
@@ -40,17 +40,17 @@ const manifestSchema = v.object({
   'roster-in-doubt': v.optional(v.literal(true)),
 });
 
-export type Manifest = v.InferOutput<typeof manifestSchema>;
+export type SnapshotManifest = v.InferOutput<typeof manifestSchema>;
 
 interface Origin {
-  readonly cluster: Pick<Cluster, 'name' | 'peers'>;
+  readonly cluster: Pick<CeremonyCluster, 'name' | 'peers'>;
   /** Of the active node. */
   readonly seal: SealStatus;
   readonly roster: Roster | undefined;
 }
 
 /** Describes a snapshot that was just taken. A roster that contradicts the snapshot is left out. */
-export function createManifest(facts: SnapshotFacts, { cluster, seal, roster }: Origin): Manifest {
+export function createSnapshotManifest(facts: SnapshotMetadata, { cluster, seal, roster }: Origin): SnapshotManifest {
   const isOfCluster = [undefined, seal.clusterId ?? roster?.['cluster-id']].includes(roster?.['cluster-id']);
   return {
     'manifest': 1,
@@ -66,16 +66,16 @@ export function createManifest(facts: SnapshotFacts, { cluster, seal, roster }: 
     ...facts.quorum,
     'key-id': facts.keyId,
     'addresses': cluster.peers.map(({ address }) => address),
-    'roster': roster !== undefined && isOfCluster && fitsSnapshot(roster, facts) ? roster : undefined,
+    'roster': roster !== undefined && isOfCluster && rosterMatchesSnapshot(roster, facts) ? roster : undefined,
   };
 }
 
-export const renderManifest = (manifest: Manifest): string =>
+export const renderSnapshotManifest = (manifest: SnapshotManifest): string =>
   renderYaml(manifest, { comment: 'Describes the snapshot beside it. Nothing here is secret. Keep both together.' });
 
 /** Returns undefined where the snapshot has no manifest. @throws QuorateError `document-invalid`, `file-invalid`. */
-export async function readManifest(snapshotPath: string): Promise<Manifest | undefined> {
+export async function readSnapshotManifest(snapshotPath: string): Promise<SnapshotManifest | undefined> {
   const file = `${snapshotPath}${MANIFEST_SUFFIX}`;
-  const text = await ifThere(readText(file));
-  return text === undefined ? undefined : parseDocument(text, manifestSchema, { file });
+  const text = await ignoreMissingFile(readTextFile(file));
+  return text === undefined ? undefined : parseYamlDocument(text, manifestSchema, { file });
 }

@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
-import { failed, type Finding, passed } from '../findings.ts';
-import type { Cluster } from '../kind.ts';
-import type { PeerSurvey } from '../survey.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
+import type { CeremonyCluster } from '../kind.ts';
+import type { PeerStatus } from '../survey.ts';
 import type { SnapshotFile } from './load.ts';
 
 /*
@@ -9,7 +9,7 @@ import type { SnapshotFile } from './load.ts';
  * users, and writes to one are forwarded to the other.
  */
 
-export const OLD_CLUSTER = 'old-cluster';
+export const OLD_CLUSTER_CHECK_CODE = 'old-cluster';
 const OLD_CLUSTER_UNKNOWN = 'old-cluster-unknown';
 const CONNECT_TIMEOUT_MS = 5000;
 
@@ -23,11 +23,11 @@ interface Endpoint {
  * the API addresses in the manifest. Only a refused connection counts as off.
  * @param surveys of the peers that the snapshot is restored onto, which may have the old addresses.
  */
-export async function checkOldCluster(
+export async function checkOldClusterStopped(
   { raftAddresses, manifest }: SnapshotFile,
-  { peers }: Cluster,
-  surveys: readonly PeerSurvey[],
-): Promise<Finding> {
+  { peers }: CeremonyCluster,
+  surveys: readonly PeerStatus[],
+): Promise<PreflightFinding> {
   const current = new Set(peers.map(({ address }) => address));
   const urls = [
     ...raftAddresses.map((address) => `tcp://${address}`),
@@ -53,20 +53,20 @@ export async function checkOldCluster(
   const list = (wanted: string): string =>
     results.flatMap(({ name, state }) => (state === wanted ? [name] : [])).join(', ');
   if (list('answers') !== '') {
-    return failed(
-      OLD_CLUSTER,
+    return failedCheck(
+      OLD_CLUSTER_CHECK_CODE,
       `the snapshot's original cluster is still running at ${list('answers')}`,
       'Stop its servers first: a second copy revokes its leases and changes its database passwords. To test a snapshot, use quorate snapshot verify --open.',
     );
   }
   if (list('unknown') !== '' || results.length === 0) {
-    return failed(
+    return failedCheck(
       OLD_CLUSTER_UNKNOWN,
       `cannot determine whether the snapshot's original cluster is still running: ${list('unknown') || 'no address is known'}`,
       `Make sure that those servers are off and stay off. Then add --accept ${OLD_CLUSTER_UNKNOWN} --reason TEXT.`,
     );
   }
-  return passed(OLD_CLUSTER, `no server of the old cluster is unsealed: ${list('off')}`);
+  return passedCheck(OLD_CLUSTER_CHECK_CODE, `no server of the old cluster is unsealed: ${list('off')}`);
 }
 
 function parseEndpoint(address: string): Endpoint | undefined {

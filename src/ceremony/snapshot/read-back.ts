@@ -1,9 +1,9 @@
-import { assertFault, type QuorateError } from '../../core/errors.ts';
+import { rethrowUnexpected, type QuorateError } from '../../core/errors.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { readArchive } from './archive.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { readSnapshotArchive } from './archive.ts';
 import type { StorageEntry } from './entries.ts';
-import { readChunks } from './inspect.ts';
+import { readFileChunks } from './inspect.ts';
 
 const CONCURRENT_READS = 8;
 const MAX_LISTED_FAILURES = 10;
@@ -12,7 +12,7 @@ const PROTECTED = /^core\/(?:keyring|cluster\/local\/info)/;
 /** A key term (4 bytes), a format version (1), a nonce (12) and a tag (16) surround each encrypted value. */
 const BARRIER_OVERHEAD_BYTES = 33;
 
-export interface ReadBack {
+export interface SnapshotDecryptionResult {
   /** Entries that the server has decrypted and authenticated. */
   decrypted: number;
   /** Entries that hold no data for `sys/raw`: the keyring, locks, the seal's own entries, and empty values. */
@@ -29,14 +29,14 @@ export interface ReadBack {
  * arrives, and is never parsed.
  * @throws QuorateError `cancelled`, and the errors of a server that does not answer.
  */
-export async function readEveryEntry(
-  session: Session,
+export async function decryptEverySnapshotEntry(
+  session: PeerSession,
   path: string,
   signal: AbortSignal,
   onProgress: (done: number) => void,
-): Promise<ReadBack> {
-  const result: ReadBack = { decrypted: 0, internal: 0, sealed: 0, failed: 0, failures: [] };
-  const entries = readArchive(readChunks(path), path);
+): Promise<SnapshotDecryptionResult> {
+  const result: SnapshotDecryptionResult = { decrypted: 0, internal: 0, sealed: 0, failed: 0, failures: [] };
+  const entries = readSnapshotArchive(readFileChunks(path), path);
   let done = 0;
   const work = async (): Promise<void> => {
     for await (const entry of entries) {
@@ -55,7 +55,7 @@ export async function readEveryEntry(
   return result;
 }
 
-async function read(session: Session, key: string, signal: AbortSignal): Promise<QuorateError | undefined> {
+async function read(session: PeerSession, key: string, signal: AbortSignal): Promise<QuorateError | undefined> {
   const discard = (chunk: Uint8Array): Promise<void> => {
     chunk.fill(0);
     return Promise.resolve();
@@ -66,7 +66,7 @@ async function read(session: Session, key: string, signal: AbortSignal): Promise
     await session.download(path, discard, { signal, query: { compressed: 'false', encoding: 'base64' } });
     return undefined;
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     if (['server-error', 'sealed', 'usage'].includes(error.code)) return error;
     throw error;
   }

@@ -1,24 +1,24 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { apiCall, type ApiCall } from '../../vault/api/commands.ts';
-import { FLAVOUR_NAMES, type Flavour } from '../../vault/flavour.ts';
-import type { Peer, Session } from '../../vault/peer.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { findSealFailure } from '../../vault/seal-failure.ts';
-import { success } from '../../vault/session.ts';
-import { failed, type Finding, passed } from '../findings.ts';
-import type { PreflightRun, Run } from '../kind.ts';
-import { readAnswer, readStatus } from '../quorum/answers.ts';
-import type { HeldShares } from '../quorum/held-shares.ts';
+import { SERVER_PRODUCT_NAMES, type ServerProduct } from '../../vault/flavour.ts';
+import type { Peer, PeerSession } from '../../vault/peer.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import { findAutoUnsealError } from '../../vault/seal-failure.ts';
+import { requireSuccessStatus } from '../../vault/session.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
+import type { PreflightContext, CeremonyContext } from '../kind.ts';
+import { parseShareResponse, parseOperationStatus } from '../quorum/answers.ts';
+import type { InMemoryShares } from '../quorum/held-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { decodeToken, makeOtp } from '../root-generation/otp.ts';
-import { shareText } from '../share.ts';
-import { shownCustodians } from '../taking-part.ts';
-import { appliesSnapshot } from './applied.ts';
+import { decodeRootToken, generateOtp } from '../root-generation/otp.ts';
+import { encodeShareAsHex } from '../share.ts';
+import { buildCustodianEvents } from '../taking-part.ts';
+import { waitForSnapshotApplied } from './applied.ts';
 import type { SnapshotFile } from './load.ts';
-import { collectSnapshotShares, OTHER_GENERATION, recordOpens } from './shares.ts';
+import { collectSnapshotShares, WRONG_GENERATION_HINT, recordSnapshotDecrypted } from './shares.ts';
 import type { TemporarySeal, TemporaryServer } from './temporary-server.ts';
-import { Throwaway, throwawaySize } from './throwaway.ts';
+import { ThrowawayInitialisation, chooseThrowawayShareCount } from './throwaway.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
 
 /*
@@ -27,13 +27,13 @@ import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
  * is only ever decrypted in recovery mode, where a server starts no engine, no audit device and no cluster listener.
  */
 
-export interface OpenRequest {
+export interface OpenSnapshotRequest {
   readonly snapshot: SnapshotFile;
-  readonly flavour: Flavour;
+  readonly flavour: ServerProduct;
   readonly seal?: TemporarySeal | undefined;
   readonly set: ShareSet;
   /** Takes the shares, which the caller wipes. */
-  readonly held: HeldShares;
+  readonly held: InMemoryShares;
 }
 
 /**
@@ -41,16 +41,16 @@ export interface OpenRequest {
  * @throws QuorateError `shares-wrong`, `program-missing`, `program-failed`, `server-error`.
  */
 export async function withOpenSnapshot<T>(
-  run: Run,
-  request: OpenRequest,
-  use: (session: Session) => Promise<T>,
+  run: CeremonyContext,
+  request: OpenSnapshotRequest,
+  use: (session: PeerSession) => Promise<T>,
 ): Promise<T> {
   const { snapshot, flavour, set, held } = request;
   if (run.temporaryServers === undefined) throw new QuorateError('bug', 'this run cannot start a server');
   const server = await run.temporaryServers.start(flavour, request.seal);
   try {
     const { version } = await server.peer.sealStatus({ signal: run.signal });
-    const program = `${FLAVOUR_NAMES[flavour]} ${version}`;
+    const program = `${SERVER_PRODUCT_NAMES[flavour]} ${version}`;
     await run.people.progress(`loading the snapshot into a temporary ${program}`, async () => {
       await load(run, server, snapshot);
       await server.restartInRecoveryMode();
@@ -70,13 +70,13 @@ export async function withOpenSnapshot<T>(
   }
 }
 
-async function load(run: Run, server: TemporaryServer, snapshot: SnapshotFile): Promise<void> {
-  const throwaway = new Throwaway();
+async function load(run: CeremonyContext, server: TemporaryServer, snapshot: SnapshotFile): Promise<void> {
+  const throwaway = new ThrowawayInitialisation();
   try {
-    const size = throwawaySize(snapshot.quorum);
+    const size = chooseThrowawayShareCount(snapshot.quorum);
     const held = await throwaway.initialise(run, server.peer, { size, opensItself: false });
     await uploadSnapshot(run, held.session, FORCE_RESTORE_PATH, snapshot);
-    if (await appliesSnapshot(run, server.peer, held, () => server.assertRunning())) return;
+    if (await waitForSnapshotApplied(run, server.peer, held, () => server.assertRunning())) return;
     throw new QuorateError('program-failed', 'the temporary server did not apply the snapshot', {
       hint: 'It needs free space of three times the unpacked snapshot in TMPDIR.',
     });
@@ -85,33 +85,33 @@ async function load(run: Run, server: TemporaryServer, snapshot: SnapshotFile): 
   }
 }
 
-async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShares): Promise<Secret> {
+async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, held: InMemoryShares): Promise<Secret> {
   const session = peer.session();
-  const attempt = async ([method, path]: ApiCall, body?: unknown): ReturnType<Session['request']> =>
-    success(peer.name, method, path, await session.request(method, path, body, { signal }));
-  const otp = makeOtp(Number(payloadOf(await attempt(apiCall('readRecoveryTokenAttempt')))['otp_length']));
+  const attempt = async ([method, path]: ApiCall, body?: unknown): ReturnType<PeerSession['request']> =>
+    requireSuccessStatus(peer.name, method, path, await session.request(method, path, body, { signal }));
+  const otp = generateOtp(Number(getResponseData(await attempt(apiCall('readRecoveryTokenAttempt')))['otp_length']));
   try {
-    const { nonce } = readStatus(await attempt(apiCall('startRecoveryTokenAttempt'), { otp }));
+    const { nonce } = parseOperationStatus(await attempt(apiCall('startRecoveryTokenAttempt'), { otp }));
     for (const { share } of held.list) {
-      const key = shareText(share);
+      const key = encodeShareAsHex(share);
       const [method, path] = apiCall('submitRecoveryTokenShare');
       const reply = await session.request(method, path, { key, nonce }, { signal }).finally(() => {
         key.wipe();
       });
-      const sealFailure = findSealFailure(peer.name, reply);
+      const sealFailure = findAutoUnsealError(peer.name, reply);
       if (sealFailure !== undefined) {
         throw new QuorateError('server-error', sealFailure.message, {
           hint: 'The cluster is not affected. Check that the seal configuration names the key that was in use when the snapshot was taken, and that this machine may decrypt with it.',
         });
       }
-      const answer = readAnswer(peer.name, reply);
+      const answer = parseShareResponse(peer.name, reply);
       if (answer.kind === 'counted') continue;
-      if (answer.kind === 'complete') return decodeToken(answer.made.encoded ?? '', otp, 'recovery');
+      if (answer.kind === 'complete') return decodeRootToken(answer.made.encoded ?? '', otp, 'recovery');
       // Only a failed decryption is the shares' fault. Any later failure is reported in the same words otherwise.
       const said = reply.errors.join('; ');
       if (answer.kind === 'wrong set' && !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(said)) {
         throw new QuorateError('shares-wrong', 'the shares do not decrypt the snapshot', {
-          hint: OTHER_GENERATION,
+          hint: WRONG_GENERATION_HINT,
         });
       }
       throw new QuorateError('server-error', `the temporary server cannot open the snapshot: ${said}`.slice(0, 390), {
@@ -128,31 +128,46 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
   }
 }
 
-async function recordOpened(run: Run, { set, held, snapshot }: OpenRequest, server: string): Promise<void> {
+async function recordOpened(
+  run: CeremonyContext,
+  { set, held, snapshot }: OpenSnapshotRequest,
+  server: string,
+): Promise<void> {
   const holders = held.list.map(({ admission, share }) => admission.holder ?? `x ${share.x}`);
   if (set.roster !== undefined) {
-    for (const event of shownCustodians(run.events, set.roster, holders)) await run.record(event);
+    for (const event of buildCustodianEvents(run.events, set.roster, holders)) await run.record(event);
   }
   const finding = `these shares open the snapshot: ${holders.join(', ')}`;
-  await recordOpens(run, set, finding, { digest: snapshot.digest, server });
+  await recordSnapshotDecrypted(run, set, finding, { digest: snapshot.digest, server });
   run.people.say(`  ${finding}`);
 }
 
 /** The code of the finding that this machine can open a snapshot. */
-export const TEMPORARY_SERVER = 'temporary-server';
+export const TEMPORARY_SERVER_CHECK_CODE = 'temporary-server';
 
-export async function checkTemporaryServer(run: PreflightRun, flavour: Flavour): Promise<Finding> {
+export async function checkTemporaryServer(run: PreflightContext, flavour: ServerProduct): Promise<PreflightFinding> {
   if (run.remote !== undefined) {
     const finding = 'remote custodians cannot reach a temporary server on this machine';
-    return failed(TEMPORARY_SERVER, finding, 'Gather a threshold of custodians at this terminal, and omit --remote.');
+    return failedCheck(
+      TEMPORARY_SERVER_CHECK_CODE,
+      finding,
+      'Gather a threshold of custodians at this terminal, and omit --remote.',
+    );
   }
   try {
     if (run.temporaryServers === undefined)
       throw new QuorateError('program-missing', 'cannot start a temporary server here');
     await run.temporaryServers.findProgram(flavour);
-    return passed(TEMPORARY_SERVER, `${FLAVOUR_NAMES[flavour]} is installed, so the snapshot can be opened here`);
+    return passedCheck(
+      TEMPORARY_SERVER_CHECK_CODE,
+      `${SERVER_PRODUCT_NAMES[flavour]} is installed, so the snapshot can be opened here`,
+    );
   } catch (error) {
     if (!isQuorateError(error, 'program-missing')) throw error;
-    return failed(TEMPORARY_SERVER, `the snapshot cannot be opened here: ${error.message}`, error.hint ?? '');
+    return failedCheck(
+      TEMPORARY_SERVER_CHECK_CODE,
+      `the snapshot cannot be opened here: ${error.message}`,
+      error.hint ?? '',
+    );
   }
 }

@@ -2,17 +2,23 @@ import { randomBytes } from 'node:crypto';
 import { readdir, rename, rm, stat } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { assertFault, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { createWhole, syncFolder } from '../../core/files/files.ts';
-import { makeFolder } from '../../core/files/make-folder.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { createFileAtomically, syncFolder } from '../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { retry } from '../../core/retry.ts';
-import type { Run } from '../kind.ts';
-import { activePeer, START_AGAIN, withLogin } from '../leadership.ts';
-import { lastProved } from '../roster/roster.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { requireActivePeer, FAILOVER_ERROR_CODES, withPeerSession } from '../leadership.ts';
+import { getLastShareVerificationTime } from '../roster/roster.ts';
 import { downloadSnapshot } from './download.ts';
 import { inspectSnapshot } from './inspect.ts';
-import { createManifest, type Manifest, MANIFEST_SUFFIX, readManifest, renderManifest } from './manifest.ts';
+import {
+  createSnapshotManifest,
+  type SnapshotManifest,
+  MANIFEST_SUFFIX,
+  readSnapshotManifest,
+  renderSnapshotManifest,
+} from './manifest.ts';
 
 const SNAPSHOT_SUFFIX = '.snap';
 const PARTIAL = /^\.quorate-[0-9a-f]{12}\.partial$/;
@@ -21,11 +27,11 @@ const PARTIAL_MAX_AGE_MS = 2 * 3_600_000;
 /** Long enough for an election. */
 const RETRY = { timeoutMs: 30_000, firstDelayMs: 1000, maxDelayMs: 5000 };
 
-type Source = Pick<Run, 'cluster' | 'signal' | 'login' | 'roster'>;
+type Source = Pick<CeremonyContext, 'cluster' | 'signal' | 'login' | 'roster'>;
 
 export interface SavedSnapshot {
   readonly path: string;
-  readonly manifest: Manifest;
+  readonly manifest: SnapshotManifest;
 }
 
 /**
@@ -34,21 +40,21 @@ export interface SavedSnapshot {
  * @throws QuorateError `server-unsupported`, `not-ready`, and as `downloadSnapshot`.
  */
 export async function saveSnapshot(source: Source, folder: string): Promise<SavedSnapshot> {
-  await makeFolder(folder);
+  await ensurePrivateFolder(folder);
   await removeStalePartials(folder);
   const partial = join(folder, `.quorate-${randomBytes(6).toString('hex')}.partial`);
-  const retryError = ({ code }: QuorateError): boolean => code !== 'not-ready' && START_AGAIN.has(code);
+  const retryError = ({ code }: QuorateError): boolean => code !== 'not-ready' && FAILOVER_ERROR_CODES.has(code);
   const described = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
   try {
     const [previous] = await listSaved(folder, described);
-    const manifest: Manifest = isRosterInDoubt(described, previous?.manifest)
+    const manifest: SnapshotManifest = isRosterInDoubt(described, previous?.manifest)
       ? { ...described, 'roster-in-doubt': true }
       : described;
     const path = chooseName(folder, manifest);
     // The manifest reserves the name. Retention ignores a manifest without its snapshot.
-    await createWhole(`${path}${MANIFEST_SUFFIX}`, renderManifest(manifest));
+    await createFileAtomically(`${path}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
     await rename(partial, path).catch((error: unknown) => {
-      throw fileError(path, error);
+      throw toFileError(path, error);
     });
     await syncFolder(folder);
     return { path, manifest };
@@ -57,22 +63,22 @@ export async function saveSnapshot(source: Source, folder: string): Promise<Save
   }
 }
 
-async function download(source: Source, path: string): Promise<Manifest> {
+async function download(source: Source, path: string): Promise<SnapshotManifest> {
   const { cluster, roster, signal } = source;
-  const peer = await activePeer(source);
+  const peer = await requireActivePeer(source);
   const seal = await peer.sealStatus({ signal });
   if (seal.storageType !== '' && seal.storageType !== 'raft') {
     throw new QuorateError('server-unsupported', `${peer.name} stores its data in ${seal.storageType}, not in Raft`, {
       hint: "Back it up with that storage's own tools.",
     });
   }
-  const { checked } = await withLogin(source, peer, (session) =>
+  const { checked } = await withPeerSession(source, peer, (session) =>
     downloadSnapshot(session, path, (chunks) => inspectSnapshot(chunks, path), signal),
   );
-  return createManifest(checked, { cluster, seal, roster });
+  return createSnapshotManifest(checked, { cluster, seal, roster });
 }
 
-function chooseName(folder: string, { cluster, taken }: Manifest): string {
+function chooseName(folder: string, { cluster, taken }: SnapshotManifest): string {
   const stem = join(folder, `${cluster}-${taken.replaceAll(/[-:]|\.\d+/g, '')}`);
   for (let number = 1; ; number += 1) {
     const path = `${stem}${number === 1 ? '' : `-${number}`}${SNAPSHOT_SUFFIX}`;
@@ -81,23 +87,27 @@ function chooseName(folder: string, { cluster, taken }: Manifest): string {
 }
 
 /** A machine that runs the backup often keeps its copy of the roster through a rotation. A drill settles the doubt. */
-function isRosterInDoubt({ roster, 'key-id': keyId }: Manifest, previous: Manifest | undefined): boolean {
+function isRosterInDoubt(
+  { roster, 'key-id': keyId }: SnapshotManifest,
+  previous: SnapshotManifest | undefined,
+): boolean {
   if (roster === undefined || previous?.roster === undefined) return false;
   const isUnchanged =
-    previous.roster.generation === roster.generation && lastProved(previous.roster) === lastProved(roster);
+    previous.roster.generation === roster.generation &&
+    getLastShareVerificationTime(previous.roster) === getLastShareVerificationTime(roster);
   return isUnchanged && (previous['roster-in-doubt'] === true || previous['key-id'] !== keyId);
 }
 
 /** Lists the snapshots that `saveSnapshot` has put into `folder` for the same cluster as `like`, the newest first. */
-async function listSaved(folder: string, like: Manifest): Promise<readonly SavedSnapshot[]> {
+async function listSaved(folder: string, like: SnapshotManifest): Promise<readonly SavedSnapshot[]> {
   const saved: SavedSnapshot[] = [];
   for (const name of await readdir(folder)) {
     if (!name.startsWith(like.cluster) || !/^-\d{8}T\d{6}Z(?:-\d+)?\.snap$/.test(name.slice(like.cluster.length))) {
       continue;
     }
     const path = join(folder, name);
-    const manifest = await readManifest(path).catch((error: unknown) => {
-      assertFault(error);
+    const manifest = await readSnapshotManifest(path).catch((error: unknown) => {
+      rethrowUnexpected(error);
       return undefined;
     });
     // A cluster that was initialised again under its old name must not push the old cluster's snapshots out.
@@ -119,7 +129,7 @@ export async function pruneSnapshots(folder: string, latest: SavedSnapshot, keep
   const expired = others.slice(keep - 1).map(({ path }) => path);
   for (const path of expired.flatMap((one) => [one, `${one}${MANIFEST_SUFFIX}`])) {
     await rm(path, { force: true }).catch((error: unknown) => {
-      throw fileError(path, error);
+      throw toFileError(path, error);
     });
   }
   return expired;
@@ -128,7 +138,7 @@ export async function pruneSnapshots(folder: string, latest: SavedSnapshot, keep
 /** Removes what a killed save has left. */
 async function removeStalePartials(folder: string): Promise<void> {
   const names = await readdir(folder).catch((error: unknown) => {
-    throw fileError(folder, error);
+    throw toFileError(folder, error);
   });
   for (const path of names.filter((name) => PARTIAL.test(name)).map((name) => join(folder, name))) {
     const modified = (await stat(path).catch(() => undefined))?.mtimeMs ?? Infinity;

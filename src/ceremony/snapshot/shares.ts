@@ -1,35 +1,40 @@
 import { QuorateError } from '../../core/errors.ts';
-import { type Run, runWith } from '../kind.ts';
-import type { HeldShares } from '../quorum/held-shares.ts';
+import { type CeremonyContext, overrideCeremonyContext } from '../kind.ts';
+import type { InMemoryShares } from '../quorum/held-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { checksOf } from '../record/events.ts';
+import { findRecordedChecks } from '../record/events.ts';
 import type { Roster } from '../roster/schema.ts';
 
 const SNAPSHOT_OPENS = 'snapshot-opens';
 
 /** What to do when quorate has taken the wrong roster for a snapshot. A resumed ceremony keeps its choice. */
-export const OTHER_GENERATION =
+export const WRONG_GENERATION_HINT =
   'A snapshot needs the shares that were valid when it was taken. To use other shares, start again with --generation N, or with --roster FILE from the record of their rotation.';
 
 /** Returns the snapshot's shares as custodians are asked for them. */
-export function snapshotShares(run: Pick<Run, 'roster'>, roster: Roster | undefined): ShareSet {
+export function getSnapshotShareSet(run: Pick<CeremonyContext, 'roster'>, roster: Roster | undefined): ShareSet {
   if (roster === undefined) return { name: 'the shares' };
   return { name: roster.generation < (run.roster?.generation ?? 0) ? 'the old shares' : 'the shares', roster };
 }
 
 /** As `HeldShares.collect`. A share that the snapshot's roster lacks may well be a valid one of another generation. */
-export function collectSnapshotShares(run: Run, held: HeldShares, set: ShareSet, threshold: number): Promise<void> {
-  const refused: Run['people']['refused'] = (error) => {
+export function collectSnapshotShares(
+  run: CeremonyContext,
+  held: InMemoryShares,
+  set: ShareSet,
+  threshold: number,
+): Promise<void> {
+  const refused: CeremonyContext['people']['refused'] = (error) => {
     if (error.code !== 'share-unknown' && error.code !== 'share-generation') return run.people.refused(error);
     const message = `this is not a share of generation ${set.roster?.generation ?? 0}, which quorate expects for this snapshot. Not sent.`;
-    return run.people.refused(new QuorateError(error.code, message, { hint: OTHER_GENERATION }));
+    return run.people.refused(new QuorateError(error.code, message, { hint: WRONG_GENERATION_HINT }));
   };
-  return held.collect(runWith(run, { people: { refused } }), set, threshold);
+  return held.collect(overrideCeremonyContext(run, { people: { refused } }), set, threshold);
 }
 
 /** Records that a server has opened the snapshot with shares of this set. */
-export async function recordOpens(
-  run: Run,
+export async function recordSnapshotDecrypted(
+  run: CeremonyContext,
   { roster }: ShareSet,
   finding: string,
   more: Readonly<Record<string, string>> = {},
@@ -38,5 +43,5 @@ export async function recordOpens(
   await run.record({ event: 'check', code: SNAPSHOT_OPENS, ok: true, finding: finding.slice(0, 390), facts });
 }
 
-export const areSharesProved = ({ events }: Pick<Run, 'events'>): boolean =>
-  checksOf(events, SNAPSHOT_OPENS).length > 0;
+export const areSnapshotSharesVerified = ({ events }: Pick<CeremonyContext, 'events'>): boolean =>
+  findRecordedChecks(events, SNAPSHOT_OPENS).length > 0;

@@ -1,4 +1,4 @@
-import type { Flavour } from '../../vault/flavour.ts';
+import type { ServerProduct } from '../../vault/flavour.ts';
 import type { Peer } from '../../vault/peer.ts';
 
 /** The seal that a temporary server needs for the snapshot of an auto-unseal cluster. */
@@ -22,10 +22,10 @@ export interface TemporaryServer {
 
 export interface TemporaryServers {
   /** Returns the path of the server's program. @throws QuorateError `program-missing`. */
-  findProgram(flavour: Flavour): Promise<string>;
+  findProgram(flavour: ServerProduct): Promise<string>;
   /**
    * @param seal the seal that the server gets in recovery mode, and only there.
    * @throws QuorateError `program-missing`, `program-failed`; `usage` for a variable that is not set.
    */
-  start(flavour: Flavour, seal?: TemporarySeal): Promise<TemporaryServer>;
+  start(flavour: ServerProduct, seal?: TemporarySeal): Promise<TemporaryServer>;
 }

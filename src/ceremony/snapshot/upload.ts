@@ -1,10 +1,10 @@
 import { stat } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Run } from '../kind.ts';
-import { readChunks } from './inspect.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { readFileChunks } from './inspect.ts';
 
 /** Restores a snapshot that the server's current seal cannot verify. */
 export const FORCE_RESTORE_PATH = endpointPath('forceRestoreSnapshot');
@@ -17,15 +17,15 @@ const NEAR_READ_TIMEOUT_MS = 25_000;
  * @throws QuorateError `record-invalid` if the file no longer has the digest; as `Session.upload`.
  */
 export async function uploadSnapshot(
-  { signal }: Pick<Run, 'signal'>,
-  session: Session,
+  { signal }: Pick<CeremonyContext, 'signal'>,
+  session: PeerSession,
   apiPath: string,
   { path, digest }: { readonly path: string; readonly digest: string },
 ): Promise<void> {
   const { size } = await stat(path).catch((error: unknown) => {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   });
-  const sent = await session.inNamespace('').upload(apiPath, { size, chunks: () => readChunks(path) }, { signal });
+  const sent = await session.inNamespace('').upload(apiPath, { size, chunks: () => readFileChunks(path) }, { signal });
   if (`sha256:${sent.sha256}` === digest) return;
   throw new QuorateError('record-invalid', 'the snapshot file changed between verification and upload', {
     hint: `Do not use the data that ${session.peer.name} holds now. Find the right file, and restore it.`,
@@ -33,7 +33,7 @@ export async function uploadSnapshot(
 }
 
 /** Whether the listener's `http_read_timeout` ended an upload that failed after `elapsedMs`. */
-export function wasCutOff({ code, message }: QuorateError, elapsedMs: number): boolean {
+export function didUploadTimeOut({ code, message }: QuorateError, elapsedMs: number): boolean {
   // As OpenBao 2.7.2 and HashiCorp Vault 1.14.0 say it; where the connection breaks first, nobody reads that.
   if (/i\/o timeout|failed to read request body/.test(message)) return true;
   return code === 'server-unreachable' && elapsedMs > NEAR_READ_TIMEOUT_MS;

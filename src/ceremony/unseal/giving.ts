@@ -1,30 +1,34 @@
-import type { Given } from '../asking.ts';
-import type { Run } from '../kind.ts';
-import { giveShare } from '../quorum/give.ts';
-import type { Answer } from '../quorum/operation.ts';
-import { named, type Target } from './target.ts';
-import { assertFault } from '../../core/errors.ts';
-import { SealFailure } from '../../vault/seal-failure.ts';
+import type { SubmittedShare } from '../asking.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { submitShare } from '../quorum/give.ts';
+import type { ShareResponse } from '../quorum/operation.ts';
+import { prefixWithPeerName, type UnsealTarget } from './target.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import { AutoUnsealError } from '../../vault/seal-failure.ts';
 
 /**
  * Gives one share to one peer, and takes over what came of it: a peer that fails does not stop the others.
  * @returns whether the set turned out wrong.
  */
-export async function giveToPeer(run: Run, target: Target, given: Given): Promise<boolean> {
+export async function submitShareToPeer(
+  run: CeremonyContext,
+  target: UnsealTarget,
+  given: SubmittedShare,
+): Promise<boolean> {
   const { unseal, counted } = target;
   const { share, admission } = given;
   if (counted.has(share.x) || target.dead.has(admission.fingerprint ?? '')) return false;
   const { nonce } = unseal.seal;
-  let answer: Answer;
+  let answer: ShareResponse;
   try {
-    answer = await giveShare(run, unseal, unseal.standing, given);
+    answer = await submitShare(run, unseal, unseal.standing, given);
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     await run.record({ event: 'share.refused', reason: error.code, peer: unseal.peer });
     target.state = 'away';
     target.why = error.message;
-    if (error instanceof SealFailure) target.cause = 'seal-failure';
-    run.people.say(`  ${named(unseal.peer, error.message)}. Continuing with the other peers.`);
+    if (error instanceof AutoUnsealError) target.cause = 'seal-failure';
+    run.people.say(`  ${prefixWithPeerName(unseal.peer, error.message)}. Continuing with the other peers.`);
     return false;
   }
   target.why = undefined;
@@ -35,13 +39,13 @@ export async function giveToPeer(run: Run, target: Target, given: Given): Promis
     case 'opening':
       target.state = 'opening';
       target.answered = answer.isSure;
-      if (answer.why !== undefined) run.people.say(`  ${named(unseal.peer, answer.why)}`);
+      if (answer.why !== undefined) run.people.say(`  ${prefixWithPeerName(unseal.peer, answer.why)}`);
       break;
     case 'wrong set':
       counted.clear();
       return true;
     case 'unclear':
-      run.people.say(`${named(unseal.peer, answer.why)}. The share was not counted on that peer.`);
+      run.people.say(`${prefixWithPeerName(unseal.peer, answer.why)}. The share was not counted on that peer.`);
       break;
     case 'again':
       run.people.say(
@@ -56,7 +60,7 @@ export async function giveToPeer(run: Run, target: Target, given: Given): Promis
   return false;
 }
 
-async function recordReset(run: Run, { unseal, counted }: Target): Promise<void> {
+async function recordReset(run: CeremonyContext, { unseal, counted }: UnsealTarget): Promise<void> {
   counted.clear();
   const text = `the unseal attempt on ${unseal.peer} was reset by another client or by a restart`;
   run.people.say(`${text}; its shares must be submitted again.`);

@@ -1,16 +1,20 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/peer.ts';
-import { note } from '../acts.ts';
-import type { Run } from '../kind.ts';
-import { clockSkew, isOpen, surveyPeers } from '../survey.ts';
+import { recordAndShowNote } from '../acts.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { computeClockSkewMs, isPeerUnsealed, fetchPeerStatuses } from '../survey.ts';
 
 /**
  * Records every peer as it is now, and requires that all unsealed ones show one cluster id
  * (a sealed peer does not tell its id), which is `expected` where that is known.
  * @throws QuorateError `cluster-mismatch`.
  */
-export async function assertOneCluster(run: Run, peers: readonly Peer[], expected?: string): Promise<void> {
-  const surveys = await surveyPeers(peers, { signal: run.signal });
+export async function assertSameClusterId(
+  run: CeremonyContext,
+  peers: readonly Peer[],
+  expected?: string,
+): Promise<void> {
+  const surveys = await fetchPeerStatuses(peers, { signal: run.signal });
   for (const { peer, state, seal, health } of surveys) {
     await run.record({
       event: 'peer',
@@ -21,16 +25,19 @@ export async function assertOneCluster(run: Run, peers: readonly Peer[], expecte
       seal: seal?.type ?? 'unknown',
       state,
       certificate: peer.certificate && `sha256:${peer.certificate}`,
-      skew: clockSkew(health),
+      skew: computeClockSkewMs(health),
       clusterId: seal?.clusterId,
       shares: seal?.shares,
       threshold: seal?.threshold,
     });
   }
-  const anonymous = surveys.filter((one) => isOpen(one) && one.seal?.clusterId === undefined);
+  const anonymous = surveys.filter((one) => isPeerUnsealed(one) && one.seal?.clusterId === undefined);
   if (anonymous.length > 0) {
     const names = anonymous.map(({ peer }) => peer.name).join(', ');
-    await note(run, `Not checked whether the peers are one cluster: no cluster id is reported by ${names}.`);
+    await recordAndShowNote(
+      run,
+      `Not checked whether the peers are one cluster: no cluster id is reported by ${names}.`,
+    );
   }
   const ids = new Map<string, string[]>();
   for (const { peer, seal } of surveys) {

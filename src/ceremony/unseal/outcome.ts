@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Attempt } from '../attempts.ts';
+import type { PastCeremony } from '../attempts.ts';
 import { RECORD_FILE } from '../record/folder.ts';
 import { readRecord } from '../record/read.ts';
 
@@ -9,12 +9,12 @@ import { readRecord } from '../record/read.ts';
  * peers unsealed.
  * @param later the ceremonies that were opened after it.
  */
-export async function classifyUnseal(
-  { state, opened, folder }: Attempt,
-  later: readonly Attempt[],
-): Promise<Attempt['state'] | 'superseded' | 'partial'> {
+export async function classifyUnsealOutcome(
+  { state, opened, folder }: PastCeremony,
+  later: readonly PastCeremony[],
+): Promise<PastCeremony['state'] | 'superseded' | 'partial'> {
   if (state !== 'unfinished' || opened?.kind !== 'unseal') return state;
-  const supersedes = ({ state: its, opened: other }: Attempt): boolean =>
+  const supersedes = ({ state: its, opened: other }: PastCeremony): boolean =>
     its === 'finished' &&
     other?.kind === 'unseal' &&
     other.cluster === opened.cluster &&

@@ -1,34 +1,41 @@
-import { assertFault } from '../../core/errors.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/peer.ts';
-import { SealFailure } from '../../vault/seal-failure.ts';
-import type { Answer, QuorumOperation, QuorumStatus } from '../quorum/operation.ts';
-import { type Share, shareText } from '../share.ts';
+import { AutoUnsealError } from '../../vault/seal-failure.ts';
+import type { ShareResponse, QuorumOperation, QuorumStatus } from '../quorum/operation.ts';
+import { type Share, encodeShareAsHex } from '../share.ts';
 
 /** What counts of a peer's status. */
-export type Sealing = Pick<SealStatus, 'initialised' | 'sealed' | 'shares' | 'threshold' | 'progress' | 'nonce'>;
+export type UnsealProgress = Pick<SealStatus, 'initialised' | 'sealed' | 'shares' | 'threshold' | 'progress' | 'nonce'>;
 
 /** Of a peer that has not answered yet. */
-export const UNSEEN: Sealing = { initialised: false, sealed: true, shares: 0, threshold: 0, progress: 0, nonce: '' };
+export const UNKNOWN_UNSEAL_PROGRESS: UnsealProgress = {
+  initialised: false,
+  sealed: true,
+  shares: 0,
+  threshold: 0,
+  progress: 0,
+  nonce: '',
+};
 
-export interface UnsealingOptions {
+export interface UnsealRequestOptions {
   readonly migrate?: boolean | undefined;
   /** Cuts calls short: a peer knows a share again that it has. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** The unseal of one peer, which is an operation of its own on each. It begins with its first share. */
-export class PeerUnseal implements QuorumOperation {
+export class PeerUnsealOperation implements QuorumOperation {
   readonly peer: string;
   readonly request: string;
   readonly knowsShares = true;
   readonly vanishes = false;
   /** What the peer last said. */
-  seal: Sealing;
+  seal: UnsealProgress;
   readonly #peer: Peer;
-  readonly #options: UnsealingOptions;
+  readonly #options: UnsealRequestOptions;
   #hadLast = false;
 
-  constructor(peer: Peer, seal: Sealing, options: UnsealingOptions = {}) {
+  constructor(peer: Peer, seal: UnsealProgress, options: UnsealRequestOptions = {}) {
     this.peer = peer.name;
     this.request = `POST ${peer.unsealPath}`;
     this.seal = seal;
@@ -49,22 +56,22 @@ export class PeerUnseal implements QuorumOperation {
     return { state, nonce, progress, required: threshold };
   }
 
-  async give(share: Share): Promise<Answer> {
+  async give(share: Share): Promise<ShareResponse> {
     const before = this.seal;
     const last = before.progress + 1 >= before.threshold;
     // With one share needed, its progress is 0 before as well.
     this.#hadLast = last && before.progress > 0;
     const { migrate, signal } = this.#options;
-    const text = shareText(share);
+    const text = encodeShareAsHex(share);
     try {
       this.seal = await this.#peer.unseal(text, {
         signal,
         ...(migrate === true ? { migrate } : {}),
       });
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       // The progress is back at 0 then, which would be taken for wrong shares.
-      if (error instanceof SealFailure) throw error;
+      if (error instanceof AutoUnsealError) throw error;
       if (error.code !== 'shares-wrong') {
         // It may say why it cannot open though the shares are right.
         const hint = error.code === 'server-error' && error.hint !== undefined ? `. ${error.hint}` : '';

@@ -1,9 +1,15 @@
-import { assertFault, QuorateError } from '../../core/errors.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/peer.ts';
-import type { Run } from '../kind.ts';
-import { leadingServer } from '../leadership.ts';
-import { describeState, isOpen, isRemoved, type PeerSurvey, surveyCluster } from '../survey.ts';
-import type { Left, SealedPeer } from './target.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { requireRaftLeader } from '../leadership.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  isRemovedFromRaft,
+  type PeerStatus,
+  fetchClusterStatus,
+} from '../survey.ts';
+import type { UnsealFailure, SealedPeer } from './target.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 /**
@@ -11,9 +17,9 @@ import { pollUntil } from '../../core/retry.ts';
  * the active one, and once that is unsealed the others follow by themselves, up to 10 s later (OpenBao 2.7.2).
  */
 
-const POLL = 500;
+const POLL_INTERVAL_MS = 500;
 
-interface Takers {
+interface UnsealTargetSelection {
   readonly sealed: readonly SealedPeer[];
   /** Without an answer, with nothing to unseal, or removed from the cluster; they are asked again. */
   readonly away: readonly { readonly peer: Peer; readonly why: string }[];
@@ -23,32 +29,32 @@ interface Takers {
  * Those that take shares now, by what the peers have just said.
  * @param joining of a cluster also those that are not initialised: they join once another is unsealed.
  */
-export async function takersOf(
-  run: Pick<Run, 'cluster' | 'signal'>,
-  surveys: readonly PeerSurvey[],
+export async function selectUnsealTargets(
+  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
+  surveys: readonly PeerStatus[],
   { joining = false }: { readonly joining?: boolean } = {},
-): Promise<Takers> {
+): Promise<UnsealTargetSelection> {
   const { namespace } = run.cluster;
   if (namespace === undefined) {
-    const takes = ({ state }: PeerSurvey): boolean => state === 'sealed' || (joining && state === 'uninitialised');
+    const takes = ({ state }: PeerStatus): boolean => state === 'sealed' || (joining && state === 'uninitialised');
     return {
       sealed: surveys.flatMap((one) =>
-        takes(one) && !isRemoved(one) && one.seal !== undefined ? [{ peer: one.peer, seal: one.seal }] : [],
+        takes(one) && !isRemovedFromRaft(one) && one.seal !== undefined ? [{ peer: one.peer, seal: one.seal }] : [],
       ),
       away: surveys.flatMap((survey) =>
-        survey.state === 'unreachable' || survey.state === 'uninitialised' || isRemoved(survey)
-          ? [{ peer: survey.peer, why: describeState(survey) }]
+        survey.state === 'unreachable' || survey.state === 'uninitialised' || isRemovedFromRaft(survey)
+          ? [{ peer: survey.peer, why: describePeerState(survey) }]
           : [],
       ),
     };
   }
-  const peer = wholeNamespace(run, namespace);
+  const peer = createNamespacePeer(run, namespace);
   try {
     const seal = await peer.sealStatus({ signal: run.signal });
     if (!seal.initialised) return { sealed: [], away: [{ peer, why: 'the namespace does not exist' }] };
     return { sealed: seal.sealed ? [{ peer, seal }] : [], away: [] };
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     return { sealed: [], away: [{ peer, why: error.message }] };
   }
 }
@@ -58,30 +64,34 @@ export async function takersOf(
  * would seal it again. Peers of a cluster follow nobody.
  * @returns those that have not, and why.
  */
-export async function waitForFollowers(run: Run, timeout: number): Promise<readonly Left[]> {
+export async function waitForNamespaceStandbys(
+  run: CeremonyContext,
+  timeout: number,
+): Promise<readonly UnsealFailure[]> {
   if (run.cluster.namespace === undefined) return [];
-  const look = async (): Promise<readonly PeerSurvey[]> => (await surveyCluster(run)).filter((one) => !isOpen(one));
+  const look = async (): Promise<readonly PeerStatus[]> =>
+    (await fetchClusterStatus(run)).filter((one) => !isPeerUnsealed(one));
   let behind = await look();
   // One that does not answer at all is not waited for.
-  const isOver = (left: readonly PeerSurvey[]): boolean => left.every(({ state }) => state === 'unreachable');
+  const isOver = (left: readonly PeerStatus[]): boolean => left.every(({ state }) => state === 'unreachable');
   if (!isOver(behind)) {
     const names = behind.map(({ peer }) => peer.name).join(', ');
     behind = await run.people.progress(`${names}: waiting for the namespace to unseal, which takes a few seconds`, () =>
-      pollUntil(look, isOver, { timeoutMs: timeout, intervalMs: POLL, signal: run.signal }),
+      pollUntil(look, isOver, { timeoutMs: timeout, intervalMs: POLL_INTERVAL_MS, signal: run.signal }),
     );
   }
-  return behind.map((survey) => ({ peer: survey.peer.name, why: describeState(survey) }));
+  return behind.map((survey) => ({ peer: survey.peer.name, why: describePeerState(survey) }));
 }
 
 /** The namespace as if it were one peer: whichever leads answers for it, and takes the shares. */
-export function wholeNamespace(run: Pick<Run, 'cluster' | 'signal'>, namespace: string): Peer {
+export function createNamespacePeer(run: Pick<CeremonyContext, 'cluster' | 'signal'>, namespace: string): Peer {
   const [first] = run.cluster.peers;
   if (first === undefined) throw new QuorateError('bug', 'the cluster has no peers');
   return {
     ...first,
     name: namespace,
-    sealStatus: async (options) => (await leadingServer(run)).sealStatus(options),
-    unseal: async (share, options) => (await leadingServer(run)).unseal(share, options),
-    resetUnseal: async (options) => (await leadingServer(run)).resetUnseal(options),
+    sealStatus: async (options) => (await requireRaftLeader(run)).sealStatus(options),
+    unseal: async (share, options) => (await requireRaftLeader(run)).unseal(share, options),
+    resetUnseal: async (options) => (await requireRaftLeader(run)).resetUnseal(options),
   };
 }

@@ -1,21 +1,21 @@
 import { isQuorateError } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/peer.ts';
-import { recordDeadline } from '../deadline.ts';
-import type { Run } from '../kind.ts';
-import { outOf } from '../quorum/collecting.ts';
-import type { Admission, Refuted } from '../roster/admit.ts';
-import { PeerUnseal, type Sealing, type UnsealingOptions } from './peer-unseal.ts';
-import type { AskOptions, Given } from '../asking.ts';
+import { recordInputTimeout } from '../deadline.ts';
+import type { CeremonyContext } from '../kind.ts';
+import { formatShareProgress } from '../quorum/collecting.ts';
+import type { ShareIdentity, RejectedShareFingerprints } from '../roster/admit.ts';
+import { PeerUnsealOperation, type UnsealProgress, type UnsealRequestOptions } from './peer-unseal.ts';
+import type { SharePromptOptions, SubmittedShare } from '../asking.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 
 /** What is known of one peer while shares are collected. */
-export interface Target {
+export interface UnsealTarget {
   readonly peer: Peer;
-  readonly unseal: PeerUnseal;
+  readonly unseal: PeerUnsealOperation;
   /** What this peer has counted in the attempt under way, by x-coordinate. */
-  readonly counted: Map<string, Admission>;
+  readonly counted: Map<string, ShareIdentity>;
   /** Fingerprints of shares that it has refused though they match the roster. */
-  dead: Refuted;
+  dead: RejectedShareFingerprints;
   /**
    * `joining`: a Raft peer that is not initialised until the first one is unsealed. `opening`: it had its last share,
    * and is not unsealed yet. `away`: it gives no answer, or wants other shares; it is asked again before each share.
@@ -25,13 +25,13 @@ export interface Target {
   /** With `away`: it wants another n or threshold. */
   otherShares?: boolean | undefined;
   /** With `away`: it gets no further share. */
-  cause?: Left['cause'];
+  cause?: UnsealFailure['cause'];
   /** With `opening`: whether the peer's answer to the last share was read, or only looks like it. */
   answered?: boolean;
 }
 
 /** A peer that is still sealed at the end, or gave no answer, and why. */
-export interface Left {
+export interface UnsealFailure {
   readonly peer: string;
   readonly why: string;
   /** It wants another n or threshold than the others, and was given nothing. */
@@ -43,46 +43,51 @@ export interface Left {
   readonly cause?: 'seal-failure' | 'removed' | 'join-stalled' | undefined;
 }
 
-export function newTarget(peer: Peer, seal: Sealing, options: UnsealingOptions): Target {
+export function createUnsealTarget(peer: Peer, seal: UnsealProgress, options: UnsealRequestOptions): UnsealTarget {
   const state = !seal.sealed ? 'unsealed' : seal.initialised ? 'sealed' : 'joining';
-  return { peer, unseal: new PeerUnseal(peer, seal, options), counted: new Map(), dead: new Set(), state };
+  return { peer, unseal: new PeerUnsealOperation(peer, seal, options), counted: new Map(), dead: new Set(), state };
 }
 
 /** A word on where a peer stands. */
-export function describe({ state, why = 'unreachable', unseal }: Target): string {
+export function describeUnsealTarget({ state, why = 'unreachable', unseal }: UnsealTarget): string {
   if (state === 'away') return why;
-  return state === 'sealed' ? outOf(unseal.seal.progress, unseal.seal.threshold) : state;
+  return state === 'sealed' ? formatShareProgress(unseal.seal.progress, unseal.seal.threshold) : state;
 }
 
 /** What all of these peers have counted: whoever gave one of them gives nothing new. */
-export function countedByAll(targets: readonly Target[]): ReadonlyMap<string, Admission> {
+export function findSharesAcceptedByAll(targets: readonly UnsealTarget[]): ReadonlyMap<string, ShareIdentity> {
   const [first, ...rest] = targets;
   return new Map([...(first?.counted ?? [])].filter(([x]) => rest.every(({ counted }) => counted.has(x))));
 }
 
 /** The shares that all of these peers have refused: nobody needs them again. */
-export function refutedByAll(targets: readonly Target[]): Refuted {
+export function findSharesRejectedByAll(targets: readonly UnsealTarget[]): RejectedShareFingerprints {
   const [first, ...rest] = targets;
   return new Set([...(first?.dead ?? [])].filter((one) => rest.every(({ dead }) => dead.has(one))));
 }
 
 /** People have gone: what they gave must not wait in the peers' memory for somebody else to complete it. */
-export async function forgetShares(run: Run, targets: readonly { readonly peer: Peer }[]): Promise<void> {
-  await recordDeadline(run, 'the unseal attempts are reset');
+export async function resetUnsealProgress(
+  run: CeremonyContext,
+  targets: readonly { readonly peer: Peer }[],
+): Promise<void> {
+  await recordInputTimeout(run, 'the unseal attempts are reset');
   for (const { peer } of targets) {
     await peer.resetUnseal().catch((error: unknown) => {
       if (!isQuorateError(error)) throw error;
-      run.people.say(`  ${named(peer.name, error.message)}: an unseal attempt may still be pending there.`);
+      run.people.say(
+        `  ${prefixWithPeerName(peer.name, error.message)}: an unseal attempt may still be pending there.`,
+      );
     });
   }
 }
 
-export function names(targets: readonly Pick<Target, 'peer'>[]): string {
+export function joinPeerNames(targets: readonly Pick<UnsealTarget, 'peer'>[]): string {
   return targets.map(({ peer }) => peer.name).join(', ');
 }
 
 /** Words about a peer with its name in front, unless they begin with it already, as the adapter's messages do. */
-export function named(peer: string, words: string): string {
+export function prefixWithPeerName(peer: string, words: string): string {
   return words.startsWith(peer) ? words : `${peer}: ${words}`;
 }
 
@@ -93,12 +98,12 @@ export interface SealedPeer {
 }
 
 /** Why a peer gets no shares although it is sealed; undefined when it may have them. */
-export type Wants = (seal: SealStatus) => string | undefined;
+export type ShareCountCheck = (seal: SealStatus) => string | undefined;
 
 export interface UnsealOptions {
   /** The shares that open them. */
   readonly set: ShareSet;
-  readonly unlistedShare?: AskOptions['unlistedShare'];
+  readonly unlistedShare?: SharePromptOptions['unlistedShare'];
   readonly migrate?: boolean;
   /**
    * Keeps the shares in memory until the end, for peers that join only once the first is unsealed.
@@ -106,8 +111,8 @@ export interface UnsealOptions {
    */
   readonly hold?: boolean;
   /** Shares for one peer after the other: those in the list are given first, new ones are added. The caller wipes them. */
-  readonly kept?: Given[];
+  readonly kept?: SubmittedShare[];
   /** Peers that do not answer, or that want other shares; each is asked again before every share. */
-  readonly absent?: readonly (Omit<Left, 'peer'> & { readonly peer: Peer })[];
-  readonly wants?: Wants;
+  readonly absent?: readonly (Omit<UnsealFailure, 'peer'> & { readonly peer: Peer })[];
+  readonly wants?: ShareCountCheck;
 }

@@ -1,11 +1,11 @@
 import { QuorateError } from '../../core/errors.ts';
-import { serverCli } from '../../vault/server-cli.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
 
 /**
  * What people type who know `bao` and `vault`, and what does that here: the words after `quorate`, or a sentence where
  * quorate has nothing of the kind.
  */
-const FOREIGN: Readonly<Record<string, readonly [instead: string, meaning: string]>> = {
+const VAULT_COMMAND_EQUIVALENTS: Readonly<Record<string, readonly [instead: string, meaning: string]>> = {
   'operator init': ['quorate init', 'initialises a new cluster'],
   'operator unseal': ['quorate unseal', 'unseals every sealed peer'],
   'operator seal': ['quorate seal', 'seals every peer, after checking that enough unseal key shares are available'],
@@ -27,27 +27,36 @@ const FOREIGN: Readonly<Record<string, readonly [instead: string, meaning: strin
 };
 
 /** They may also stand without `operator`. */
-const OPERATOR = ['rekey', 'rotate-keys', 'generate-root', 'rotate', 'key-status', 'members', 'step-down', 'raft'];
+const OPERATOR_SUBCOMMANDS = [
+  'rekey',
+  'rotate-keys',
+  'generate-root',
+  'rotate',
+  'key-status',
+  'members',
+  'step-down',
+  'raft',
+];
 
 /** Commands of `bao` and `vault` for which quorate has nothing. */
-const NOT_HERE = [
+const VAULT_ONLY_COMMANDS = [
   ...['agent', 'audit', 'auth', 'delete', 'events', 'kv', 'list', 'monitor', 'namespace', 'patch', 'path-help', 'pki'],
   ...['plugin', 'policy', 'print', 'proxy', 'secrets', 'token', 'transit', 'unwrap', 'version-history', 'write'],
 ];
 
 /** The refusal of a command of `bao` and `vault` that quorate does not know by that name, and what does the same. */
-export function foreignCommand(argv: readonly string[]): QuorateError | undefined {
+export function suggestForVaultCommand(argv: readonly string[]): QuorateError | undefined {
   const [first = '', second = ''] = argv.filter((word) => !word.startsWith('-'));
-  const name = OPERATOR.includes(first) ? `operator ${first}` : first;
-  const known = [`${name} ${second}`, name].find((one) => Object.hasOwn(FOREIGN, one));
+  const name = OPERATOR_SUBCOMMANDS.includes(first) ? `operator ${first}` : first;
+  const known = [`${name} ${second}`, name].find((one) => Object.hasOwn(VAULT_COMMAND_EQUIVALENTS, one));
   const typed = known?.endsWith(` ${second}`) === true ? `${first} ${second}` : first;
   if (known !== undefined) {
-    const [instead, meaning] = FOREIGN[known] ?? ['', ''];
+    const [instead, meaning] = VAULT_COMMAND_EQUIVALENTS[known] ?? ['', ''];
     return new QuorateError('usage', `quorate has no command '${typed}'`, {
-      hint: `Use: ${instead.replace(/^bao/, serverCli())}, which ${meaning}.`,
+      hint: `Use: ${instead.replace(/^bao/, getVaultCliName())}, which ${meaning}.`,
     });
   }
-  if (!NOT_HERE.includes(first)) return undefined;
+  if (!VAULT_ONLY_COMMANDS.includes(first)) return undefined;
   return new QuorateError('usage', `quorate has no command '${first}'`, {
     hint: `Use the server's CLI: bao ${first}, or vault ${first}.`,
   });

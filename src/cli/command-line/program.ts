@@ -1,23 +1,29 @@
 import { Command as Program, Option } from 'commander';
-import { type Command, COMMON_OPTIONS, type Entry, type Given, type OptionSpec } from '../command.ts';
-import type { Streams } from '../context.ts';
+import {
+  type Command,
+  COMMON_OPTIONS,
+  type CommandTableEntry,
+  type ParsedArguments,
+  type OptionSpec,
+} from '../command.ts';
+import type { ProcessIo } from '../context.ts';
 
 /** What becomes of a command line while commander reads it. */
-interface Reader {
+interface ParserHooks {
   /** Where help is printed that commander prints in place of an error. */
   readonly help: NodeJS.WriteStream;
   /** Called for each name that leads to a verb, before the words after it are read. */
-  readonly found: (name: string, entry: Entry, verb: Program) => void;
+  readonly found: (name: string, entry: CommandTableEntry, verb: Program) => void;
   /** @param repeated the options that take one value, and were given different ones. */
-  readonly run: (command: Command, given: Given, repeated: readonly string[]) => Promise<void>;
+  readonly run: (command: Command, given: ParsedArguments, repeated: readonly string[]) => Promise<void>;
 }
 
 /** commander's program for the table of commands. A verb is loaded when its name was read. */
-export function programOf(
-  table: Readonly<Record<string, Entry>>,
+export function buildCommanderProgram(
+  table: Readonly<Record<string, CommandTableEntry>>,
   version: string,
-  streams: Pick<Streams, 'stdout'>,
-  reader: Reader,
+  streams: Pick<ProcessIo, 'stdout'>,
+  reader: ParserHooks,
 ): Program {
   const program = new Program('quorate');
   program
@@ -43,7 +49,7 @@ export function programOf(
   return program;
 }
 
-function addNames(parent: Program, table: Readonly<Record<string, Entry>>, reader: Reader): void {
+function addNames(parent: Program, table: Readonly<Record<string, CommandTableEntry>>, reader: ParserHooks): void {
   for (const [name, { summary, group }] of Object.entries(table)) {
     const verb = parent.command(name).description(summary).commandsGroup('Commands:');
     if (group !== undefined) verb.helpGroup(`${group}:`);
@@ -58,34 +64,34 @@ function addNames(parent: Program, table: Readonly<Record<string, Entry>>, reade
   });
 }
 
-function describe(verb: Program, command: Command, reader: Reader): void {
+function describe(verb: Program, command: Command, reader: ParserHooks): void {
   for (const { name, optional, variadic, description } of command.arguments ?? []) {
     const inner = variadic === true ? `${name}...` : name;
     verb.argument(optional === true ? `[${inner}]` : `<${inner}>`, description);
   }
   const repeated = new Set<string>();
   for (const [name, spec] of Object.entries(command.options)) {
-    verb.addOption(optionOf(name, spec));
+    verb.addOption(buildOption(name, spec));
     let earlier: unknown;
     verb.on(`option:${name}`, (value: unknown) => {
       if (spec.repeat !== true && earlier !== undefined && earlier !== value) repeated.add(name);
       earlier = value;
     });
-    if (spec.formerly !== undefined) verb.addOption(optionOf(spec.formerly, { ...spec, short: '' }).hideHelp());
+    if (spec.formerly !== undefined) verb.addOption(buildOption(spec.formerly, { ...spec, short: '' }).hideHelp());
   }
   const examples = command.examples.map((one) => `  $ ${one.command}\n      ${one.text}`);
   if (examples.length > 0) verb.addHelpText('after', `\nExamples:\n${examples.join('\n')}`);
-  verb.action(() => reader.run(command, { args: verb.args, values: valuesOf(verb, command) }, [...repeated]));
+  verb.action(() => reader.run(command, { args: verb.args, values: readOptionValues(verb, command) }, [...repeated]));
 }
 
 /** All but those that a command has itself, in its own way. */
 function addCommonOptions(verb: Program): void {
   for (const [name, spec] of Object.entries(COMMON_OPTIONS)) {
-    if (!verb.options.some(({ long }) => long === `--${name}`)) verb.addOption(optionOf(name, spec).hideHelp());
+    if (!verb.options.some(({ long }) => long === `--${name}`)) verb.addOption(buildOption(name, spec).hideHelp());
   }
 }
 
-function optionOf(name: string, spec: OptionSpec): Option {
+function buildOption(name: string, spec: OptionSpec): Option {
   const short = (spec.short ?? '') === '' ? '' : `-${spec.short}, `;
   const option = new Option(`${short}--${name}${spec.value === undefined ? '' : ` <${spec.value}>`}`, spec.description);
   if (spec.choices !== undefined) option.choices([...spec.choices]);
@@ -94,7 +100,7 @@ function optionOf(name: string, spec: OptionSpec): Option {
 }
 
 /** By long name, as commands declare them; commander would turn them into camel case. */
-function valuesOf(verb: Program, command: Command): Record<string, unknown> {
+function readOptionValues(verb: Program, command: Command): Record<string, unknown> {
   const values: Record<string, unknown> = {};
   for (const option of verb.options) {
     const key = option.attributeName();

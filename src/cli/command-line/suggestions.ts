@@ -1,8 +1,11 @@
-import type { Entry } from '../command.ts';
+import type { CommandTableEntry } from '../command.ts';
 
 /** Suggests the full names of subcommands that were typed without their group: `join` for `ceremony join`. */
-export function suggestNestedCommands(table: Readonly<Record<string, Entry>>, name: string): string | undefined {
-  const find = (entries: Readonly<Record<string, Entry>>, path: string): string[] =>
+export function suggestNestedCommands(
+  table: Readonly<Record<string, CommandTableEntry>>,
+  name: string,
+): string | undefined {
+  const find = (entries: Readonly<Record<string, CommandTableEntry>>, path: string): string[] =>
     Object.entries(entries).flatMap(([key, { commands = {} }]) => [
       ...(key === name ? [`${path} ${key}`] : []),
       ...find(commands, `${path} ${key}`),

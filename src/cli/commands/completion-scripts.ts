@@ -72,4 +72,4 @@ complete -c quorate -e
 complete -c quorate -f -a '(__quorate_ask | string match --invert ":*")'
 complete -c quorate -n 'test (__quorate_ask)[1] = :0' -F`;
 
-export const SCRIPTS: Readonly<Record<string, string>> = { bash, zsh, fish };
+export const COMPLETION_SCRIPTS: Readonly<Record<string, string>> = { bash, zsh, fish };

@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
-import { type Command, COMMON_OPTIONS, defineCommand, type OptionSpec, type Entry } from '../command.ts';
+import { type Command, COMMON_OPTIONS, defineCommand, type OptionSpec, type CommandTableEntry } from '../command.ts';
 
-type Table = Readonly<Record<string, Entry>>;
+type Table = Readonly<Record<string, CommandTableEntry>>;
 
 /** What the shell offers for one word. Where there is nothing to offer and `files` is set, it offers file names. */
 interface Candidates {
@@ -15,13 +15,13 @@ const REQUEST = 'complete';
 const OFFER_FILES = 0;
 const OFFER_NO_FILES = 4;
 
-const EVERYWHERE: Readonly<Record<string, OptionSpec>> = {
+const GLOBAL_OPTIONS: Readonly<Record<string, OptionSpec>> = {
   ...COMMON_OPTIONS,
   help: { description: 'show help and examples' },
 };
 
 /** The `completion` command, which prints the script for a shell, and answers when that script asks. */
-export function completionOf(table: Table): Command {
+export function createCompletionCommand(table: Table): Command {
   return defineCommand({
     arguments: [
       { name: 'SHELL', description: SHELLS.join(', ') },
@@ -37,7 +37,7 @@ export function completionOf(table: Table): Command {
     ],
     async run(context, _values, [shell = '', ...words]) {
       if (shell === REQUEST) {
-        const { values, files } = await complete(table, words);
+        const { values, files } = await findCompletions(table, words);
         const lines = values.map(({ value, description }) => `${value}\t${description}`);
         context.output.result(values, () => [...lines, `:${files ? OFFER_FILES : OFFER_NO_FILES}`]);
         return undefined;
@@ -47,8 +47,8 @@ export function completionOf(table: Table): Command {
           hint: `Use one of ${SHELLS.join(', ')}.`,
         });
       }
-      const { SCRIPTS } = await import('./completion-scripts.ts');
-      const text = SCRIPTS[shell];
+      const { COMPLETION_SCRIPTS } = await import('./completion-scripts.ts');
+      const text = COMPLETION_SCRIPTS[shell];
       if (text !== undefined) {
         // Also where BAO_FORMAT is json.
         process.stdout.write(`${text}\n`);
@@ -63,27 +63,27 @@ export function completionOf(table: Table): Command {
 }
 
 /** The candidates for the last of `words` (what follows `quorate`, the last one perhaps empty). */
-export async function complete(table: Table, words: readonly string[]): Promise<Candidates> {
+export async function findCompletions(table: Table, words: readonly string[]): Promise<Candidates> {
   const before = words.slice(0, -1);
   const last = words.at(-1) ?? '';
   let names: Table | undefined = table;
-  let entry: Entry | undefined;
+  let entry: CommandTableEntry | undefined;
   for (const word of withoutGlobals(before)) {
     if (names === undefined || !Object.hasOwn(names, word)) break;
     entry = names[word];
     names = entry?.commands;
   }
   const command = entry?.load === undefined ? undefined : (await entry.load()).command;
-  const options = { ...command?.options, ...EVERYWHERE };
+  const options = { ...command?.options, ...GLOBAL_OPTIONS };
 
   const assigned = /^--([a-z-]+)=(.*)$/.exec(last);
   if (assigned !== null) {
     const [, name = '', start = ''] = assigned;
-    const { values, files } = valuesOf(options[name], start);
+    const { values, files } = completeOptionValue(options[name], start);
     return { values: values.map((one) => ({ ...one, value: `--${name}=${one.value}` })), files };
   }
   const asking = optionNamed(options, before.at(-1));
-  if (asking?.value !== undefined) return valuesOf(asking, last);
+  if (asking?.value !== undefined) return completeOptionValue(asking, last);
   if (last.startsWith('-')) {
     const all = Object.entries(options).map(([name, { description }]) => ({ value: `--${name}`, description }));
     return { values: all.filter(({ value }) => value.startsWith(last)), files: false };
@@ -98,7 +98,7 @@ export async function complete(table: Table, words: readonly string[]): Promise<
 function withoutGlobals(words: readonly string[]): string[] {
   return words.filter((word, index) => {
     if (word.startsWith('-')) return false;
-    return optionNamed(EVERYWHERE, words[index - 1])?.value === undefined;
+    return optionNamed(GLOBAL_OPTIONS, words[index - 1])?.value === undefined;
   });
 }
 
@@ -107,7 +107,7 @@ function optionNamed(options: Readonly<Record<string, OptionSpec>>, word = ''): 
   return Object.values(options).find(({ short }) => short !== undefined && word === `-${short}`);
 }
 
-function valuesOf(option: OptionSpec | undefined, start: string): Candidates {
+function completeOptionValue(option: OptionSpec | undefined, start: string): Candidates {
   const values = (option?.choices ?? [])
     .filter((choice) => choice.startsWith(start))
     .map((value) => ({ value, description: '' }));

@@ -1,8 +1,8 @@
 import type { AuthSettings } from '../../config/logins.ts';
 import type { PeerConfig } from '../../config/config.ts';
 import type { KubernetesConfig } from '../../config/kubernetes.ts';
-import { defined } from '../../core/defined.ts';
-import { programEnvironment } from '../../core/programs/program-environment.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { buildProgramEnvironment } from '../../core/programs/program-environment.ts';
 import type { Environment } from '../../vault/environment.ts';
 import { Kubectl } from '../../vault/kubernetes/kubectl.ts';
 import { discoverPods, type PodPeer } from '../../vault/kubernetes/pods.ts';
@@ -10,7 +10,7 @@ import { discoverPods, type PodPeer } from '../../vault/kubernetes/pods.ts';
 /** Credential plugins need arbitrary variables, so kubectl gets all but those with which quorate logs in. */
 export function buildKubectlEnvironment(env: Environment, auths: readonly AuthSettings[] = []): Record<string, string> {
   const variables = auths.flatMap((auth) => (auth.method === 'jwt' ? (auth.variable ?? []) : []));
-  return programEnvironment(env, new Set(variables));
+  return buildProgramEnvironment(env, new Set(variables));
 }
 
 /** Asks Kubernetes for the peers of a cluster. @throws QuorateError as `discoverPods`. */
@@ -21,5 +21,5 @@ export async function listPodPeers(
   signal: AbortSignal | undefined,
 ): Promise<(PeerConfig & PodPeer)[]> {
   const pods = await discoverPods(new Kubectl(config, buildKubectlEnvironment(env, auths)), config, signal);
-  return pods.map((pod) => ({ ...pod, ...defined({ 'server-name': config['server-name'] }) }));
+  return pods.map((pod) => ({ ...pod, ...omitUndefined({ 'server-name': config['server-name'] }) }));
 }

@@ -1,30 +1,30 @@
 import { resolve } from 'node:path';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { CONFIG_FILE, type ClusterConfig } from '../../config/config.ts';
 import type { KubernetesConfig } from '../../config/kubernetes.ts';
 import {
   connectCluster,
-  DEFAULT_POLICY,
-  singleServer,
-  type ClusterChoice,
+  DEFAULT_CEREMONY_POLICY,
+  resolveServerSettings,
+  type ClusterSelection,
   type ConnectedCluster,
 } from '../connect-cluster.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readTlsVariables, readVariable } from '../../vault/environment.ts';
+import { readTlsVariables, readVaultVariable } from '../../vault/environment.ts';
 import type { PeerSettings } from '../../vault/settings.ts';
-import { parsePin } from '../../vault/tls.ts';
+import { parseCertificatePin } from '../../vault/tls.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
 /** A `quorate.yaml` that is still to be written, and clusters that it does not describe yet. */
-export interface Unwritten {
+export interface ConfigDraft {
   /** Where the file is, or is to be. */
   readonly file: string;
   /**
    * The servers at `choice.address`, else at the environment's, as the file would describe them, with absolute paths;
    * undefined for none. @throws QuorateError `usage`, `environment-hostile`.
    */
-  servers(choice: ClusterChoice): ClusterConfig | undefined;
+  servers(choice: ClusterSelection): ClusterConfig | undefined;
   /** The same for a cluster in Kubernetes. @throws QuorateError `usage`, `environment-hostile`. */
   pods(kubernetes: KubernetesConfig, ca: string | undefined): ClusterConfig;
   /** Connects to a described cluster. Nothing is sent to its servers yet. @throws QuorateError as `connectCluster`. */
@@ -32,13 +32,13 @@ export interface Unwritten {
 }
 
 /** @param keep told of every cluster, so that its connections end with the command. */
-export function unwritten(
+export function createConfigDraft(
   env: Env,
   cwd: string,
   named: string | undefined,
   keep: (cluster: ConnectedCluster) => ConnectedCluster,
   signal?: AbortSignal,
-): Unwritten {
+): ConfigDraft {
   const file = resolve(cwd, named ?? CONFIG_FILE);
   return {
     file,
@@ -47,19 +47,19 @@ export function unwritten(
       const tls =
         kubernetes['accept-plaintext'] === true
           ? {}
-          : describeTls({ ...readTlsVariables(env), ...defined({ ca }) }, cwd);
+          : describeTls({ ...readTlsVariables(env), ...omitUndefined({ ca }) }, cwd);
       return { kubernetes, ...tls, peers: [], auth: { method: 'token' }, namespaces: [] };
     },
     async cluster(name, described, login) {
-      const config = { clusters: { [name]: described }, policy: DEFAULT_POLICY, file };
-      return keep(await connectCluster({ cluster: name, ...defined({ login }) }, config, env, cwd, signal));
+      const config = { clusters: { [name]: described }, policy: DEFAULT_CEREMONY_POLICY, file };
+      return keep(await connectCluster({ cluster: name, ...omitUndefined({ login }) }, config, env, cwd, signal));
     },
   };
 }
 
-function describeServers(choice: ClusterChoice, env: Env, cwd: string): ClusterConfig | undefined {
-  const addresses = [choice.address ?? readVariable(env, 'ADDR') ?? []].flat();
-  const settings = addresses.map((address) => singleServer(address, choice, env, cwd));
+function describeServers(choice: ClusterSelection, env: Env, cwd: string): ClusterConfig | undefined {
+  const addresses = [choice.address ?? readVaultVariable(env, 'ADDR') ?? []].flat();
+  const settings = addresses.map((address) => resolveServerSettings(address, choice, env, cwd));
   const [first] = settings;
   if (first === undefined) return undefined;
   return {
@@ -67,8 +67,8 @@ function describeServers(choice: ClusterChoice, env: Env, cwd: string): ClusterC
     peers: settings.map(({ address, pin, serverName }, index) => ({
       name: `address-${index + 1}`,
       address: withScheme(address),
-      ...(pin === undefined ? {} : { pin: `sha256:${parsePin(pin)}` }),
-      ...defined({ 'server-name': serverName }),
+      ...(pin === undefined ? {} : { pin: `sha256:${parseCertificatePin(pin)}` }),
+      ...omitUndefined({ 'server-name': serverName }),
     })),
     auth: { method: 'token' },
     namespaces: [],
@@ -87,7 +87,7 @@ function describeTls(
     );
   }
   const path = (name: string | undefined): string | undefined => (name === undefined ? undefined : resolve(cwd, name));
-  return defined({
+  return omitUndefined({
     'ca': path(settings.ca),
     'client-certificate': path(settings.clientCertificate),
     'client-key': path(settings.clientKey),

@@ -1,7 +1,7 @@
 import { isQuorateError, EXIT, QuorateError } from '../../core/errors.ts';
-import { fileError, isFileFault } from '../../core/files/file-faults.ts';
-import { colourAllowed } from './output.ts';
-import { hangingLines, wrapLines } from '../../core/layout.ts';
+import { toFileError, isFileSystemError } from '../../core/files/file-faults.ts';
+import { isColourAllowed } from './output.ts';
+import { wrapWithHangingIndent, wrapLines } from '../../core/layout.ts';
 
 interface ErrorStreams {
   readonly stdout: NodeJS.WriteStream;
@@ -17,15 +17,15 @@ interface ErrorStreams {
 export async function reportError(error: unknown, argv: readonly string[], streams: ErrorStreams): Promise<number> {
   const known = isQuorateError(error)
     ? error
-    : isFileFault(error)
-      ? fileError(error.path ?? 'a file', error)
+    : isFileSystemError(error)
+      ? toFileError(error.path ?? 'a file', error)
       : asBug(error);
-  const bold = colourAllowed(streams.stderr, streams.env) ? (await import('chalk')).default.red.bold : String;
+  const bold = isColourAllowed(streams.stderr, streams.env) ? (await import('chalk')).default.red.bold : String;
   if (known.code === 'cancelled') {
     streams.stderr.write(`cancelled  ${known.message}\n`);
   } else {
     const lines = [
-      ...hangingLines(`${bold('error')}  `, `${known.code}: ${known.message}`),
+      ...wrapWithHangingIndent(`${bold('error')}  `, `${known.code}: ${known.message}`),
       // A single one is the message already.
       ...(known.faults.length === 1 && known.message.endsWith(known.faults[0]?.message ?? '-')
         ? []
@@ -33,7 +33,7 @@ export async function reportError(error: unknown, argv: readonly string[], strea
       ).flatMap(({ line, column, message }) =>
         wrapLines(`${line === undefined ? '' : `line ${line}, column ${column ?? 1}: `}${message}`, 78, '       '),
       ),
-      ...(known.hint === undefined ? [] : hangingLines('hint   ', known.hint)),
+      ...(known.hint === undefined ? [] : wrapWithHangingIndent('hint   ', known.hint)),
     ];
     streams.stderr.write(`${lines.join('\n')}\n`);
   }
@@ -42,8 +42,8 @@ export async function reportError(error: unknown, argv: readonly string[], strea
 }
 
 /** The words for standard output that takes nothing more: a full disk behind it, say. */
-export function unsaidLines(error: Error): string {
-  const { code, message, hint } = fileError('standard output', error);
+export function formatStdoutError(error: Error): string {
+  const { code, message, hint } = toFileError('standard output', error);
   return `error  ${code}: ${message}\n${hint === undefined ? '' : `hint   ${hint}\n`}`;
 }
 

@@ -1,18 +1,18 @@
 import { existsSync } from 'node:fs';
-import { sayIndented } from './say-indented.ts';
+import { printIndented } from './say-indented.ts';
 import { isQuorateError, type QuorateError } from '../../core/errors.ts';
-import { shownPath, wrapLines } from '../../core/layout.ts';
+import { formatRelativePath, wrapLines } from '../../core/layout.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
-import type { Output, Prompts } from './terminal.ts';
+import type { CommandOutput, Prompts } from './terminal.ts';
 
 /** Context for the prompts of gpg and ssh-keygen, which say neither whose key they unlock nor why. */
 
 interface Terminal {
   readonly prompts: Prompts;
-  readonly output: Output;
+  readonly output: CommandOutput;
 }
 
-export interface KeyUse {
+export interface KeyPromptSubject {
   /** The key's owner. Default: the person at the terminal. */
   readonly owner?: string | undefined;
   /** The object that is decrypted or signed, such as `the root token`. */
@@ -22,10 +22,10 @@ export interface KeyUse {
 const possessive = (owner: string | undefined): string => (owner === undefined ? 'your' : `${owner}'s`);
 
 function announce({ prompts, output }: Terminal, text: string): void {
-  if (prompts.interactive) sayIndented(output, text);
+  if (prompts.interactive) printIndented(output, text);
 }
 
-export function announceGpg(terminal: Terminal, { owner, object }: KeyUse): void {
+export function announceGpgPrompt(terminal: Terminal, { owner, object }: KeyPromptSubject): void {
   announce(
     terminal,
     `To decrypt ${object}, gpg may ask for the passphrase or PIN of ${possessive(owner)} OpenPGP key.`,
@@ -33,13 +33,13 @@ export function announceGpg(terminal: Terminal, { owner, object }: KeyUse): void
 }
 
 /** Shows an error after which the command continues. */
-export function showSlip({ output }: Pick<Terminal, 'output'>, error: QuorateError): void {
+export function showRecoverableError({ output }: Pick<Terminal, 'output'>, error: QuorateError): void {
   for (const line of wrapLines(error.message, 80, '  ')) output.say(output.paint.bad(line));
   for (const line of wrapLines(error.hint ?? '', 80, '  ')) output.say(output.paint.dim(line));
 }
 
 /** Repeats `work` after a slip if the person agrees. It never repeats by itself: a card locks after a few wrong PINs. */
-export async function retryAfterSlip<T>(
+export async function retryOnConfirmation<T>(
   terminal: Terminal,
   isSlip: (error: QuorateError) => boolean,
   work: () => Promise<T>,
@@ -49,26 +49,26 @@ export async function retryAfterSlip<T>(
       return await work();
     } catch (error) {
       if (!terminal.prompts.interactive || !isQuorateError(error) || !isSlip(error)) throw error;
-      showSlip(terminal, error);
+      showRecoverableError(terminal, error);
       if (!(await terminal.prompts.confirm('Try again?'))) throw error;
     }
   }
 }
 
 /** Returns an ssh-keygen that announces each signature, and offers another try after a wrong passphrase. */
-export function promptingSshKeygen(
+export function withSigningPrompts(
   terminal: Terminal & { readonly cwd: string },
   sshKeygen: SshKeygen,
-  { owner, object }: KeyUse,
+  { owner, object }: KeyPromptSubject,
 ): SshKeygen {
   return {
     ...sshKeygen,
     sign: (request) =>
-      retryAfterSlip(
+      retryOnConfirmation(
         terminal,
         ({ code }) => code === 'key-unusable' && existsSync(request.key),
         () => {
-          const key = `${possessive(owner)} SSH key ${shownPath(terminal.cwd, request.key)}`;
+          const key = `${possessive(owner)} SSH key ${formatRelativePath(terminal.cwd, request.key)}`;
           announce(terminal, `To sign ${object}, ssh-keygen may ask for the passphrase or PIN of ${key}.`);
           return sshKeygen.sign(request);
         },

@@ -1,16 +1,16 @@
 import { stripVTControlCharacters } from 'node:util';
-import { hangingLines } from '../../core/layout.ts';
-import type { Format, Output, Paint } from './terminal.ts';
+import { wrapWithHangingIndent } from '../../core/layout.ts';
+import type { OutputFormat, CommandOutput, TextColours } from './terminal.ts';
 
 /** The streams and settings that decide how results and talk look. */
 interface OutputSettings {
-  readonly format: Format;
+  readonly format: OutputFormat;
   readonly stdout: NodeJS.WriteStream;
   readonly stderr: NodeJS.WriteStream;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-const PLAIN: Paint = {
+const PLAIN: TextColours = {
   good: (text) => text,
   bad: (text) => text,
   warn: (text) => text,
@@ -22,15 +22,15 @@ const PLAIN: Paint = {
  * Whether colour may be used on `stream`: a terminal, `NO_COLOR` empty (no-color.org), not `TERM=dumb`.
  * chalk 6 ignores NO_COLOR (observed), so it is decided here, before chalk is loaded.
  */
-export function colourAllowed(stream: { readonly isTTY?: boolean }, env: OutputSettings['env']): boolean {
+export function isColourAllowed(stream: { readonly isTTY?: boolean }, env: OutputSettings['env']): boolean {
   if ((env['NO_COLOR'] ?? '') !== '') return false;
   return stream.isTTY === true && env['TERM'] !== 'dumb';
 }
 
 /** Makes the output of one command. chalk is loaded only when colour is on, ora only when a spinner turns. */
-export async function createOutput(settings: OutputSettings): Promise<Output> {
+export async function createOutput(settings: OutputSettings): Promise<CommandOutput> {
   const { format, stderr, env } = settings;
-  const colour = colourAllowed(stderr, env) && (format !== 'table' || colourAllowed(settings.stdout, env));
+  const colour = isColourAllowed(stderr, env) && (format !== 'table' || isColourAllowed(settings.stdout, env));
   const paint = colour ? await colours() : PLAIN;
   // Some terminals tell a width of 0, such as a serial console: a spinner would clear lines there without an end.
   const spinning = stderr.isTTY && stderr.columns !== 0 && env['CI'] === undefined && env['TERM'] !== 'dumb';
@@ -43,7 +43,7 @@ export async function createOutput(settings: OutputSettings): Promise<Output> {
     warn: (line) => {
       // Whole in a log.
       const word = `${paint.warn('warning')}  `;
-      for (const one of stderr.isTTY ? hangingLines(word, line) : [`${word}${line}`]) say(one);
+      for (const one of stderr.isTTY ? wrapWithHangingIndent(word, line) : [`${word}${line}`]) say(one);
     },
     result: (value, table) => {
       // Opened by who has a result: looking at a stream opens it, which takes time.
@@ -63,7 +63,7 @@ export async function createOutput(settings: OutputSettings): Promise<Output> {
 }
 
 function render(
-  format: Format,
+  format: OutputFormat,
   value: unknown,
   table: () => readonly string[],
   toYaml: (value: unknown) => string,
@@ -74,7 +74,7 @@ function render(
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
 
-async function colours(): Promise<Paint> {
+async function colours(): Promise<TextColours> {
   const { Chalk } = await import('chalk');
   const chalk = new Chalk({ level: 1 });
   return {

@@ -1,20 +1,26 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import type { createPromptModule } from 'inquirer';
-import { LeftAtPrompt, QuorateError } from '../../core/errors.ts';
+import { PromptCancelledError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import { looksSecret } from '../../core/secret-shapes.ts';
-import { createPasting, type Pasting } from './pasting.ts';
-import { findTypedPath, type Variables } from './shell-path.ts';
-import type { Expected, PromptOptions, Prompts } from './terminal.ts';
-import { createMemory, knownIn, looksLikePassword, strayAnswer, veiled } from './veil.ts';
+import { mayContainSecret } from '../../core/secret-shapes.ts';
+import { createPasteReader, type PasteReader } from './pasting.ts';
+import { findTypedPath, type ShellVariables } from './shell-path.ts';
+import type { ExpectedAnswer, PromptOptions, Prompts } from './terminal.ts';
+import {
+  createHiddenAnswerHistory,
+  createSafePrefixMeasure,
+  looksLikePassword,
+  checkAnswerForSecret,
+  maskInput,
+} from './veil.ts';
 
 /** Where questions are asked: stdin is read, and stderr written so that stdout stays the result's. */
 interface PromptStreams {
   readonly stdin: NodeJS.ReadStream;
   readonly stderr: NodeJS.WriteStream;
   readonly signal: AbortSignal;
-  readonly env?: Variables;
+  readonly env?: ShellVariables;
 }
 
 type Question = Record<string, unknown> & { readonly type: string; readonly message: string };
@@ -31,10 +37,10 @@ const NO_SUCH_FILE = 'That file does not exist. Type its path again, or drag the
  */
 export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams): Prompts {
   const interactive = stdin.isTTY && stderr.isTTY;
-  if (interactive) outliveItsTerminal(stdin);
-  const hush = createHush(stdin);
-  const hidden = createMemory();
-  let pasting: Pasting | undefined;
+  if (interactive) ignoreClosedTerminalErrors(stdin);
+  const hush = createEchoSuppressor(stdin);
+  const hidden = createHiddenAnswerHistory();
+  let pasting: PasteReader | undefined;
   let patience = 0;
 
   async function ask(question: Question, options: PromptOptions = {}): Promise<unknown> {
@@ -46,7 +52,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     }
     const { default: inquirer } = await import('inquirer');
     const late = patience > 0 ? AbortSignal.timeout(patience) : undefined;
-    const left = watchForLeaving(stdin);
+    const left = watchForInputClose(stdin);
     const ends = [signal, late, left.signal, options.signal].filter((one) => one !== undefined);
     const prompt = inquirer.createPromptModule({ input: stdin, output: stderr, signal: AbortSignal.any(ends) });
     if (options.signal !== undefined) eraseOnAbort(prompt, question.type, options.signal);
@@ -65,7 +71,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
         });
       }
       if (name === 'ExitPromptError' || name === 'AbortPromptError') {
-        throw new LeftAtPrompt();
+        throw new PromptCancelledError();
       }
       throw new QuorateError('bug', `the prompt failed: ${name}`);
     } finally {
@@ -77,15 +83,15 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
   /** A question whose answer is seen, save what may be a secret. `final` is what stands there once it is given. */
   function visible(
     message: string,
-    expected: Expected,
+    expected: ExpectedAnswer,
     check: (text: string) => true | string = () => true,
     final?: (text: string) => string,
   ): Question {
-    const known = knownIn(expected, env);
-    const done = final ?? (expected === 'words' ? String : (text: string) => veiled(text, known));
+    const known = createSafePrefixMeasure(expected, env);
+    const done = final ?? (expected === 'words' ? String : (text: string) => maskInput(text, known));
     let doubted: string | undefined;
     const doubt = (text: string): string | undefined => {
-      const why = strayAnswer(text, hidden);
+      const why = checkAnswerForSecret(text, hidden);
       if (why !== undefined || !looksLikePassword(text) || text === doubted) return why;
       doubted = text;
       return 'That looks like a password. If it is not, enter it again.';
@@ -97,7 +103,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       ...(expected === 'words' || 'path' in expected ? { theme: { validationFailureMode: 'clear' } } : {}),
       validate: (text: string) => (expected === 'words' ? doubt(text) : undefined) ?? check(text),
       transformer: (text: string, { isFinal }: { readonly isFinal: boolean }) =>
-        isFinal ? styleText('cyan', done(text)) : veiled(text, known),
+        isFinal ? styleText('cyan', done(text)) : maskInput(text, known),
     };
   }
 
@@ -106,7 +112,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     async pasted(patience) {
       if (interactive) {
         hush.set(true);
-        pasting ??= createPasting(stdin);
+        pasting ??= createPasteReader(stdin);
         const line = await pasting.next(patience, signal);
         if (line !== undefined || !signal.aborted) return line;
       } else {
@@ -135,7 +141,8 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       const question = visible(message, expects, (text) => {
         const path = findPath(text);
         // A share that is pasted in place of its file is left to the caller.
-        if (folder !== undefined && path === undefined && text.trim() !== '' && !looksSecret(text)) return NO_SUCH_FILE;
+        if (folder !== undefined && path === undefined && text.trim() !== '' && !mayContainSecret(text))
+          return NO_SUCH_FILE;
         return check?.(path ?? text) ?? true;
       });
       const answer = String(await ask(initial === undefined ? question : { ...question, default: initial }, options));
@@ -187,7 +194,7 @@ function eraseOnAbort(module: PromptModule, type: string, signal: AbortSignal): 
  * A terminal that is gone (its window was closed) cannot be set back from raw mode. Node tells that by an error event,
  * and readline, to whose own error event nobody can listen, would end the process in the middle of its cleaning up.
  */
-function outliveItsTerminal(stdin: NodeJS.ReadStream): void {
+function ignoreClosedTerminalErrors(stdin: NodeJS.ReadStream): void {
   const emit = stdin.emit.bind(stdin) as (event: string | symbol, ...args: unknown[]) => boolean;
   stdin.emit = (event: string | symbol, ...args: unknown[]) => {
     const [error] = args;
@@ -196,7 +203,7 @@ function outliveItsTerminal(stdin: NodeJS.ReadStream): void {
   };
 }
 
-interface Leaving {
+interface InputCloseWatcher {
   /** Aborted when readline has closed, by Ctrl-D or the end of the terminal. */
   readonly signal: AbortSignal;
   begin(): void;
@@ -207,7 +214,7 @@ interface Leaving {
  * A prompt whose readline has closed never settles (inquirer 14.2.5): with nothing left to wait for, the process would
  * end then and there, as if all were well. All that is to be seen of it is that the input is paused.
  */
-function watchForLeaving(stdin: NodeJS.ReadStream): Leaving {
+function watchForInputClose(stdin: NodeJS.ReadStream): InputCloseWatcher {
   const left = new AbortController();
   let back = false;
   // readline pauses after a Ctrl-Z, too, when somebody brings the command back, and leaves it to others to go on.
@@ -242,7 +249,7 @@ function inMinutes(milliseconds: number): string {
   return minutes < 1 ? `${milliseconds / 1000} s` : `${minutes} minutes`;
 }
 
-interface Hush {
+interface EchoSuppressor {
   set(on: boolean): void;
   /** A question reads the terminal itself; the echo stays off until it does. */
   pause(): void;
@@ -255,7 +262,7 @@ const CTRL_C = 3;
  * Reads and drops what is typed, with the echo off. The terminal is set back when this is turned off, and by Node when
  * the process ends, however it ends short of SIGKILL.
  */
-function createHush(stdin: NodeJS.ReadStream): Hush {
+function createEchoSuppressor(stdin: NodeJS.ReadStream): EchoSuppressor {
   let wanted = false;
   const drop = (typed: Uint8Array): void => {
     // Raw mode: the terminal makes no signal of it.

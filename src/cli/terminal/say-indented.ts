@@ -1,7 +1,7 @@
 import { wrapLines } from '../../core/layout.ts';
-import type { Output } from './terminal.ts';
+import type { CommandOutput } from './terminal.ts';
 
 /** Prints a paragraph below a heading or prompt, wrapped to 80 columns. */
-export function sayIndented(output: Pick<Output, 'say'>, text: string): void {
+export function printIndented(output: Pick<CommandOutput, 'say'>, text: string): void {
   for (const line of wrapLines(text, 80, '  ')) output.say(line);
 }

@@ -19,7 +19,7 @@ export interface SecretOutput {
   write(secret: Secret): Promise<void>;
 }
 
-const BUSY = 10;
+const WRITE_RETRY_DELAY_MS = 10;
 
 /** @param options.terminal whether the person at the terminal has asked to see it. */
 export function createSecretOutput(
@@ -65,7 +65,7 @@ async function writeAll(descriptor: number, bytes: Buffer): Promise<void> {
           'file-invalid',
           `${descriptor === 1 ? 'standard output' : `descriptor ${descriptor}`} could not be written: ${code}`,
         );
-      await sleep(BUSY);
+      await sleep(WRITE_RETRY_DELAY_MS);
     }
   }
 }

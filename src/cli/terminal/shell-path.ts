@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 
-export type Variables = Readonly<Record<string, string | undefined>>;
+export type ShellVariables = Readonly<Record<string, string | undefined>>;
 
 const VARIABLE = String.raw`\$\{\w+\}|\$\w+`;
 /** A quote may still be open, because the path is also read while it is typed. */
@@ -13,7 +13,7 @@ const SYNTAX_IN_DOUBLE_QUOTES = new RegExp(String.raw`^"|"$|\\[$"\\\x60]|${VARIA
  * Expands `~`, variables, quotes and backslashes as a POSIX shell does. Unlike a shell it runs nothing, and keeps
  * unquoted spaces and unset variables.
  */
-export function expandPath(text: string, env: Variables): string {
+export function expandPath(text: string, env: ShellVariables): string {
   const expand = (part: string): string => {
     if (part.startsWith('\\')) return part.slice(1);
     return part === '"' ? '' : (env[part.replaceAll(/[${}]/g, '')] ?? part);
@@ -29,7 +29,7 @@ export function expandPath(text: string, env: Variables): string {
  * The existing file that an answer names, relative to `folder` or absolute. The literal name comes first, so that
  * `O'Neill.pgp` needs no quotes. A final `#2`, which selects a share in the file, is kept.
  */
-export function findTypedPath(text: string, folder: string, env: Variables): string | undefined {
+export function findTypedPath(text: string, folder: string, env: ShellVariables): string | undefined {
   const exists = (path: string): boolean => path !== '' && existsSync(resolve(folder, path));
   return [text.trim(), expandPath(text, env)].find((path) => exists(path) || exists(path.replace(/#\d+$/, '')));
 }

@@ -1,10 +1,10 @@
 import type { Secret } from '../../core/secret.ts';
 
-export type Format = 'table' | 'json' | 'yaml';
+export type OutputFormat = 'table' | 'json' | 'yaml';
 
 /** Where a command's words go: results to stdout, talk and progress to stderr. */
-export interface Output {
-  readonly format: Format;
+export interface CommandOutput {
+  readonly format: OutputFormat;
   /**
    * Prints the command's one result: `value` as JSON or YAML, or the lines that `table` makes for people, told how many
    * columns the terminal has. In a file or pipe a line can have any length.
@@ -27,11 +27,11 @@ export interface Output {
     work: (update: (text: string) => void) => Promise<T>,
     options?: { readonly terminalOnly?: boolean },
   ): Promise<T>;
-  readonly paint: Paint;
+  readonly paint: TextColours;
 }
 
 /** Colours, which are identity functions where colour is off. */
-export interface Paint {
+export interface TextColours {
   good(text: string): string;
   bad(text: string): string;
   warn(text: string): string;
@@ -54,7 +54,7 @@ export interface Prompts {
       readonly initial?: string;
       readonly check?: (text: string) => true | string;
       /** Default: words. */
-      readonly expects?: Expected;
+      readonly expects?: ExpectedAnswer;
     },
   ): Promise<string>;
   confirm(question: string, options?: PromptOptions): Promise<boolean>;
@@ -84,7 +84,7 @@ export interface Prompts {
  * or one of some answers, of which there may be none. A path is read as a shell would read it and returned expanded; the
  * prompt asks again until the file exists or the answer is empty.
  */
-export type Expected =
+export type ExpectedAnswer =
   | 'words'
   | { readonly path: string }
   | { readonly start: string }

@@ -3,7 +3,7 @@ import { renderYaml } from './document.ts';
 import { QuorateError } from '../errors.ts';
 
 /**
- * `text`, a document that `parseDocument` takes, with the entries of `addition` at the end of the map or list at `path`.
+ * `text`, a document that `parseYamlDocument` takes, with the entries of `addition` at the end of the map or list at `path`.
  * Every line that was there stays as its author wrote it, unless the collection is written inside { } or [ ].
  */
 export function appendYaml(text: string, path: readonly string[], addition: object): string {
@@ -48,7 +48,7 @@ export function replaceYamlString(text: string, path: readonly string[], value: 
 }
 
 /** Whether the document says anything at `path`. */
-export function hasEntry(text: string, path: readonly string[]): boolean {
+export function hasYamlEntry(text: string, path: readonly string[]): boolean {
   return parse(text, { version: '1.2', schema: 'core' }).hasIn(path);
 }
 

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { sameNetworks } from '../cidr.ts';
+import { areSameNetworks } from '../cidr.ts';
 
 /** Beyond this a diff is all lines of the old text and all of the new one. */
-const MOST_CELLS = 250_000;
+const MAX_DIFF_CELLS = 250_000;
 
 /**
  * The lines that differ, each after `- ` or `+ `, in their order: what a reviewer has to read of a policy.
@@ -11,7 +11,7 @@ const MOST_CELLS = 250_000;
 export function diffLines(before: string, after: string): readonly string[] {
   const old = linesOf(before);
   const fresh = linesOf(after);
-  if (old.length * fresh.length > MOST_CELLS) return [...old.map(removed), ...fresh.map(added)];
+  if (old.length * fresh.length > MAX_DIFF_CELLS) return [...old.map(removed), ...fresh.map(added)];
   const width = fresh.length + 1;
   const longest = new Uint16Array((old.length + 1) * width);
   const at = (row: number, column: number): number => longest[row * width + column] ?? 0;
@@ -50,10 +50,10 @@ const added = (line: string): string => `+ ${line}`;
  * Whether the server has what was written, in its own form: durations become seconds, text lists become arrays, a
  * list of policies is sorted, and what was not written may have been filled in.
  */
-export function sameValue(written: unknown, read: unknown): boolean {
+export function matchesServerValue(written: unknown, read: unknown): boolean {
   if (isDeepStrictEqual(written, read)) return true;
   if (isObject(written))
-    return isObject(read) && Object.entries(written).every(([key, value]) => sameValue(value, read[key]));
+    return isObject(read) && Object.entries(written).every(([key, value]) => matchesServerValue(value, read[key]));
   if (Array.isArray(written) || Array.isArray(read)) return isDeepStrictEqual(asSet(written), asSet(read));
   if (typeof written === 'string' && typeof read === 'number') return seconds(written) === read;
   // As Go writes a duration: `72h0m0s`.
@@ -65,29 +65,29 @@ export function sameValue(written: unknown, read: unknown): boolean {
 }
 
 /**
- * `sameValue` for one field of an object, where it is known what else servers make of it (OpenBao 2.7.2, Vault 1.14.0).
+ * `matchesServerValue` for one field of an object, where it is known what else servers make of it (OpenBao 2.7.2, Vault 1.14.0).
  * @param fields all that was read.
  */
-export function sameField(key: string, written: unknown, fields: Readonly<Record<string, unknown>>): boolean {
+export function matchesServerField(key: string, written: unknown, fields: Readonly<Record<string, unknown>>): boolean {
   const read = fields[key];
-  if (key.endsWith('_bound_cidrs')) return sameNetworks(asSet(written), asSet(read));
-  if (IN_SMALL_LETTERS.has(key)) return sameValue(members(written, toSmall), members(read, toSmall));
+  if (key.endsWith('_bound_cidrs')) return areSameNetworks(asSet(written), asSet(read));
+  if (LOWERCASED_FIELDS.has(key)) return matchesServerValue(members(written, toLowerCase), members(read, toLowerCase));
   // A rate limit's, where it is that of a mount.
-  if (key === 'path') return sameValue(members(written, withoutSlash), members(read, withoutSlash));
+  if (key === 'path') return matchesServerValue(members(written, withoutSlash), members(read, withoutSlash));
   const version = key === 'type' ? /^kv-v([12])$/.exec(String(written))?.[1] : undefined;
-  if (version !== undefined) return read === 'kv' && sameValue({ version }, fields['options']);
-  return sameValue(written, read);
+  if (version !== undefined) return read === 'kv' && matchesServerValue({ version }, fields['options']);
+  return matchesServerValue(written, read);
 }
 
 /** Lists of a token role. */
-const IN_SMALL_LETTERS: ReadonlySet<string> = new Set([
+const LOWERCASED_FIELDS: ReadonlySet<string> = new Set([
   ...['allowed_policies', 'disallowed_policies', 'allowed_policies_glob', 'disallowed_policies_glob'],
   'allowed_entity_aliases',
 ]);
 
 const withoutSlash = (text: string): string => text.replace(/\/$/, '');
 
-const toSmall = (text: string): string => text.toLowerCase();
+const toLowerCase = (text: string): string => text.toLowerCase();
 
 /** Each member of a list, or of text with commas; anything else as it is. */
 function members(value: unknown, change: (text: string) => string): unknown {

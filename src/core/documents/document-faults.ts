@@ -1,19 +1,19 @@
 import type * as v from 'valibot';
-import type { Fault } from '../errors.ts';
-import { characterCode, OTHER_BLANKS } from '../text.ts';
+import type { DocumentIssue } from '../errors.ts';
+import { describeCharacter, UNICODE_SPACES } from '../text.ts';
 
 /*
  * What is wrong with a document, in words: the character or the cause, never a value, as a person may have put a secret in
  * the wrong place.
  */
 
-export type Issue = v.BaseIssue<unknown>;
+export type SchemaIssue = v.BaseIssue<unknown>;
 
-export function isUnknownKey(issue: Issue): boolean {
+export function isUnknownKey(issue: SchemaIssue): boolean {
   return issue.type === 'strict_object' && issue.expected === 'never';
 }
 
-function isMissingKey(issue: Issue): boolean {
+function isMissingKey(issue: SchemaIssue): boolean {
   const last = issue.path?.at(-1);
   return last?.origin === 'key' && !isUnknownKey(issue) && !Object.hasOwn(last.input as object, last.key as string);
 }
@@ -32,20 +32,21 @@ const EXPECTED: Readonly<Record<string, string>> = {
 };
 
 /** In words, without the value: a person may have put a secret in the wrong place. */
-export function describe(issue: Issue): string {
+export function describeSchemaIssue(issue: SchemaIssue): string {
   const keys = (issue.path ?? []).map(({ key }) => key);
   const last = keys.at(-1);
-  if (isUnknownKey(issue)) return `${named(String(last))} is not a known key${foreignLetter(String(last))}`;
-  if (isMissingKey(issue)) return `${named(String(last))} is missing`;
-  const subject = typeof last === 'string' ? `${named(last)}: ` : '';
+  if (isUnknownKey(issue))
+    return `${quoteKeyForMessage(String(last))} is not a known key${describeNonAsciiCharacter(String(last))}`;
+  if (isMissingKey(issue)) return `${quoteKeyForMessage(String(last))} is missing`;
+  const subject = typeof last === 'string' ? `${quoteKeyForMessage(last)}: ` : '';
   const isStandard = issue.message.startsWith('Invalid ') && issue.message.endsWith(`eceived ${issue.received}`);
   if (!isStandard) return `${subject}${issue.message}`;
   const words = EXPECTED[issue.type] ?? (issue.expected === null ? 'not allowed here' : `expected ${issue.expected}`);
-  return `${subject}${words}${otherwiseMeant(issue)}`;
+  return `${subject}${words}${suggestTypeFix(issue)}`;
 }
 
 /** What the value was most likely meant as. */
-function otherwiseMeant({ type, input }: Issue): string {
+function suggestTypeFix({ type, input }: SchemaIssue): string {
   if (type === 'string') return ['number', 'boolean'].includes(typeof input) ? '; put it in quotes' : '';
   if (typeof input !== 'string') return '';
   if (type === 'boolean' && /^(?:yes|no|on|off|y|n)$/i.test(input)) return '; yes, no, on and off are text in YAML 1.2';
@@ -55,19 +56,19 @@ function otherwiseMeant({ type, input }: Issue): string {
 }
 
 /** Why a key that looks right is not: a letter of another script looks alike, or one is invisible. */
-function foreignLetter(key: string): string {
+function describeNonAsciiCharacter(key: string): string {
   const [letter] = /[^\x20-\x7e]/u.exec(key) ?? [];
-  return letter === undefined ? '' : `: it contains the non-ASCII character ${characterCode(letter)}; retype it`;
+  return letter === undefined ? '' : `: it contains the non-ASCII character ${describeCharacter(letter)}; retype it`;
 }
 
 /** A key as it is shown in a message; not what begins like a token, or has a run in it that no word is. */
-export function named(key: string): string {
+export function quoteKeyForMessage(key: string): string {
   if (/^(?:hv[sbr]|[sbr])\.|(?=[^-_. ]*\d)[^-_. ]{12}|[^-_. ]{30}/.test(key)) return 'this key (not shown)';
   return `"${key.slice(0, 40)}${key.length > 40 ? '…' : ''}"`;
 }
 
 /** The library's own messages may quote the text; these do not. */
-export const YAML_FAULTS: Readonly<Record<string, string>> = {
+export const YAML_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   BAD_ALIAS: 'YAML aliases (*) are not allowed',
   ALIAS_PROPS: 'YAML aliases (*) are not allowed',
   BAD_DIRECTIVE: 'YAML directives (%) are not allowed',
@@ -87,27 +88,27 @@ export const YAML_FAULTS: Readonly<Record<string, string>> = {
 };
 
 /** Why a number cannot be taken; `source` is what stands in the file. */
-export function numberFault(source: string): string {
+export function describeInvalidNumber(source: string): string {
   const quotes = 'or put it in quotes if it is text';
   if (/^[-+]?0\d/.test(source)) return `some parsers read a number with a leading 0 as octal: remove the 0, ${quotes}`;
   return `write a plain decimal number, ${quotes}`;
 }
 
 /** Characters of a line that are looked at: nobody writes longer ones by hand. */
-const LONGEST = 500;
+const MAX_SCANNED_LINE_LENGTH = 500;
 
-interface Slip {
+interface LookalikeRule {
   /** What is wrong, after the code of the character, which is the last group of `pattern`. */
   readonly pattern: RegExp;
   readonly message: string;
 }
 
-const BLANK = OTHER_BLANKS.source;
+const BLANK = UNICODE_SPACES.source;
 const QUOTES = '[\u2018-\u201f\u00ab\u00bb\u300c\uff02]';
 const KEY = String.raw`(?:^|[{,])[ ]*(?:-[ ]+)*["']?[A-Za-z_][\w.-]*["']?`;
 
 /** What word processors, web pages and other keyboards put where YAML has a sign of its own. */
-const SLIPS: readonly Slip[] = [
+const LOOKALIKE_RULES: readonly LookalikeRule[] = [
   { pattern: new RegExp(`^ *(${BLANK})`), message: 'is not a regular space: indent with spaces' },
   { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${BLANK})`), message: 'is not a regular space: replace it with one' },
   { pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`), message: 'is not a colon: type : and a space' },
@@ -125,11 +126,12 @@ const WITHOUT_BLANK = /^ *(?:- +)?[A-Za-z_][\w.-]*(?::(?=[^\s/])| *=)/;
  * The faults, with those of a line put down to their cause where a character in it only looks like one that YAML knows.
  * The text must have faults: the same characters are fine in a title.
  */
-export function withCauses(text: string, faults: readonly Fault[]): readonly Fault[] {
+export function explainLookalikeErrors(text: string, faults: readonly DocumentIssue[]): readonly DocumentIssue[] {
   const lines = text.split(/\r\n|\n|\r/);
-  const causes = new Map<number, Fault | undefined>();
+  const causes = new Map<number, DocumentIssue | undefined>();
   for (const { line = 1 } of faults) {
-    if (!causes.has(line)) causes.set(line, slipIn((lines[line - 1] ?? '').slice(0, LONGEST), line));
+    if (!causes.has(line))
+      causes.set(line, findLookalikeError((lines[line - 1] ?? '').slice(0, MAX_SCANNED_LINE_LENGTH), line));
   }
   return [
     ...[...causes.values()].filter((cause) => cause !== undefined),
@@ -137,13 +139,13 @@ export function withCauses(text: string, faults: readonly Fault[]): readonly Fau
   ];
 }
 
-function slipIn(text: string, line: number): Fault | undefined {
-  for (const { pattern, message } of SLIPS) {
+function findLookalikeError(text: string, line: number): DocumentIssue | undefined {
+  for (const { pattern, message } of LOOKALIKE_RULES) {
     const found = pattern.exec(text);
     const character = found?.[1];
     if (found === null || character === undefined) continue;
     return {
-      message: `${characterCode(character)} ${message}`,
+      message: `${describeCharacter(character)} ${message}`,
       line,
       column: found.index + found[0].lastIndexOf(character) + 1,
     };

@@ -1,20 +1,28 @@
 import type { Pair } from 'yaml';
 import { Document, LineCounter, isAlias, isMap, isNode, isScalar, isSeq, parseDocument as parse, visit } from 'yaml';
 import * as v from 'valibot';
-import { describe, type Issue, isUnknownKey, named, numberFault, withCauses, YAML_FAULTS } from './document-faults.ts';
-import { type Fault, QuorateError } from '../errors.ts';
-import { characterCode } from '../text.ts';
+import {
+  describeSchemaIssue,
+  type SchemaIssue,
+  isUnknownKey,
+  quoteKeyForMessage,
+  describeInvalidNumber,
+  explainLookalikeErrors,
+  YAML_ERROR_MESSAGES,
+} from './document-faults.ts';
+import { type DocumentIssue, QuorateError } from '../errors.ts';
+import { describeCharacter } from '../text.ts';
 
 /** Scripts, rosters and configurations are small; a larger file is not one of them. */
-export const DOCUMENT_LIMIT = 256 << 10;
+export const MAX_DOCUMENT_BYTES = 256 << 10;
 
 const MAX_DEPTH = 32;
-const MAX_FAULTS = 100;
+const MAX_ERRORS = 100;
 /** Control characters, and those that make text look different from what it is (bidirectional, line and paragraph separators, BOM). */
 const DECEPTIVE = /[^\P{Cc}\t\n\r]|[\u200e\u200f\u202a-\u202e\u2066-\u2069\u2028\u2029\ufeff]|\p{Cs}/u;
 const PLAIN_NUMBER = /^-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?$/;
 
-interface Place {
+interface SourcePosition {
   readonly line: number;
   readonly column: number;
 }
@@ -26,19 +34,19 @@ interface Place {
  * @param options.file the name that messages use.
  * @throws QuorateError `document-invalid` that carries every fault, in the order of the file.
  */
-export function parseDocument<S extends v.GenericSchema>(
+export function parseYamlDocument<S extends v.GenericSchema>(
   given: string,
   schema: S,
   options: { readonly file: string },
 ): v.InferOutput<S> {
   // The line ends of old Macs are none for the library.
   const text = given.includes('\n') ? given : given.replaceAll('\r', '\n');
-  const faults: Fault[] = [];
-  const fault = (message: string, place?: Place): void => {
+  const faults: DocumentIssue[] = [];
+  const fault = (message: string, place?: SourcePosition): void => {
     faults.push(place === undefined ? { message } : { message, line: place.line, column: place.column });
   };
-  if (text.length > DOCUMENT_LIMIT || Buffer.byteLength(text) > DOCUMENT_LIMIT) {
-    fault(`larger than ${DOCUMENT_LIMIT >> 10} KiB`);
+  if (text.length > MAX_DOCUMENT_BYTES || Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) {
+    fault(`larger than ${MAX_DOCUMENT_BYTES >> 10} KiB`);
     throw invalid(options.file, faults);
   }
   findDeceptive(text, fault);
@@ -53,7 +61,7 @@ export function parseDocument<S extends v.GenericSchema>(
     fault('nested too deeply');
     throw invalid(options.file, faults);
   }
-  const placeAt = (offset: number | undefined): Place | undefined => {
+  const placeAt = (offset: number | undefined): SourcePosition | undefined => {
     if (offset === undefined) return undefined;
     const { line, col } = lines.linePos(offset);
     return { line: Math.max(line, 1), column: Math.max(col, 1) };
@@ -62,25 +70,25 @@ export function parseDocument<S extends v.GenericSchema>(
   // What comes after a tab is read otherwise than it was meant.
   const tabs = errors.filter(({ code }) => code === 'TAB_AS_INDENT');
   for (const error of tabs.length > 0 ? tabs : errors)
-    fault(YAML_FAULTS[error.code] ?? 'not valid YAML', placeAt(error.pos[0]));
+    fault(YAML_ERROR_MESSAGES[error.code] ?? 'not valid YAML', placeAt(error.pos[0]));
   if (tabs.length > 0) throw invalid(options.file, faults);
   const { directives } = document;
   if (directives.yaml.explicit === true || Object.keys(directives.tags).length > 1)
     fault('YAML directives (%) are not allowed', { line: 1, column: 1 });
-  const place = (node: unknown): Place | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
+  const place = (node: unknown): SourcePosition | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
   inspect(document.contents, 0, place, fault);
   // What could not be read as meant cannot be checked against the schema either.
-  if (faults.length > 0) throw invalid(options.file, withCauses(text, faults));
+  if (faults.length > 0) throw invalid(options.file, explainLookalikeErrors(text, faults));
 
   const checked = check(schema, document.toJS({ maxAliasCount: 0 }));
   if (checked.issues === undefined) return checked.output;
   for (const issue of checked.issues)
-    fault(describe(issue), place(locate(document.contents, issue)) ?? { line: 1, column: 1 });
-  throw invalid(options.file, withCauses(text, faults));
+    fault(describeSchemaIssue(issue), place(locate(document.contents, issue)) ?? { line: 1, column: 1 });
+  throw invalid(options.file, explainLookalikeErrors(text, faults));
 }
 
 /**
- * `value` (what JSON can hold; undefined members are left out) as YAML that `parseDocument` reads back unchanged.
+ * `value` (what JSON can hold; undefined members are left out) as YAML that `parseYamlDocument` reads back unchanged.
  * Text that any YAML reader could take for a number, a date or a yes is quoted, deceptive characters are escaped.
  * @param options.comment put above it, each line after `# `.
  */
@@ -120,14 +128,14 @@ function compose(text: string, lineCounter: LineCounter): Document.Parsed | unde
   }
 }
 
-function findDeceptive(text: string, fault: (message: string, place: Place) => void): void {
+function findDeceptive(text: string, fault: (message: string, place: SourcePosition) => void): void {
   if (!DECEPTIVE.test(text)) return;
   let reported = 0;
   for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
     const match = DECEPTIVE.exec(line);
-    if (match === null || reported >= MAX_FAULTS) continue;
+    if (match === null || reported >= MAX_ERRORS) continue;
     reported += 1;
-    fault(`the invisible character ${characterCode(match[0])} is not allowed`, {
+    fault(`the invisible character ${describeCharacter(match[0])} is not allowed`, {
       line: index + 1,
       column: match.index + 1,
     });
@@ -138,8 +146,8 @@ function findDeceptive(text: string, fault: (message: string, place: Place) => v
 function inspect(
   node: unknown,
   depth: number,
-  place: (node: unknown) => Place | undefined,
-  fault: (message: string, place?: Place) => void,
+  place: (node: unknown) => SourcePosition | undefined,
+  fault: (message: string, place?: SourcePosition) => void,
 ): void {
   if (depth > MAX_DEPTH) {
     fault('nested too deeply', place(node));
@@ -167,8 +175,8 @@ function inspectPair(
   /** The line of each key. */
   seen: Map<string, number | undefined>,
   depth: number,
-  place: (node: unknown) => Place | undefined,
-  fault: (message: string, place?: Place) => void,
+  place: (node: unknown) => SourcePosition | undefined,
+  fault: (message: string, place?: SourcePosition) => void,
 ): void {
   const at = place(pair.key) ?? place(pair.value);
   if (!isScalar(pair.key) || typeof pair.key.value !== 'string') {
@@ -177,7 +185,8 @@ function inspectPair(
     const key = pair.key.value;
     if (key === '<<') fault('YAML merge keys (<<) are not allowed', at);
     else if (key === '__proto__' || key === '') fault('this key is not allowed', at);
-    else if (seen.has(key)) fault(`${named(key)} is set twice, first on line ${String(seen.get(key))}`, at);
+    else if (seen.has(key))
+      fault(`${quoteKeyForMessage(key)} is set twice, first on line ${String(seen.get(key))}`, at);
     seen.set(key, at?.line);
     inspect(pair.key, depth + 1, place, fault);
   }
@@ -187,12 +196,12 @@ function inspectPair(
 function inspectScalar(
   value: unknown,
   source: string | undefined,
-  at: Place | undefined,
-  fault: (message: string, place?: Place) => void,
+  at: SourcePosition | undefined,
+  fault: (message: string, place?: SourcePosition) => void,
 ): void {
   if (typeof value === 'string' && DECEPTIVE.test(value)) fault('escaped control characters are not allowed', at);
   if (typeof value !== 'number') return;
-  if (!PLAIN_NUMBER.test(source ?? '')) fault(numberFault(source ?? ''), at);
+  if (!PLAIN_NUMBER.test(source ?? '')) fault(describeInvalidNumber(source ?? ''), at);
   else if (!Number.isFinite(value) || Math.abs(value) > Number.MAX_SAFE_INTEGER)
     fault('this number is too large; put it in quotes if it is text', at);
 }
@@ -201,10 +210,10 @@ function inspectScalar(
 function check<S extends v.GenericSchema>(
   schema: S,
   value: unknown,
-): { readonly output: v.InferOutput<S>; readonly issues?: undefined } | { readonly issues: readonly Issue[] } {
-  const unknown: Issue[] = [];
+): { readonly output: v.InferOutput<S>; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] } {
+  const unknown: SchemaIssue[] = [];
   let result = v.safeParse(schema, value);
-  while (!result.success && unknown.length < MAX_FAULTS) {
+  while (!result.success && unknown.length < MAX_ERRORS) {
     const extra = result.issues.filter(isUnknownKey);
     if (extra.length === 0) break;
     for (const issue of extra) {
@@ -219,7 +228,7 @@ function check<S extends v.GenericSchema>(
 }
 
 /** The node that an issue is about: the key itself when it is unknown, its map when it is missing. */
-function locate(contents: unknown, issue: Issue): unknown {
+function locate(contents: unknown, issue: SchemaIssue): unknown {
   let node = contents;
   const path = issue.path ?? [];
   for (const [index, item] of path.entries()) {
@@ -236,10 +245,10 @@ function locate(contents: unknown, issue: Issue): unknown {
   return node;
 }
 
-function invalid(file: string, faults: readonly Fault[]): QuorateError {
+function invalid(file: string, faults: readonly DocumentIssue[]): QuorateError {
   const sorted = faults
     .toSorted((a, b) => (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0))
-    .slice(0, MAX_FAULTS);
+    .slice(0, MAX_ERRORS);
   const [first] = sorted;
   const message =
     sorted.length === 1 && first !== undefined

@@ -1,5 +1,5 @@
 import { QuorateError } from '../errors.ts';
-import { lookalikeAt } from '../text.ts';
+import { describeLookalikeCharacter } from '../text.ts';
 
 /*
  * A strict reader of the configuration language of OpenBao and Vault servers: HCL 1 without what servers do not use
@@ -23,11 +23,11 @@ export interface HclObject {
   readonly entries: readonly HclEntry[];
 }
 
-const DEPTH = 24;
+const MAX_NESTING_DEPTH = 24;
 const IDENTIFIER = /[\p{L}_][\p{L}\p{N}_.-]*/uy;
 const NUMBER = /[+-]?(?:0x[0-9a-fA-F]+|(?:0[0-7]*|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)(?![\p{L}\p{N}_.])/uy;
-const LEAST = -(2n ** 63n);
-const MOST = 2n ** 63n - 1n;
+const MIN_INT64 = -(2n ** 63n);
+const MAX_INT64 = 2n ** 63n - 1n;
 const HEREDOC = /<<(-?)([\p{L}_][\p{L}\p{N}_]*)[ \t]*\r?\n/uy;
 const SPACE = /(?:[ \t\n\r]|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/)*/uy;
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -55,7 +55,7 @@ export function parseHcl(text: string, file: string): HclObject {
 }
 
 /** What stands below `name`: `plugin "kms" "x" { ... }`, or the same as nested objects, with `depth` labels. */
-export function blocksOf(
+export function findHclBlocks(
   root: HclObject,
   name: string,
   depth: number,
@@ -64,7 +64,7 @@ export function blocksOf(
   const walk = (value: HclValue, labels: readonly string[], line: number | undefined): void => {
     if (Array.isArray(value)) {
       for (const one of value as readonly HclValue[]) walk(one, labels, line);
-    } else if (isObject(value)) {
+    } else if (isHclObject(value)) {
       if (labels.length === depth) found.push({ labels, body: value, line });
       else for (const entry of value.entries) walk(entry.value, [...labels, ...entry.keys], entry.line ?? line);
     }
@@ -73,7 +73,7 @@ export function blocksOf(
   return found;
 }
 
-export function isObject(value: HclValue): value is HclObject {
+export function isHclObject(value: HclValue): value is HclObject {
   return typeof value === 'object' && !Array.isArray(value);
 }
 
@@ -94,7 +94,7 @@ class Parser {
   }
 
   #entries(depth: number): HclEntry[] {
-    if (depth > DEPTH) this.#fail('nested too deeply');
+    if (depth > MAX_NESTING_DEPTH) this.#fail('nested too deeply');
     const entries: HclEntry[] = [];
     for (;;) {
       this.#space();
@@ -155,7 +155,7 @@ class Parser {
   }
 
   #list(depth: number): readonly HclValue[] {
-    if (depth > DEPTH) this.#fail('nested too deeply');
+    if (depth > MAX_NESTING_DEPTH) this.#fail('nested too deeply');
     this.#at += 1;
     const values: HclValue[] = [];
     for (;;) {
@@ -247,12 +247,12 @@ class Parser {
   }
 
   #fail(message: string): never {
-    throw invalid(this.#file, `${lookalikeAt(this.#text, this.#at)}${message}`, this.#place());
+    throw invalid(this.#file, `${describeLookalikeCharacter(this.#text, this.#at)}${message}`, this.#place());
   }
 }
 
 const TOO_LARGE = 'this number does not fit in 64 bits; put it in quotes if it is text';
-const isTooLarge = (value: bigint): boolean => value < LEAST || value > MOST;
+const isTooLarge = (value: bigint): boolean => value < MIN_INT64 || value > MAX_INT64;
 
 function exact(value: bigint): number | bigint {
   const number = Number(value);
@@ -282,7 +282,7 @@ function parseJson(text: string, file: string): HclObject {
 }
 
 function fromJson(value: Record<string, unknown>, file: string, depth: number): HclObject {
-  if (depth > DEPTH) throw invalid(file, 'nested too deeply');
+  if (depth > MAX_NESTING_DEPTH) throw invalid(file, 'nested too deeply');
   const convert = (one: unknown): HclValue => {
     if (typeof one === 'string' || typeof one === 'number' || typeof one === 'boolean') return one;
     if (typeof one === 'bigint') {

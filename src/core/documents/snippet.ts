@@ -3,24 +3,24 @@ import { renderYaml } from './document.ts';
 import { QuorateError } from '../errors.ts';
 
 /** Lines for a YAML file that work when they are pasted unchanged, and the instruction that says where. */
-export interface Snippet {
+export interface YamlSnippet {
   readonly instruction: string;
   readonly lines: readonly string[];
 }
 
 /** The snippet that sets `key` in the map at `path`, in the indentation and style of the file's `text`. */
-export function buildSnippet(
+export function buildYamlSnippet(
   file: string,
   text: string,
   path: readonly string[],
   key: string,
   settings: object,
-): Snippet {
+): YamlSnippet {
   const entry = parseDocument(text).getIn(path, true);
   if (!isMap(entry)) throw new QuorateError('bug', `${file} has no map at ${path.join('.')}`);
   const lineAt = (offset: number): number => text.slice(0, offset).split('\n').length;
   const lineStart = (offset: number): number => text.lastIndexOf('\n', offset - 1) + 1;
-  const replace = (start: number, end: number, lines: readonly string[]): Snippet => {
+  const replace = (start: number, end: number, lines: readonly string[]): YamlSnippet => {
     const [first, last] = [lineAt(start), lineAt(end)];
     return {
       instruction: `replace ${first === last ? `line ${first}` : `lines ${first} to ${last}`} of ${file} with`,

@@ -110,7 +110,7 @@ async function* runDecoder(program: Format, source: AsyncIterable<Buffer>): Asyn
 }
 
 /** Reads up to `length` bytes of content from the start of an open file. A corrupt archive has none. */
-export function readHead(descriptor: number, length: number): { content: Buffer; isCompressed: boolean } {
+export function readDecompressedHead(descriptor: number, length: number): { content: Buffer; isCompressed: boolean } {
   const read = (bytes: number): Buffer => {
     const buffer = Buffer.allocUnsafe(bytes);
     return buffer.subarray(0, readSync(descriptor, buffer, 0, bytes, 0));

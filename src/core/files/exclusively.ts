@@ -4,9 +4,9 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { QuorateError } from '../errors.ts';
 import { identifyPidScope, readProcess } from '../platform/processes.ts';
-import { fileError } from './file-faults.ts';
+import { toFileError } from './file-faults.ts';
 
-const LONGEST_PAUSE = 60;
+const MAX_RETRY_DELAY_MS = 60;
 const UNKNOWN_START = '0';
 
 /**
@@ -19,7 +19,7 @@ const UNKNOWN_START = '0';
  * @param busy what is thrown after that.
  * @throws as files do; whatever `work` throws.
  */
-export async function exclusively<T>(
+export async function withFileLock<T>(
   lock: string,
   { patience, busy }: { readonly patience: number; readonly busy: () => QuorateError },
   work: () => Promise<T>,
@@ -29,7 +29,7 @@ export async function exclusively<T>(
   const until = performance.now() + patience;
   for (;;) {
     await promises.writeFile(own, scope, { flag: 'wx', mode: 0o600 }).catch((error: unknown) => {
-      throw fileError(own, error);
+      throw toFileError(own, error);
     });
     try {
       if (!(await anotherHolds(lock, own))) return await work();
@@ -37,7 +37,7 @@ export async function exclusively<T>(
       await promises.unlink(own).catch(() => undefined);
     }
     if (performance.now() >= until) throw busy();
-    await pause(Math.ceil(Math.random() * LONGEST_PAUSE));
+    await pause(Math.ceil(Math.random() * MAX_RETRY_DELAY_MS));
   }
 }
 
@@ -45,7 +45,7 @@ export async function exclusively<T>(
  * Whether somebody does work under the name `lock`, or whoever did it last was killed. `free` also where that cannot be
  * known: on another machine, in another container, and after a restart.
  */
-export async function standingOf(lock: string): Promise<'free' | 'held' | 'cut off'> {
+export async function readLockState(lock: string): Promise<'free' | 'held' | 'cut off'> {
   const folder = dirname(lock);
   const names = await promises.readdir(folder).catch(() => []);
   const scope = `${identifyPidScope()}\n`;

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
-import { defined } from '../defined.ts';
+import { omitUndefined } from '../defined.ts';
 import { QuorateError } from '../errors.ts';
-import { contentGivenAsPath } from '../secret-shapes.ts';
+import { detectContentAsPath } from '../secret-shapes.ts';
 
 /** What people can do about the most frequent things that file systems say. */
-const FAULTS: Readonly<Record<string, readonly [message: string, hint: string]>> = {
+const ERRNO_MESSAGES: Readonly<Record<string, readonly [message: string, hint: string]>> = {
   ENOSPC: ['the disk is full', 'Free some space, or use a path on another disk. Then run the command again.'],
   EDQUOT: ['disk quota exceeded', 'Free some space, or use a path on another disk. Then run the command again.'],
   EACCES: ['permission denied', 'Check the owner and permissions of the path and its parent folders.'],
@@ -20,13 +20,13 @@ const FAULTS: Readonly<Record<string, readonly [message: string, hint: string]>>
 const OWN_CODES = ['ENOENT', 'ENOTDIR', 'EEXIST'];
 
 /** Whether an error is what the file system said, and no fault of quorate's. */
-export function isFileFault(error: unknown): error is NodeJS.ErrnoException {
+export function isFileSystemError(error: unknown): error is NodeJS.ErrnoException {
   const { code, syscall } = (error ?? {}) as Partial<NodeJS.ErrnoException>;
   return (
     error instanceof Error &&
     typeof syscall === 'string' &&
     code !== undefined &&
-    (Object.hasOwn(FAULTS, code) || OWN_CODES.includes(code))
+    (Object.hasOwn(ERRNO_MESSAGES, code) || OWN_CODES.includes(code))
   );
 }
 
@@ -37,11 +37,11 @@ const NOT_THERE = ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'];
  * A QuorateError for what the file system said; only the path and the kind of fault, never content: also where somebody
  * gave the content in place of the path.
  */
-export function fileError(path: string, error: unknown): QuorateError {
+export function toFileError(path: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
-  const content = NOT_THERE.includes(code) ? contentGivenAsPath(path) : undefined;
-  if (content !== undefined) return contentError(content);
+  const content = NOT_THERE.includes(code) ? detectContentAsPath(path) : undefined;
+  if (content !== undefined) return createContentAsPathError(content);
   switch (code) {
     case 'ENOENT':
     case 'ENOTDIR':
@@ -51,9 +51,9 @@ export function fileError(path: string, error: unknown): QuorateError {
         hint: 'Use another file name, or move the existing file.',
       });
     default: {
-      const [message, hint] = FAULTS[code] ?? [];
+      const [message, hint] = ERRNO_MESSAGES[code] ?? [];
       return new QuorateError('file-invalid', `${path}: ${message === undefined ? code : `${message} (${code})`}`, {
-        ...defined({ hint }),
+        ...omitUndefined({ hint }),
       });
     }
   }
@@ -63,13 +63,13 @@ export function fileError(path: string, error: unknown): QuorateError {
  * For a path that goes on to another program, whose arguments and errors would show it.
  * @throws QuorateError `file-missing` where it is the content of a file.
  */
-export function refuseContentAsPath(path: string): void {
-  const content = contentGivenAsPath(path);
-  if (content !== undefined && !existsSync(path)) throw contentError(content);
+export function assertPathIsNotContent(path: string): void {
+  const content = detectContentAsPath(path);
+  if (content !== undefined && !existsSync(path)) throw createContentAsPathError(content);
 }
 
 /** For `content` (by its kind) that stands where a path belongs. @param place the variable or option, where it is known. */
-export function contentError(content: string, place?: string): QuorateError {
+export function createContentAsPathError(content: string, place?: string): QuorateError {
   const message =
     place === undefined
       ? `expected a file path, but got ${content} (not shown)`

@@ -13,9 +13,9 @@ import type { FileHandle } from 'node:fs/promises';
 import { dirname, extname, relative, sep } from 'node:path';
 import { isQuorateError, QuorateError } from '../errors.ts';
 import { openPipes, readDescriptor } from './descriptor.ts';
-import { fileError, isFileFault } from './file-faults.ts';
+import { toFileError, isFileSystemError } from './file-faults.ts';
 import { Secret } from '../secret.ts';
-import { decodeExactly, decodeText, toUtf8, withoutLineEnds, wordIn } from '../text.ts';
+import { decodeStrictUtf8, decodeText, toUtf8, trimTrailingNewlines, trimWhitespaceBytes } from '../text.ts';
 
 const OWNER_ONLY = 0o600;
 const OTHERS = 0o077;
@@ -39,7 +39,7 @@ export async function syncFolder(folder: string): Promise<void> {
 export async function createExclusive(path: string): Promise<FileHandle> {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
   const handle = await promises.open(path, flags, OWNER_ONLY).catch((error: unknown) => {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   });
   await syncFolder(dirname(path));
   return handle;
@@ -50,7 +50,7 @@ export async function createExclusive(path: string): Promise<FileHandle> {
  * that it can be tried again.
  * @throws QuorateError as `createExclusive` does, also for a disk that is full; whatever `fill` throws.
  */
-export async function fillExclusive<T>(path: string, fill: (handle: FileHandle) => Promise<T>): Promise<T> {
+export async function writeExclusiveWith<T>(path: string, fill: (handle: FileHandle) => Promise<T>): Promise<T> {
   const handle = await createExclusive(path);
   try {
     const result = await fill(handle);
@@ -58,15 +58,15 @@ export async function fillExclusive<T>(path: string, fill: (handle: FileHandle) 
     return result;
   } catch (error) {
     await promises.unlink(path).catch(() => undefined);
-    throw isFileFault(error) ? fileError(path, error) : error;
+    throw isFileSystemError(error) ? toFileError(path, error) : error;
   } finally {
     await handle.close();
   }
 }
 
-/** Creates `path` exclusively with `data`, synced to disk. Throws as `fillExclusive` does. */
+/** Creates `path` exclusively with `data`, synced to disk. Throws as `writeExclusiveWith` does. */
 export async function writeExclusive(path: string, data: string | Uint8Array): Promise<void> {
-  await fillExclusive(path, (handle) => handle.writeFile(data));
+  await writeExclusiveWith(path, (handle) => handle.writeFile(data));
 }
 
 /**
@@ -74,13 +74,13 @@ export async function writeExclusive(path: string, data: string | Uint8Array): P
  * @throws QuorateError as `createExclusive` does.
  */
 export async function replaceFile(path: string, data: string | Uint8Array): Promise<void> {
-  const temporary = besideName(path);
+  const temporary = temporarySiblingPath(path);
   await writeExclusive(temporary, data);
   try {
     await promises.rename(temporary, path);
   } catch (error) {
     await promises.unlink(temporary).catch(() => undefined);
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
   await syncFolder(dirname(path));
 }
@@ -97,13 +97,13 @@ export async function rewriteFile(file: string, text: string): Promise<void> {
  * Creates `path` with all of `data` or not at all: what dies half-way leaves nothing under that name.
  * @throws QuorateError as `createExclusive` does.
  */
-export async function createWhole(path: string, data: string | Uint8Array): Promise<void> {
-  const temporary = besideName(path);
+export async function createFileAtomically(path: string, data: string | Uint8Array): Promise<void> {
+  const temporary = temporarySiblingPath(path);
   await writeExclusive(temporary, data);
   try {
     await promises.link(temporary, path); // unlike a rename it replaces nothing
   } catch (error) {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   } finally {
     await promises.unlink(temporary).catch(() => undefined);
   }
@@ -111,7 +111,7 @@ export async function createWhole(path: string, data: string | Uint8Array): Prom
 }
 
 /** A name that nobody else has, in the same folder, so that it can be linked or renamed from there. */
-function besideName(path: string): string {
+function temporarySiblingPath(path: string): string {
   const { randomBytes } = process.getBuiltinModule('node:crypto');
   return `${path}.${randomBytes(6).toString('hex')}.new`;
 }
@@ -120,22 +120,22 @@ function besideName(path: string): string {
  * Reads a whole file of at most `limit` bytes (default 1 MiB).
  * @throws QuorateError `file-missing`, or `file-invalid` (too large, unreadable, a folder).
  */
-export async function readBounded(path: string, limit = 1 << 20): Promise<Uint8Array> {
+export async function readFileWithLimit(path: string, limit = 1 << 20): Promise<Uint8Array> {
   return readWhole(path, limit, () => undefined);
 }
 
 /**
  * A text file as a string, whatever encoding text.ts tells by its bytes.
  * @param exactly for what a server reads too: in UTF-8 only, and a byte order mark stays, as servers do not take one.
- * @throws QuorateError as `readBounded`; `file-invalid` with the line where it is in another encoding.
+ * @throws QuorateError as `readFileWithLimit`; `file-invalid` with the line where it is in another encoding.
  */
-export async function readText(path: string, limit?: number, { exactly = false } = {}): Promise<string> {
-  const bytes = await readBounded(path, limit);
-  return exactly ? decodeExactly(bytes, path) : decodeText(bytes, path);
+export async function readTextFile(path: string, limit?: number, { exactly = false } = {}): Promise<string> {
+  const bytes = await readFileWithLimit(path, limit);
+  return exactly ? decodeStrictUtf8(bytes, path) : decodeText(bytes, path);
 }
 
 /** How a secret is read. */
-interface SecretReading {
+interface SecretReadOptions {
   /** The most bytes it may have. Default 64 KiB. */
   readonly limit?: number;
   /**
@@ -148,10 +148,10 @@ interface SecretReading {
   readonly allowsGroupRead?: boolean;
 }
 
-const SECRET_LIMIT = 64 << 10;
+const MAX_SECRET_BYTES = 64 << 10;
 
 /** What `reading` gives, or undefined where its file does not exist. */
-export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
+export async function ignoreMissingFile<T>(reading: Promise<T>): Promise<T | undefined> {
   return reading.catch((error: unknown) => {
     if (isQuorateError(error, 'file-missing')) return undefined;
     throw error;
@@ -160,11 +160,11 @@ export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
 
 /**
  * Reads a secret from a file that only its owner can read.
- * @throws QuorateError `file-mode` when group or others have any right on it; else as `readBounded`.
+ * @throws QuorateError `file-mode` when group or others have any right on it; else as `readFileWithLimit`.
  */
 export async function readSecretFile(
   path: string,
-  { limit = SECRET_LIMIT, form = 'text', allowsGroupRead = false }: SecretReading = {},
+  { limit = MAX_SECRET_BYTES, form = 'text', allowsGroupRead = false }: SecretReadOptions = {},
 ): Promise<Secret> {
   const bytes = await readWhole(path, limit, ({ mode }) => {
     const forbidden = isCredential(path) ? WORLD : allowsGroupRead ? OTHERS & ~constants.S_IRGRP : OTHERS;
@@ -179,7 +179,7 @@ export async function readSecretFile(
     });
   });
   try {
-    return secretIn(bytes, path, form);
+    return decodeSecret(bytes, path, form);
   } finally {
     bytes.fill(0);
   }
@@ -206,7 +206,7 @@ function isCredential(path: string): boolean {
  */
 export async function readSecretDescriptor(
   descriptor: number,
-  { limit = SECRET_LIMIT, form = 'text' }: SecretReading = {},
+  { limit = MAX_SECRET_BYTES, form = 'text' }: SecretReadOptions = {},
 ): Promise<Secret> {
   const name = `descriptor ${descriptor}`;
   if (process.getBuiltinModule('node:tty').isatty(descriptor)) {
@@ -225,9 +225,9 @@ export async function readSecretDescriptor(
       length += bytesRead;
     }
     bytes = takeFrom(buffer, length, name, limit);
-    return secretIn(bytes, name, form);
+    return decodeSecret(bytes, name, form);
   } catch (error) {
-    throw fileError(name, error);
+    throw toFileError(name, error);
   } finally {
     buffer.fill(0);
     bytes?.fill(0);
@@ -242,12 +242,12 @@ async function readWhole(path: string, limit: number, check: (stat: Stats) => vo
     // Those that the kernel makes up as they are read are empty by their size.
     if (found.isFile() && found.size > 0) return readFileNow(path, limit, check);
   } catch (error) {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
   const handle =
     openPipes.get(path) ??
     (await promises.open(path, 'r').catch((error: unknown) => {
-      throw fileError(path, error);
+      throw toFileError(path, error);
     }));
   try {
     const stat = await handle.stat();
@@ -302,11 +302,11 @@ function takeFrom(buffer: Buffer, length: number, path: string, limit: number): 
   }
 }
 
-function secretIn(bytes: Uint8Array, name: string, form: 'text' | 'word' | 'bytes'): Secret {
+function decodeSecret(bytes: Uint8Array, name: string, form: 'text' | 'word' | 'bytes'): Secret {
   if (form === 'bytes') return new Secret(bytes);
   const text = toUtf8(bytes, name);
   try {
-    return new Secret(form === 'word' ? wordIn(text) : withoutLineEnds(text));
+    return new Secret(form === 'word' ? trimWhitespaceBytes(text) : trimTrailingNewlines(text));
   } finally {
     text.fill(0);
   }

@@ -1,7 +1,7 @@
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { QuorateError } from '../errors.ts';
-import { fileError } from './file-faults.ts';
+import { toFileError } from './file-faults.ts';
 
 /**
  * Makes a folder, and those above it that are missing, for their owner alone (mode 0700); one that is there stays as it is.
@@ -9,17 +9,17 @@ import { fileError } from './file-faults.ts';
  * does (Node 24).
  * @throws QuorateError `file-invalid` where none can be made, or something else has its name.
  */
-export async function makeFolder(path: string): Promise<void> {
+export async function ensurePrivateFolder(path: string): Promise<void> {
   if (await isFolder(path)) return;
   const above = dirname(path);
-  if (above !== path) await makeFolder(above);
+  if (above !== path) await ensurePrivateFolder(above);
   try {
     await mkdir(path, { mode: 0o700 });
   } catch (error) {
     // Another process may have been faster.
     if (await isFolder(path)) return;
     const { code } = error as NodeJS.ErrnoException;
-    if (code !== 'ENOENT' && code !== 'EEXIST') throw fileError(path, error);
+    if (code !== 'ENOENT' && code !== 'EEXIST') throw toFileError(path, error);
     throw new QuorateError('file-invalid', `cannot create the folder ${path}`, {
       hint: code === 'EEXIST' ? 'A file with that name exists. Use another path.' : 'Use another path.',
     });
@@ -33,7 +33,7 @@ async function isFolder(path: string): Promise<boolean> {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT') return false;
-    if (code !== 'ENOTDIR') throw fileError(path, error);
+    if (code !== 'ENOTDIR') throw toFileError(path, error);
     throw new QuorateError('file-invalid', `a parent of ${path} is not a folder`, {
       hint: 'Use another path.',
     });

@@ -1,11 +1,11 @@
 import { constants } from 'node:fs';
 import { open, unlink } from 'node:fs/promises';
-import { fileError } from './file-faults.ts';
+import { toFileError } from './file-faults.ts';
 import { createExclusive } from './files.ts';
 import type { Secret } from '../secret.ts';
 
 /** Where a credential goes. It is opened before one is asked for, so that none is made that has nowhere to go. */
-export interface Sink {
+export interface SecretSink {
   /** @throws QuorateError `file-invalid`: the disk is full, whoever read has gone. */
   write(text: Secret): Promise<void>;
   /** Closes it. After a failure, what was begun is taken away. */
@@ -13,7 +13,7 @@ export interface Sink {
 }
 
 /** A new file of mode 0600. @throws QuorateError `file-exists`, `file-missing`, `file-invalid`. */
-export async function fileSink(path: string): Promise<Sink> {
+export async function createFileSink(path: string): Promise<SecretSink> {
   const handle = await createExclusive(path);
   return {
     async write(text) {
@@ -21,7 +21,7 @@ export async function fileSink(path: string): Promise<Sink> {
         await text.expose((bytes) => handle.writeFile(bytes));
         await handle.sync();
       } catch (error) {
-        throw fileError(path, error);
+        throw toFileError(path, error);
       }
     },
     async end(failed) {
@@ -32,9 +32,9 @@ export async function fileSink(path: string): Promise<Sink> {
 }
 
 /** The end of a file that is there, such as the one that GITHUB_ENV names. @throws QuorateError `file-missing`, `file-invalid`. */
-export async function appendSink(path: string): Promise<Sink> {
+export async function createAppendSink(path: string): Promise<SecretSink> {
   const handle = await open(path, constants.O_WRONLY | constants.O_APPEND).catch((error: unknown) => {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   });
   const { size } = await handle.stat();
   return {
@@ -42,7 +42,7 @@ export async function appendSink(path: string): Promise<Sink> {
       try {
         await text.expose((bytes) => handle.writeFile(bytes));
       } catch (error) {
-        throw fileError(path, error);
+        throw toFileError(path, error);
       }
     },
     async end(failed) {

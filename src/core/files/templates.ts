@@ -2,15 +2,15 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { PACKAGE_FOLDER } from '../build.ts';
 import { QuorateError } from '../errors.ts';
-import { readText } from './files.ts';
+import { readTextFile } from './files.ts';
 
 /** The ready script of a kind, as it is shipped. @throws QuorateError `file-missing` when the installation lacks it. */
-export async function readTemplate(kind: string): Promise<{ readonly text: string; readonly file: string }> {
+export async function readCeremonyTemplate(kind: string): Promise<{ readonly text: string; readonly file: string }> {
   const file = join(PACKAGE_FOLDER, 'ceremonies', `${kind}.yaml`);
   if (!existsSync(file)) {
     throw new QuorateError('file-missing', `the ${kind} ceremony script is missing from this installation`, {
       hint: 'Reinstall quorate.',
     });
   }
-  return { text: await readText(file), file };
+  return { text: await readTextFile(file), file };
 }

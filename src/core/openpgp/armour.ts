@@ -14,7 +14,7 @@ const HEADER = /^[A-Za-z][A-Za-z-]*: /;
 const CHECKSUM = /^=[A-Za-z0-9+/]{4}$/;
 
 /** Whether these are packets, not text: each starts with a byte that has its highest bit set (RFC 9580, section 4.2). */
-export function isBinary(input: Uint8Array): boolean {
+export function isBinaryPgp(input: Uint8Array): boolean {
   const [first = 0, second] = input;
   const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
   return first >= 0x80 && !isUtf16 && !isUtf8(input);
@@ -24,7 +24,7 @@ export function isBinary(input: Uint8Array): boolean {
  * The blocks in a text, whatever a mail or a web page has put around them and into them: quoting, other blanks, blank lines
  * too many or too few. A block without its end is none.
  */
-export function blocksIn(text: string): readonly Block[] {
+export function findArmouredBlocks(text: string): readonly Block[] {
   const lines = text.split(/\r\n|\r|\n/).map((line) => line.replace(/^[>|\s]*(?:- (?=-----))?/, '').trimEnd());
   const blocks: Block[] = [];
   for (const [start, line] of lines.entries()) {
@@ -40,7 +40,7 @@ export function blocksIn(text: string): readonly Block[] {
 }
 
 /** The bytes that a text is in base64 (standard or for URLs, padded or not) or hexadecimal; undefined when it is neither. */
-export function decodeDense(text: string): Uint8Array | undefined {
+export function decodeBase64OrHex(text: string): Uint8Array | undefined {
   const dense = text.replaceAll(/\s+/g, '');
   if (/^(?:[0-9a-fA-F]{2})+$/.test(dense)) return Uint8Array.from(Buffer.from(dense, 'hex'));
   const [, digits] = /^([A-Za-z0-9+/_-]+)={0,2}$/.exec(dense) ?? [];

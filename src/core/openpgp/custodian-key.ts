@@ -14,7 +14,7 @@ import { QuorateError } from '../errors.ts';
 import { Secret } from '../secret.ts';
 import { createSshSignature, describeSshKey, type SshPublicKey } from '../ssh-wire.ts';
 import { readPublicKey } from './keys.ts';
-import { decryptMessage, parseMessage, readSecretKey } from './secret-keys.ts';
+import { decryptPgpMessage, parsePgpMessage, readSecretKey } from './secret-keys.ts';
 
 /*
  * One OpenPGP key for all that a custodian does: a cv25519 subkey for shares, and an Ed25519 authentication subkey that
@@ -44,7 +44,7 @@ const USER_CERTIFICATION: Partial<SignaturePacket> = {
   features: Uint8Array.of(0x01),
 };
 
-export interface GeneratedKey {
+export interface GeneratedCustodianKey {
   readonly fingerprint: string;
   readonly ssh: SshPublicKey;
   /** Armoured. */
@@ -53,7 +53,7 @@ export interface GeneratedKey {
   readonly secretKey: Secret;
 }
 
-export interface UnlockedKey {
+export interface UnlockedCustodianKey {
   readonly fingerprint: string;
   /** The caller wipes the result. @throws QuorateError `share-undecryptable`. */
   decrypt(message: Uint8Array): Promise<Secret>;
@@ -63,7 +63,7 @@ export interface UnlockedKey {
 }
 
 /** Generates a key that never expires: a share must stay readable for as long as a snapshot needs it. */
-export async function generateCustodianKey(name: string, passphrase?: Secret): Promise<GeneratedKey> {
+export async function generateCustodianKey(name: string, passphrase?: Secret): Promise<GeneratedCustodianKey> {
   const date = new Date(Date.now() - BACKDATE_MS);
   const { privateKey } = await generateKey({
     type: 'ecc',
@@ -120,12 +120,15 @@ export async function findSshKey(publicKey: Uint8Array): Promise<SshPublicKey | 
 export async function isEncryptedTo(message: Uint8Array, publicKey: Uint8Array): Promise<boolean> {
   const key = await readPublicKey(publicKey);
   const own = new Set(key.getKeyIDs().map((id) => id.toHex()));
-  const parsed = await parseMessage(message).catch(() => undefined);
+  const parsed = await parsePgpMessage(message).catch(() => undefined);
   return parsed?.getEncryptionKeyIDs().some((id) => own.has(id.toHex())) ?? false;
 }
 
 /** @returns undefined for a wrong passphrase. @throws QuorateError `key-unusable`. */
-export async function unlockCustodianKey(keyFile: Uint8Array, passphrase?: Secret): Promise<UnlockedKey | undefined> {
+export async function unlockCustodianKey(
+  keyFile: Uint8Array,
+  passphrase?: Secret,
+): Promise<UnlockedCustodianKey | undefined> {
   const stored = await readSecretKey(keyFile);
   const key = stored.isDecrypted()
     ? stored
@@ -133,7 +136,7 @@ export async function unlockCustodianKey(keyFile: Uint8Array, passphrase?: Secre
   if (key === undefined) return undefined;
   return {
     fingerprint: key.getFingerprint().toUpperCase(),
-    decrypt: async (message) => decryptMessage(await parseMessage(message), key),
+    decrypt: async (message) => decryptPgpMessage(await parsePgpMessage(message), key),
     sign: (namespace, bytes) => signAsSsh(key, namespace, bytes),
     wipe: () => {
       wipeKey(key);

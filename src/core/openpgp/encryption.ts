@@ -1,10 +1,10 @@
 import { createMessage, decrypt, encrypt, readKey, readMessage } from 'openpgp';
 import { QuorateError } from '../errors.ts';
 import type { Secret } from '../secret.ts';
-import type { PublicKeyFacts } from './openpgp.ts';
+import type { PgpPublicKeyInfo } from './openpgp.ts';
 
 /** See `OpenPgp.encryptToKey`. */
-export async function encryptToKey(plaintext: Uint8Array, { binaryBase64 }: PublicKeyFacts): Promise<string> {
+export async function encryptToKey(plaintext: Uint8Array, { binaryBase64 }: PgpPublicKeyInfo): Promise<string> {
   const encryptionKeys = (await readKey({ binaryKey: Buffer.from(binaryBase64, 'base64') })).toPublic();
   const armoured: unknown = await encrypt({ message: await createMessage({ binary: plaintext }), encryptionKeys });
   if (typeof armoured === 'string') return armoured;

@@ -1,14 +1,14 @@
 import type { AnyPacket, Key, SignaturePacket, Subkey } from 'openpgp';
 import { createMessage, encrypt, generateKey, PacketList, PublicKey, readKey, readKeys } from 'openpgp';
 import { QuorateError } from '../errors.ts';
-import { looseText } from '../text.ts';
-import { blocksIn, decodeDense, isBinary } from './armour.ts';
+import { decodeTextLeniently } from '../text.ts';
+import { findArmouredBlocks, decodeBase64OrHex, isBinaryPgp } from './armour.ts';
 import { decryptWithPassphrase, encryptToKey, encryptWithPassphrase } from './encryption.ts';
-import { messageBytes } from './message.ts';
-import type { OpenPgp, PublicKeyFacts, PublicKeyOptions } from './openpgp.ts';
+import { decodePgpMessage } from './message.ts';
+import type { OpenPgp, PgpPublicKeyInfo, PgpKeyCheckOptions } from './openpgp.ts';
 import { decryptWithKeyFile, isLocked } from './secret-keys.ts';
 
-const DAY = 86_400_000;
+const DAY_MS = 86_400_000;
 const MIN_RSA_BITS = 2048;
 const V4 = 4;
 /** Key flags of RFC 9580, section 5.2.3.29: encrypt communications, encrypt storage. */
@@ -29,7 +29,7 @@ const PRIMARY_CURVES = new Set<string | undefined>(['ed25519Legacy', 'nistP256',
 const PRIMARY_ALGORITHMS = new Set(['rsaEncryptSign', 'rsaSign', 'ecdsa', 'eddsaLegacy']);
 
 export const openPgp: OpenPgp = {
-  messageBytes,
+  messageBytes: decodePgpMessage,
   checkPublicKey,
   discardedKey,
   decryptWithKeyFile,
@@ -39,13 +39,13 @@ export const openPgp: OpenPgp = {
   decryptWithPassphrase,
 };
 
-async function checkPublicKey(input: Uint8Array, options: PublicKeyOptions): Promise<PublicKeyFacts> {
+async function checkPublicKey(input: Uint8Array, options: PgpKeyCheckOptions): Promise<PgpPublicKeyInfo> {
   const key = await readPublicKey(input);
   const fingerprint = key.getFingerprint().toUpperCase();
   checkPrimary(key);
-  await checkAlive(key, options.now);
+  await assertKeyIsValid(key, options.now);
   const usable = await usableParts(key, options.now);
-  const algorithm = algorithmOf(usable.encryption);
+  const algorithm = readEncryptionAlgorithm(usable.encryption);
   const expires = await earliestExpiry(key, usable.encryption, options.now);
   checkValidity(expires, options);
 
@@ -65,7 +65,7 @@ export async function readPublicKey(input: Uint8Array): Promise<Key> {
   const notKey = new QuorateError('key-unusable', 'the file is not an OpenPGP public key', {
     hint: 'Export it with `gpg --armor --export FINGERPRINT`.',
   });
-  const keys = await keysIn(input).catch((error: unknown) => {
+  const keys = await parsePgpKeys(input).catch((error: unknown) => {
     throw error instanceof QuorateError ? error : notKey;
   });
   const [key] = keys;
@@ -83,15 +83,15 @@ export async function readPublicKey(input: Uint8Array): Promise<Key> {
  * The keys in a file: binary, armoured with whatever is around it, or in base64 as servers take it.
  * @throws QuorateError `key-unusable` for several blocks; as the library, for what is no key.
  */
-async function keysIn(input: Uint8Array): Promise<Key[]> {
-  if (isBinary(input)) return readKeys({ binaryKeys: input });
-  const text = looseText(input);
-  const [block, ...others] = blocksIn(text).filter(({ kind }) => kind.endsWith('KEY BLOCK'));
+async function parsePgpKeys(input: Uint8Array): Promise<Key[]> {
+  if (isBinaryPgp(input)) return readKeys({ binaryKeys: input });
+  const text = decodeTextLeniently(input);
+  const [block, ...others] = findArmouredBlocks(text).filter(({ kind }) => kind.endsWith('KEY BLOCK'));
   // The library reads the first block and would leave the others unseen.
   if (others.length > 0) throw severalKeys();
   if (block !== undefined) return readKeys({ armoredKeys: block.text });
-  const bytes = decodeDense(text);
-  return bytes === undefined || bytes.length === 0 ? [] : keysIn(bytes);
+  const bytes = decodeBase64OrHex(text);
+  return bytes === undefined || bytes.length === 0 ? [] : parsePgpKeys(bytes);
 }
 
 function severalKeys(): QuorateError {
@@ -116,7 +116,7 @@ function checkBits(bits: number | undefined): void {
   throw unusable(`its RSA key has ${bits} bits, fewer than ${MIN_RSA_BITS}`);
 }
 
-async function checkAlive(key: Key, now: Date): Promise<void> {
+async function assertKeyIsValid(key: Key, now: Date): Promise<void> {
   if (await key.isRevoked(undefined, undefined, now)) throw unusable('it is revoked');
   if (key.getCreationTime() > now) throw unusable('its creation time is in the future; check the clocks');
   const expiry = await key.getExpirationTime();
@@ -164,7 +164,7 @@ async function whyNotEncrypt(key: Key, now: Date): Promise<QuorateError> {
   return unusable('its encryption key algorithm is not supported');
 }
 
-function algorithmOf(encryption: Key | Subkey): string {
+function readEncryptionAlgorithm(encryption: Key | Subkey): string {
   const { algorithm, bits, curve } = encryption.getAlgorithmInfo();
   if (algorithm === 'rsaEncryptSign' || algorithm === 'rsaEncrypt') {
     checkBits(bits);
@@ -182,9 +182,9 @@ async function earliestExpiry(key: Key, encryption: Key | Subkey, now: Date): Pr
   return dates.length === 0 ? null : new Date(Math.min(...dates.map((date) => date.getTime())));
 }
 
-function checkValidity(expires: Date | null, { now, minimumValidityDays }: PublicKeyOptions): void {
-  if (expires === null || expires.getTime() - now.getTime() >= minimumValidityDays * DAY) return;
-  const days = Math.floor((expires.getTime() - now.getTime()) / DAY);
+function checkValidity(expires: Date | null, { now, minimumValidityDays }: PgpKeyCheckOptions): void {
+  if (expires === null || expires.getTime() - now.getTime() >= minimumValidityDays * DAY_MS) return;
+  const days = Math.floor((expires.getTime() - now.getTime()) / DAY_MS);
   throw new QuorateError(
     'key-unusable',
     `the key expires on ${expires.toISOString().slice(0, 10)}, in ${days} days; at least ${minimumValidityDays} are required`,
@@ -226,7 +226,7 @@ function unusable(why: string): QuorateError {
   });
 }
 
-async function discardedKey(): Promise<PublicKeyFacts> {
+async function discardedKey(): Promise<PgpPublicKeyInfo> {
   const { privateKey, publicKey } = await generateKey({
     type: 'ecc',
     curve: 'nistP256',

@@ -1,12 +1,12 @@
 import type { Secret } from '../secret.ts';
 
-export interface PublicKeyOptions {
+export interface PgpKeyCheckOptions {
   readonly now: Date;
   /** A key that expires in fewer days is refused; 0 for one that need only be usable now. */
   readonly minimumValidityDays: number;
 }
 
-export interface PublicKeyFacts {
+export interface PgpPublicKeyInfo {
   /** 40 upper-case hexadecimal digits. */
   readonly fingerprint: string;
   readonly userIds: readonly string[];
@@ -27,11 +27,11 @@ export interface OpenPgp {
    * that servers, GnuPG and smart cards all use, to which something really was encrypted.
    * @throws QuorateError `key-unusable` saying why not.
    */
-  checkPublicKey(input: Uint8Array, options: PublicKeyOptions): Promise<PublicKeyFacts>;
+  checkPublicKey(input: Uint8Array, options: PgpKeyCheckOptions): Promise<PgpPublicKeyInfo>;
   /** A public key whose private half was wiped as soon as it was made: what is encrypted to it, nobody ever reads. */
-  discardedKey(): Promise<PublicKeyFacts>;
+  discardedKey(): Promise<PgpPublicKeyInfo>;
   /** Encrypts to a key that `checkPublicKey` has accepted. @returns the armoured message. */
-  encryptToKey(plaintext: Uint8Array, key: PublicKeyFacts): Promise<string>;
+  encryptToKey(plaintext: Uint8Array, key: PgpPublicKeyInfo): Promise<string>;
   /** Encrypts as `gpg --symmetric` does, in a form that GnuPG 2.2 reads. @returns the binary message. */
   encryptWithPassphrase(plaintext: Uint8Array, passphrase: Secret): Promise<Uint8Array>;
   /** @returns the plaintext, which the caller wipes; undefined for a wrong passphrase or a damaged message. */
@@ -39,7 +39,7 @@ export interface OpenPgp {
   /** Whether the secret key in this file wants a passphrase. @throws QuorateError `key-unusable`. */
   isLocked(keyFile: Uint8Array): Promise<boolean>;
   /**
-   * Decrypts a message (in any form that `messageBytes` takes) with the secret key in a file; the caller wipes both.
+   * Decrypts a message (in any form that `decodePgpMessage` takes) with the secret key in a file; the caller wipes both.
    * An expired key still decrypts.
    * @throws QuorateError `share-undecryptable` (not a message, for another key, damaged, wrong passphrase),
    *   `key-unusable` (not a secret key).

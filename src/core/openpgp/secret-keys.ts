@@ -1,9 +1,9 @@
 import { decrypt, decryptKey, type Message, type PrivateKey, readMessage, readPrivateKeys } from 'openpgp';
 import { QuorateError } from '../errors.ts';
-import { looseText } from '../text.ts';
+import { decodeTextLeniently } from '../text.ts';
 import { Secret } from '../secret.ts';
-import { blocksIn, isBinary } from './armour.ts';
-import { messageBytes } from './message.ts';
+import { findArmouredBlocks, isBinaryPgp } from './armour.ts';
+import { decodePgpMessage } from './message.ts';
 
 /** See `OpenPgp.isLocked`. */
 export async function isLocked(keyFile: Uint8Array): Promise<boolean> {
@@ -12,20 +12,20 @@ export async function isLocked(keyFile: Uint8Array): Promise<boolean> {
 
 /** See `OpenPgp.decryptWithKeyFile`. */
 export async function decryptWithKeyFile(input: Uint8Array, keyFile: Uint8Array, passphrase?: Secret): Promise<Secret> {
-  const message = await parseMessage(input);
-  return decryptMessage(message, await unlock(await readSecretKey(keyFile), passphrase));
+  const message = await parsePgpMessage(input);
+  return decryptPgpMessage(message, await unlock(await readSecretKey(keyFile), passphrase));
 }
 
 /** @throws QuorateError `share-undecryptable`. */
-export async function parseMessage(input: Uint8Array): Promise<Message<Uint8Array>> {
-  const binaryMessage = messageBytes(input);
+export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8Array>> {
+  const binaryMessage = decodePgpMessage(input);
   return readMessage({ binaryMessage }).catch(() => {
     throw undecryptable('the message is damaged', 'Use the original file that the ceremony wrote.');
   });
 }
 
 /** Decrypts with an unlocked key. The caller wipes the result. @throws QuorateError `share-undecryptable`. */
-export async function decryptMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
+export async function decryptPgpMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
   // An id of zeros hides the recipient, who may be anybody.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
   if (!fits) throw undecryptable('the message is encrypted to another key', 'Use the share file with your own name.');
@@ -49,7 +49,9 @@ export async function decryptMessage(message: Message<Uint8Array>, key: PrivateK
 /** @throws QuorateError `key-unusable`. */
 export async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
   const keys = await (
-    isBinary(keyFile) ? readPrivateKeys({ binaryKeys: keyFile }) : readPrivateKeys({ armoredKeys: keyBlock(keyFile) })
+    isBinaryPgp(keyFile)
+      ? readPrivateKeys({ binaryKeys: keyFile })
+      : readPrivateKeys({ armoredKeys: keyBlock(keyFile) })
   ).catch(() => []);
   const [key] = keys;
   if (key === undefined || keys.length > 1) {
@@ -65,8 +67,8 @@ export async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
  * refuse.
  */
 function keyBlock(keyFile: Uint8Array): string {
-  const text = looseText(keyFile);
-  const [block, ...others] = blocksIn(text);
+  const text = decodeTextLeniently(keyFile);
+  const [block, ...others] = findArmouredBlocks(text);
   return block === undefined || others.length > 0 ? text : block.text;
 }
 

@@ -1,5 +1,5 @@
 import { readFileSync, readlinkSync } from 'node:fs';
-import { hasProcfs, queryTool } from './system.ts';
+import { hasProcfs, runSystemTool } from './system.ts';
 
 const TERMINAL_PATH = /^\/dev\/(?:pts\/[0-9]+|tty[A-Za-z0-9]*)$/;
 
@@ -10,7 +10,9 @@ const SHELL_STAT = /^\d+ \((?:ba|da|a|k|z)?sh\) \S (\d+)/;
 export function findTerminal(): string | undefined {
   for (const descriptor of [0, 2, 1]) {
     try {
-      const path = hasProcfs() ? readlinkSync(`/proc/self/fd/${descriptor}`) : queryTool('tty', [], descriptor)?.trim();
+      const path = hasProcfs()
+        ? readlinkSync(`/proc/self/fd/${descriptor}`)
+        : runSystemTool('tty', [], descriptor)?.trim();
       if (path !== undefined && TERMINAL_PATH.test(path)) return path;
     } catch {
       // The descriptor is closed.

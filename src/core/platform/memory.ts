@@ -1,10 +1,10 @@
 import { readFileSync, statfsSync, writeFileSync } from 'node:fs';
-import { hasProcfs, IS_MACOS, queryTool } from './system.ts';
+import { hasProcfs, IS_MACOS, runSystemTool } from './system.ts';
 
 /* The ways in which memory stays off the disk: folders in memory, swap, and core dumps. */
 
 /** Linux's folder in memory that every user may write to. macOS has none. */
-export const SHARED_MEMORY = '/dev/shm';
+export const SHARED_MEMORY_FOLDER = '/dev/shm';
 
 /** `f_type` of a tmpfs (statfs(2), linux/magic.h). */
 const TMPFS = 0x01021994;
@@ -14,7 +14,7 @@ export function isTmpfs(folder: string): boolean | undefined {
   try {
     const { type } = statfsSync(folder);
     // macOS numbers its file system types as they are loaded.
-    return IS_MACOS ? /^tmpfs /m.test(queryTool('df', ['-P', '--', folder]) ?? '') : type === TMPFS;
+    return IS_MACOS ? /^tmpfs /m.test(runSystemTool('df', ['-P', '--', folder]) ?? '') : type === TMPFS;
   } catch {
     return undefined;
   }
@@ -22,7 +22,7 @@ export function isTmpfs(folder: string): boolean | undefined {
 
 /** Returns the disks and files to which memory may be swapped, or undefined if that cannot be determined. */
 export function listSwapDevices(): readonly string[] | undefined {
-  if (IS_MACOS) return parseSwapUsage(queryTool('sysctl', ['-n', 'vm.swapusage']) ?? '');
+  if (IS_MACOS) return parseSwapUsage(runSystemTool('sysctl', ['-n', 'vm.swapusage']) ?? '');
   try {
     return parseSwaps(readFileSync('/proc/swaps', 'utf8'));
   } catch {

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { hasProcfs, IS_MACOS, queryTool } from './system.ts';
+import { hasProcfs, IS_MACOS, runSystemTool } from './system.ts';
 
 /* The process table: from /proc on Linux, and from ps(1) elsewhere. */
 
@@ -29,7 +29,7 @@ const PS_COLUMNS = ['pid', 'ppid', 'pgid', 'tpgid', 'tty', 'state', 'lstart'].fl
 /** Returns undefined for a process that has exited, even if its parent has not collected it, or that cannot be seen. */
 export function readProcess(pid: number | 'self'): ProcessEntry | undefined {
   if (hasProcfs()) return readStat(pid);
-  return parsePs(queryTool('ps', [...PS_COLUMNS, '-p', String(pid === 'self' ? process.pid : pid)]) ?? '')[0];
+  return parsePs(runSystemTool('ps', [...PS_COLUMNS, '-p', String(pid === 'self' ? process.pid : pid)]) ?? '')[0];
 }
 
 /** Returns undefined if the processes cannot be listed. */
@@ -38,7 +38,7 @@ export function listProcesses(): readonly ProcessEntry[] | undefined {
     // A /proc of another PID namespace has other numbers.
     return readStat('self')?.pid === process.pid ? listPids().flatMap((pid) => readStat(pid) ?? []) : undefined;
   }
-  const entries = parsePs(queryTool('ps', ['-A', ...PS_COLUMNS]) ?? '');
+  const entries = parsePs(runSystemTool('ps', ['-A', ...PS_COLUMNS]) ?? '');
   return entries.some(({ pid }) => pid === process.pid) ? entries : undefined;
 }
 
@@ -50,7 +50,7 @@ export function listCommandLines(): readonly CommandLine[] | undefined {
       return { pid, text, hasArgument: (argument) => text.split('\0').includes(argument) };
     });
   }
-  const output = queryTool('ps', ['-A', '-ww', '-o', 'pid=', '-o', 'args=']);
+  const output = runSystemTool('ps', ['-A', '-ww', '-o', 'pid=', '-o', 'args=']);
   if (output === undefined) return undefined;
   return [...output.matchAll(/^ *(\d+) +(.*)$/gm)].map(([, pid, line = '']) => ({
     pid: Number(pid),
@@ -62,13 +62,13 @@ export function listCommandLines(): readonly CommandLine[] | undefined {
 /** Returns undefined for a process that has exited, or that this user may not inspect. */
 export function readWorkingFolder(pid: number): string | undefined {
   if (hasProcfs()) return attempt(() => readlinkSync(`/proc/${pid}/cwd`));
-  return /^n(.*)$/m.exec(queryTool('lsof', ['-a', '-p', String(pid), '-d', 'cwd', '-Fn']) ?? '')?.[1];
+  return /^n(.*)$/m.exec(runSystemTool('lsof', ['-a', '-p', String(pid), '-d', 'cwd', '-Fn']) ?? '')?.[1];
 }
 
 /** Identifies the scope in which a PID means one process: this machine since it started, and this container. */
 export function identifyPidScope(): string {
   const scope = IS_MACOS
-    ? queryTool('sysctl', ['-n', 'kern.bootsessionuuid'])?.trim()
+    ? runSystemTool('sysctl', ['-n', 'kern.bootsessionuuid'])?.trim()
     : attempt(
         () => `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${readlinkSync('/proc/self/ns/pid')}`,
       );

@@ -28,7 +28,7 @@ export function hasProcfs(): boolean {
  * Runs a system tool in place of reading `/proc`.
  * @returns its standard output, or undefined if it is missing or fails.
  */
-export function queryTool(
+export function runSystemTool(
   tool: string,
   args: readonly string[],
   stdin: number | 'ignore' = 'ignore',

@@ -1,6 +1,6 @@
 import { QuorateError } from '../errors.ts';
 import { Secret } from '../secret.ts';
-import type { RunProgram } from './run.ts';
+import type { SubprocessRunner } from './run.ts';
 
 export interface AgeRecipients {
   /** Public keys: `age1...`, `ssh-ed25519 ...`, or those of a plugin. */
@@ -12,16 +12,16 @@ export interface AgeRecipients {
 }
 
 /** The `age` program (1.0 or later). It asks for passphrases, PINs and touches at the terminal itself. */
-export interface Age {
-  /** @returns the armoured file. @throws QuorateError `key-unusable`, and as `RunProgram`. */
+export interface AgeCli {
+  /** @returns the armoured file. @throws QuorateError `key-unusable`, and as `SubprocessRunner`. */
   encrypt(plaintext: Secret, recipients: AgeRecipients, signal?: AbortSignal): Promise<Uint8Array>;
-  /** Decrypts in memory; the caller wipes the result. @throws QuorateError `key-unusable`, and as `RunProgram`. */
+  /** Decrypts in memory; the caller wipes the result. @throws QuorateError `key-unusable`, and as `SubprocessRunner`. */
   decrypt(file: Uint8Array, identityFiles: readonly string[], signal?: AbortSignal): Promise<Secret>;
 }
 
 const MAX_OUTPUT_BYTES = 64 << 10;
 
-export function age(run: RunProgram): Age {
+export function createAgeCli(run: SubprocessRunner): AgeCli {
   const common = {
     program: 'age',
     statuses: 'any',

@@ -1,7 +1,7 @@
-import { joined } from '../bytes.ts';
+import { concatBytes } from '../bytes.ts';
 
 /** Collects up to `limit` bytes of a stream and wipes the chunks that it copied. */
-export class Capture {
+export class OutputCapture {
   readonly #limit: number;
   #chunks: Buffer[] = [];
   #size = 0;
@@ -20,7 +20,7 @@ export class Capture {
   }
 
   bytes(): Uint8Array {
-    return joined(this.#chunks);
+    return concatBytes(this.#chunks);
   }
 
   wipe(): void {

@@ -1,8 +1,8 @@
 import { QuorateError } from '../errors.ts';
-import { isPgpMessage, messageBytes } from '../openpgp/message.ts';
+import { isPgpMessage, decodePgpMessage } from '../openpgp/message.ts';
 import { findTerminal } from '../platform/descriptors.ts';
 import { Secret } from '../secret.ts';
-import type { Environment, RunProgram, RunResult } from './run.ts';
+import type { Environment, SubprocessRunner, SubprocessResult } from './run.ts';
 
 export interface GpgOptions {
   /** Another GnuPG home than the user's own. Its path must be short: its agent's socket is in it. */
@@ -11,11 +11,11 @@ export interface GpgOptions {
 }
 
 /** The parts of GnuPG (2.2 or later) that quorate uses, with the user's own agent, passphrase prompt and smart cards. */
-export interface Gpg {
+export interface GpgCli {
   /** Whether this is meant as a message for `decrypt`, and not as a share in text; see openpgp/message.ts. */
   isMessage(input: Uint8Array): boolean;
   /**
-   * Decrypts a message (in any form that `messageBytes` takes), in memory only. It may take as long as a person
+   * Decrypts a message (in any form that `decodePgpMessage` takes), in memory only. It may take as long as a person
    * needs to find a card and type a PIN.
    * @throws QuorateError `share-undecryptable` (no such key here, wrong PIN, card missing, damaged, not protected
    *   against changes), `cancelled` (by the person or the signal), `program-missing`, `program-failed`.
@@ -24,7 +24,7 @@ export interface Gpg {
 }
 
 const PROGRAM = 'gpg';
-const MAX_PLAINTEXT = 16 << 10;
+const MAX_PLAINTEXT_BYTES = 16 << 10;
 const STATUS = '[GNUPG:] ';
 
 /** Codes of libgpg-error, the low 16 bits of what gpg reports. */
@@ -40,8 +40,8 @@ const GPG_ERROR = {
 } as const;
 
 /** gpg through `run`. */
-export function gpg(run: RunProgram, env: Environment): Gpg {
-  const common = (options: GpgOptions): Pick<Parameters<RunProgram>[0], 'program' | 'env' | 'signal'> => ({
+export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
+  const common = (options: GpgOptions): Pick<Parameters<SubprocessRunner>[0], 'program' | 'env' | 'signal'> => ({
     program: PROGRAM,
     // Its own standard input is not the terminal, so the agent must be told where to ask.
     env: env['GPG_TTY'] === undefined ? { GPG_TTY: findTerminal() } : {},
@@ -58,8 +58,8 @@ export function gpg(run: RunProgram, env: Environment): Gpg {
         ...common(options),
         // No --quiet: it would keep back why a key did not work. No --batch: it would forbid the questions for a card. The plaintext goes to our memory, never to a file.
         args: [...home(options), '--no-tty', '--status-fd', '2', '--output', '-', '--decrypt'],
-        stdin: messageBytes(message),
-        limit: MAX_PLAINTEXT,
+        stdin: decodePgpMessage(message),
+        limit: MAX_PLAINTEXT_BYTES,
         statuses: 'any',
       });
       try {
@@ -76,7 +76,7 @@ export function gpg(run: RunProgram, env: Environment): Gpg {
 type StatusLine = readonly [word: string, ...rest: string[]];
 
 /** gpg's lines for programs (doc/DETAILS in its source); the ones for people are in the user's language. */
-function statusLines({ stderr }: RunResult): readonly StatusLine[] {
+function statusLines({ stderr }: SubprocessResult): readonly StatusLine[] {
   return stderr
     .split('\n')
     .filter((line) => line.startsWith(STATUS))

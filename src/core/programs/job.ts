@@ -1,14 +1,14 @@
 import { spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
-import { defined } from '../defined.ts';
+import { omitUndefined } from '../defined.ts';
 import { QuorateError } from '../errors.ts';
 import type { Secret } from '../secret.ts';
-import { Capture } from './capture.ts';
+import { OutputCapture } from './capture.ts';
 import type { OrphanGuard } from './orphan-guard.ts';
 import { hasControllingTerminal, ProcessGroup } from './process-group.ts';
 
-export interface JobRequest {
+export interface ChildJobOptions {
   /** The program, looked up on its own PATH, and its arguments. Never a line for a shell. */
   readonly command: readonly string[];
   /** All that it gets. */
@@ -25,18 +25,18 @@ export interface JobRequest {
 }
 
 /** How a job ended: with a status, or by a signal. */
-export interface JobEnd {
+export interface ChildJobExit {
   readonly status: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
 /** A program that runs with this one's standard streams. */
-export interface Job {
+export interface ChildJob {
   /** Passes a signal on; a job that has ended gets none. */
   kill(signal: NodeJS.Signals): void;
   readonly group: ProcessGroup;
   /** Resolves when the program itself has ended, whatever it left running. */
-  readonly ended: Promise<JobEnd>;
+  readonly ended: Promise<ChildJobExit>;
   /**
    * What was captured, once all that it started have closed its standard output, or a signal came after its end. Whoever
    * gets it wipes it.
@@ -47,7 +47,7 @@ export interface Job {
 /**
  * @throws QuorateError `program-missing`, with the exit status that env(1) has for it: 127 not found, 126 cannot be run.
  */
-export async function startJob(request: JobRequest): Promise<Job> {
+export async function startChildJob(request: ChildJobOptions): Promise<ChildJob> {
   const { command, env, cwd, input, capture, descriptors = [], guard } = request;
   const [program = '', ...args] = command;
   const stdio: ('inherit' | 'ignore' | 'pipe' | number)[] = ['inherit', 'inherit', 'inherit'];
@@ -71,8 +71,8 @@ export async function startJob(request: JobRequest): Promise<Job> {
     }
   })();
   if (child.pid !== undefined) guard?.watch(detached ? -child.pid : child.pid);
-  const output = child.stdout === null ? undefined : outputOf(child.stdout, capture ?? 0);
-  const ended = new Promise<JobEnd>((resolve) => {
+  const output = child.stdout === null ? undefined : captureOutput(child.stdout, capture ?? 0);
+  const ended = new Promise<ChildJobExit>((resolve) => {
     // Not `close`: what it left running in the background may hold the standard streams open.
     child.once('exit', (status, signal) => {
       resolve({ status, signal });
@@ -85,19 +85,19 @@ export async function startJob(request: JobRequest): Promise<Job> {
     });
   });
   child.on('error', () => undefined);
-  if (input !== undefined) give(child.stdio[input.descriptor] as Writable | null, input.text);
+  if (input !== undefined) writeSecretToPipe(child.stdio[input.descriptor] as Writable | null, input.text);
   return {
     ended,
     group: new ProcessGroup(Number(child.pid), detached, () => child.exitCode === null && child.signalCode === null),
-    ...defined({ output }),
+    ...omitUndefined({ output }),
     kill(signal) {
       if (!child.kill(signal)) child.stdout?.destroy();
     },
   };
 }
 
-function outputOf(stream: Readable, limit: number): Promise<Uint8Array> {
-  const captured = new Capture(limit);
+function captureOutput(stream: Readable, limit: number): Promise<Uint8Array> {
+  const captured = new OutputCapture(limit);
   return new Promise((resolve) => {
     stream.on('error', () => undefined);
     stream.on('data', (chunk: Buffer) => captured.add(chunk));
@@ -109,14 +109,14 @@ function outputOf(stream: Readable, limit: number): Promise<Uint8Array> {
 }
 
 /** A job that never reads it, or closes it, is none the worse for it. */
-function give(pipe: Writable | null, text: Secret): void {
+function writeSecretToPipe(pipe: Writable | null, text: Secret): void {
   if (pipe === null) return;
   pipe.on('error', () => undefined);
   const copy = text.expose((bytes) => Uint8Array.from(bytes));
   pipe.end(copy, () => copy.fill(0));
 }
 
-function tooLarge(program: string, env: JobRequest['env']): QuorateError {
+function tooLarge(program: string, env: ChildJobOptions['env']): QuorateError {
   const bytes = Object.entries(env).reduce((sum, [name, value]) => sum + Buffer.byteLength(name + value) + 2, 0);
   const message = `${program} cannot be run: its arguments and ${bytes} bytes of variables exceed the system's limit`;
   return new QuorateError('program-missing', message, {
@@ -126,7 +126,7 @@ function tooLarge(program: string, env: JobRequest['env']): QuorateError {
 }
 
 /** Returns the status that a shell reports for a job. */
-export const exitStatus = ({ status, signal }: JobEnd): number =>
+export const toShellExitStatus = ({ status, signal }: ChildJobExit): number =>
   status ?? 128 + constants.signals[signal ?? 'SIGKILL'];
 
 function missing(program: string, what: string, exit: number): QuorateError {

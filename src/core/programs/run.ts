@@ -1,13 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { isAbsolute } from 'node:path';
-import { defined } from '../defined.ts';
-import { Capture } from './capture.ts';
+import { omitUndefined } from '../defined.ts';
+import { OutputCapture } from './capture.ts';
 import { QuorateError } from '../errors.ts';
 import { Secret } from '../secret.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-export interface RunRequest {
+export interface SubprocessRequest {
   /** A name that is looked up on PATH, or an absolute path. Never a line for a shell. */
   readonly program: string;
   /** One element an argument. No secret: everybody on the machine can read them. */
@@ -30,7 +30,7 @@ export interface RunRequest {
   readonly hint?: string;
 }
 
-export interface RunResult {
+export interface SubprocessResult {
   readonly status: number;
   /** In memory of its own: who gets it wipes it where it can be secret. */
   readonly stdout: Uint8Array;
@@ -43,10 +43,10 @@ export interface RunResult {
  * @throws QuorateError `program-missing`, `program-failed` (a status that is not accepted, too much output, too long),
  *   `cancelled` (the signal), `bug` (a variable that must not be passed on). None quotes what it read or wrote.
  */
-export type RunProgram = (request: RunRequest) => Promise<RunResult>;
+export type SubprocessRunner = (request: SubprocessRequest) => Promise<SubprocessResult>;
 
 /** What every program gets, where it is set: enough for locales, gpg, ssh-agent and prompts for a passphrase. */
-const PASSED_ON = [
+const INHERITED_VARIABLES = [
   'PATH',
   'HOME',
   'USER',
@@ -70,33 +70,33 @@ const PASSED_ON = [
 ] as const;
 
 /** Never passed on, whoever asks: they change how Node runs, or are themselves the secret. */
-const NEVER = /^NODE_|^LD_|_TOKEN$|^(?:VAULT|BAO)_.*(?:SECRET|PASSWORD|KEY)/;
+const FORBIDDEN_VARIABLES = /^NODE_|^LD_|_TOKEN$|^(?:VAULT|BAO)_.*(?:SECRET|PASSWORD|KEY)/;
 
-const STDERR_LIMIT = 16 << 10;
-const STDOUT_LIMIT = 1 << 20;
+const MAX_STDERR_BYTES = 16 << 10;
+const MAX_STDOUT_BYTES = 1 << 20;
 /** How long a program that was asked to end may take before it is killed. */
-const GRACE = 2_000;
+const KILL_GRACE_MS = 2_000;
 
-const INSTALL: Readonly<Record<string, string>> = {
+const INSTALL_HINTS: Readonly<Record<string, string>> = {
   'gpg': 'Install GnuPG (Debian: apt-get install gnupg).',
   'ssh-keygen': 'Install OpenSSH 8.2 or later (Debian: apt-get install openssh-client).',
   'bao': 'Install OpenBao, or set QUORATE_BAO to the path of its binary.',
 };
 
-/** A `RunProgram` whose programs see the named part of `env` only. */
-export function programRunner(env: Environment): RunProgram {
+/** A `SubprocessRunner` whose programs see the named part of `env` only. */
+export function createSubprocessRunner(env: Environment): SubprocessRunner {
   return async (request) => await run(request, env);
 }
 
-function run(request: RunRequest, env: Environment): Promise<RunResult> {
+function run(request: SubprocessRequest, env: Environment): Promise<SubprocessResult> {
   const name = request.program;
   if (request.signal?.aborted === true) return Promise.reject(cancelled(name));
   const environment = childEnvironment(env, request.env ?? {});
   const input = inputBytes(request.stdin);
-  const output = new Capture(request.limit ?? STDOUT_LIMIT);
-  const errors = new Capture(STDERR_LIMIT);
+  const output = new OutputCapture(request.limit ?? MAX_STDOUT_BYTES);
+  const errors = new OutputCapture(MAX_STDERR_BYTES);
 
-  return new Promise<RunResult>((resolve, reject) => {
+  return new Promise<SubprocessResult>((resolve, reject) => {
     let failure: QuorateError | undefined;
     const child = start(request, environment);
     let killer: NodeJS.Timeout | undefined;
@@ -104,7 +104,7 @@ function run(request: RunRequest, env: Environment): Promise<RunResult> {
       if (failure !== undefined) return;
       failure = reason;
       child.kill('SIGTERM');
-      killer = setTimeout(() => child.kill('SIGKILL'), GRACE);
+      killer = setTimeout(() => child.kill('SIGKILL'), KILL_GRACE_MS);
     };
     const timer =
       request.timeout === undefined
@@ -156,12 +156,12 @@ function run(request: RunRequest, env: Environment): Promise<RunResult> {
   });
 }
 
-function start(request: RunRequest, env: Record<string, string>): ChildProcess {
+function start(request: SubprocessRequest, env: Record<string, string>): ChildProcess {
   try {
     return spawn(request.program, request.args, {
       shell: false,
       env,
-      ...defined({ cwd: request.cwd }),
+      ...omitUndefined({ cwd: request.cwd }),
       stdio: ['pipe', 'pipe', request.showErrors === true ? 'inherit' : 'pipe'],
     });
   } catch {
@@ -170,25 +170,26 @@ function start(request: RunRequest, env: Record<string, string>): ChildProcess {
   }
 }
 
-function accepted(statuses: RunRequest['statuses'], status: number): boolean {
+function accepted(statuses: SubprocessRequest['statuses'], status: number): boolean {
   return statuses === 'any' || (statuses ?? [0]).includes(status);
 }
 
 function childEnvironment(env: Environment, named: Environment): Record<string, string> {
   const result: Record<string, string> = {};
-  for (const name of PASSED_ON) {
+  for (const name of INHERITED_VARIABLES) {
     const value = env[name];
     if (value !== undefined) result[name] = value;
   }
   for (const [name, value] of Object.entries(named)) {
-    if (NEVER.test(name)) throw new QuorateError('bug', `the variable ${name} must not be passed to another program`);
+    if (FORBIDDEN_VARIABLES.test(name))
+      throw new QuorateError('bug', `the variable ${name} must not be passed to another program`);
     if (value !== undefined) result[name] = value;
   }
   return result;
 }
 
 /** A copy, so that wiping by the caller while the pipe still drains cannot change what is sent. */
-function inputBytes(stdin: RunRequest['stdin']): Uint8Array {
+function inputBytes(stdin: SubprocessRequest['stdin']): Uint8Array {
   const copy = (bytes: Uint8Array): Uint8Array => {
     const own = Buffer.allocUnsafeSlow(bytes.length);
     own.set(bytes);
@@ -198,7 +199,7 @@ function inputBytes(stdin: RunRequest['stdin']): Uint8Array {
   return stdin instanceof Secret ? stdin.expose(copy) : copy(stdin);
 }
 
-function printable(errors: Capture): string {
+function printable(errors: OutputCapture): string {
   const bytes = errors.bytes();
   try {
     return new TextDecoder().decode(bytes).replaceAll(/[^\P{Cc}\n]/gu, '');
@@ -212,13 +213,13 @@ function cancelled(name: string): QuorateError {
 }
 
 function failed(name: string, what: string, hint: string | undefined): QuorateError {
-  return new QuorateError('program-failed', `${name} ${what}`, defined({ hint }));
+  return new QuorateError('program-failed', `${name} ${what}`, omitUndefined({ hint }));
 }
 
-function missing(name: string, code: string | undefined, request: RunRequest): QuorateError {
+function missing(name: string, code: string | undefined, request: SubprocessRequest): QuorateError {
   // spawn says ENOENT for a missing folder too, and would blame the program.
   const place = request.cwd === undefined || code !== 'ENOENT' ? '' : `, or the folder ${request.cwd} is missing`;
   const what = code === 'ENOENT' ? (isAbsolute(name) ? 'does not exist' : 'is not on PATH') : 'cannot be run';
-  const hint = request.hint ?? INSTALL[name];
-  return new QuorateError('program-missing', `${name} ${what}${place}`, defined({ hint }));
+  const hint = request.hint ?? INSTALL_HINTS[name];
+  return new QuorateError('program-missing', `${name} ${what}${place}`, omitUndefined({ hint }));
 }

@@ -1,8 +1,8 @@
 import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readBounded } from '../files/files.ts';
-import { OTHER_BLANKS, toUtf8 } from '../text.ts';
+import { readFileWithLimit } from '../files/files.ts';
+import { UNICODE_SPACES, toUtf8 } from '../text.ts';
 
 /*
  * ssh-keygen takes files only as OpenSSH writes them: a byte order mark, UTF-16 or a blank from a web page makes a good
@@ -13,22 +13,22 @@ const SIGNATURE = /-----BEGIN SSH SIGNATURE-----[^]*?-----END SSH SIGNATURE-----
 const SSH2 = /^---- BEGIN SSH2 PUBLIC KEY ----$([^]*?)^---- END SSH2 PUBLIC KEY ----$/m;
 
 /** A list of keys: allowed signers, or revoked keys. Names are composed, as quorate gives them to ssh-keygen. */
-export function cleanKeyList(text: string): string {
+export function normaliseSshKeyList(text: string): string {
   return text
-    .replaceAll(OTHER_BLANKS, ' ')
+    .replaceAll(UNICODE_SPACES, ' ')
     .replaceAll(/[\u201c-\u201f]/g, '"')
     .normalize('NFC');
 }
 
 /** The armoured signature alone, without a mail's quoting and Windows's line ends. */
-export function cleanSignature(text: string): string {
+export function normaliseSshSignature(text: string): string {
   const lines = text.split(/\r\n|\r|\n/).map((line) => line.replace(/^[>\s]+/, '').trimEnd());
   const [found] = SIGNATURE.exec(lines.join('\n')) ?? [];
   return found === undefined ? text : `${found}\n`;
 }
 
 /** A public key in one line, also where PuTTY has written it (RFC 4716). */
-export function cleanPublicKey(text: string): string {
+export function normaliseSshPublicKey(text: string): string {
   const lines = text.replaceAll(/\r\n?/g, '\n').replaceAll(/\\\n/g, '');
   const body = SSH2.exec(lines)?.[1]
     ?.replaceAll(/^[^\n:]+:.*$/gm, '')
@@ -47,7 +47,7 @@ const PRIVATE = ['PRIVATE KEY', 'Private-Lines'];
  * Calls `use` with `path`, or with a copy of what `clean` makes of its text where that is something else. What is no text,
  * cannot be read or is a private key stays as it is: ssh-keygen says what is wrong with it.
  */
-export async function withClean<T>(
+export async function withNormalisedFile<T>(
   path: string,
   clean: (text: string) => string,
   use: (path: string) => Promise<T>,
@@ -72,7 +72,7 @@ async function cleaned(path: string, clean: (text: string) => string): Promise<s
     () => false,
   );
   if (!isFile) return undefined;
-  const bytes = await readBounded(path).catch(() => undefined);
+  const bytes = await readFileWithLimit(path).catch(() => undefined);
   const utf8 = bytes === undefined ? undefined : utf8Of(bytes);
   try {
     if (bytes === undefined || utf8 === undefined || PRIVATE.some((word) => utf8.includes(word))) return undefined;
@@ -93,8 +93,8 @@ function utf8Of(bytes: Uint8Array): Buffer | undefined {
 }
 
 /** What OpenSSH does not take in a private key, whose file it reads itself; undefined when it is none of that. */
-export async function privateKeyFault(path: string): Promise<string | undefined> {
-  const bytes = await readBounded(path).catch(() => undefined);
+export async function diagnoseSshPrivateKey(path: string): Promise<string | undefined> {
+  const bytes = await readFileWithLimit(path).catch(() => undefined);
   if (bytes === undefined) return undefined;
   try {
     if (bytes[0] === 0xef || (bytes[0] ?? 0) >= 0xfe || bytes[1] === 0)

@@ -1,6 +1,12 @@
 import { QuorateError } from '../errors.ts';
-import type { RunProgram, RunRequest, RunResult } from './run.ts';
-import { cleanKeyList, cleanPublicKey, cleanSignature, privateKeyFault, withClean } from './ssh-files.ts';
+import type { SubprocessRunner, SubprocessRequest, SubprocessResult } from './run.ts';
+import {
+  normaliseSshKeyList,
+  normaliseSshPublicKey,
+  normaliseSshSignature,
+  diagnoseSshPrivateKey,
+  withNormalisedFile,
+} from './ssh-files.ts';
 
 interface SignRequest {
   /**
@@ -37,10 +43,10 @@ type Verified = { readonly ok: true; readonly key: string } | { readonly ok: fal
 export interface SshKeygen {
   /**
    * Signs `bytes`; the armoured signature, as `ssh-keygen -Y verify` reads it.
-   * @throws QuorateError `key-unusable` (no such key, wrong passphrase, no agent), and as `RunProgram`.
+   * @throws QuorateError `key-unusable` (no such key, wrong passphrase, no agent), and as `SubprocessRunner`.
    */
   sign(request: SignRequest): Promise<Uint8Array>;
-  /** Whether `identity` signed exactly these bytes. Throws as `RunProgram`, and `file-missing` for `allowedSigners`. */
+  /** Whether `identity` signed exactly these bytes. Throws as `SubprocessRunner`, and `file-missing` for `allowedSigners`. */
   verify(request: VerifyRequest): Promise<Verified>;
   /**
    * Whether the signature is one of exactly these bytes by the key that it names, whosever that is: the caller compares
@@ -66,39 +72,45 @@ const FINGERPRINT = /\bSHA256:[A-Za-z0-9+/]{43}(?![A-Za-z0-9+/])/;
 const GOOD = /^Good .* with \S+ key (SHA256:[A-Za-z0-9+/]{43})\n?$/s;
 const ARMOUR = '-----BEGIN SSH SIGNATURE-----\n';
 /** Checking asks nobody anything. */
-const CHECK_TIMEOUT = 30_000;
+const CHECK_TIMEOUT_MS = 30_000;
 
 /** ssh-keygen through `run`, which is given clean copies of files that other programs have saved; see ssh-files.ts. */
-export function sshKeygen(run: RunProgram): SshKeygen {
+export function createSshKeygen(run: SubprocessRunner): SshKeygen {
   const stock = stockKeygen(run);
   return {
-    sign: (request) => withClean(request.key, cleanPublicKey, (key) => stock.sign({ ...request, key })),
+    sign: (request) => withNormalisedFile(request.key, normaliseSshPublicKey, (key) => stock.sign({ ...request, key })),
     verify: (request) =>
-      withClean(request.allowedSigners, cleanKeyList, (allowedSigners) =>
-        withClean(request.signature, cleanSignature, (signature) => {
+      withNormalisedFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
+        withNormalisedFile(request.signature, normaliseSshSignature, (signature) => {
           const clean = { ...request, allowedSigners, signature };
           if (request.revokedKeys === undefined) return stock.verify(clean);
-          return withClean(request.revokedKeys, cleanKeyList, (revokedKeys) => stock.verify({ ...clean, revokedKeys }));
+          return withNormalisedFile(request.revokedKeys, normaliseSshKeyList, (revokedKeys) =>
+            stock.verify({ ...clean, revokedKeys }),
+          );
         }),
       ),
     check: (request) =>
-      withClean(request.signature, cleanSignature, (signature) => stock.check({ ...request, signature })),
+      withNormalisedFile(request.signature, normaliseSshSignature, (signature) =>
+        stock.check({ ...request, signature }),
+      ),
     findPrincipals: (request) =>
-      withClean(request.allowedSigners, cleanKeyList, (allowedSigners) =>
-        withClean(request.signature, cleanSignature, (signature) =>
+      withNormalisedFile(request.allowedSigners, normaliseSshKeyList, (allowedSigners) =>
+        withNormalisedFile(request.signature, normaliseSshSignature, (signature) =>
           stock.findPrincipals({ ...request, allowedSigners, signature }),
         ),
       ),
-    fingerprint: (key, signal) => withClean(key, cleanPublicKey, (clean) => stock.fingerprint(clean, signal)),
+    fingerprint: (key, signal) =>
+      withNormalisedFile(key, normaliseSshPublicKey, (clean) => stock.fingerprint(clean, signal)),
   };
 }
 
-function stockKeygen(run: RunProgram): SshKeygen {
+function stockKeygen(run: SubprocessRunner): SshKeygen {
   const check = (
     args: readonly string[],
     signal: AbortSignal | undefined,
-    more: Pick<RunRequest, 'env' | 'stdin'> = {},
-  ): Promise<RunResult> => run({ program: PROGRAM, args, statuses: 'any', timeout: CHECK_TIMEOUT, signal, ...more });
+    more: Pick<SubprocessRequest, 'env' | 'stdin'> = {},
+  ): Promise<SubprocessResult> =>
+    run({ program: PROGRAM, args, statuses: 'any', timeout: CHECK_TIMEOUT_MS, signal, ...more });
   return {
     async sign({ key, namespace, bytes, signal }) {
       const { status, stdout } = await run({
@@ -110,7 +122,7 @@ function stockKeygen(run: RunProgram): SshKeygen {
         signal,
       });
       if (status !== 0 || !new TextDecoder().decode(stdout).startsWith(ARMOUR)) {
-        const fault = await privateKeyFault(key);
+        const fault = await diagnoseSshPrivateKey(key);
         throw new QuorateError('key-unusable', `ssh-keygen could not sign with ${key}`, {
           hint:
             fault === undefined
@@ -157,7 +169,7 @@ function stockKeygen(run: RunProgram): SshKeygen {
   };
 }
 
-function verified({ status, stdout }: RunResult): Verified {
+function verified({ status, stdout }: SubprocessResult): Verified {
   const key = status === 0 ? GOOD.exec(new TextDecoder().decode(stdout))?.[1] : undefined;
   return key === undefined ? { ok: false } : { ok: true, key };
 }

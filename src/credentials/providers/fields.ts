@@ -3,18 +3,18 @@ import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { JobCredential } from '../credential.ts';
 import type { PrivateFolder } from '../private-folder.ts';
-import { deriveVariable, type Reference, type Selector, type Template } from '../selector.ts';
+import { deriveVariableName, type SecretReference, type SecretSelector, type VariableTemplate } from '../selector.ts';
 
 /** A secret's fields as text. Other values than strings are JSON. */
 export type SecretFields = ReadonlyMap<string, string>;
 
-export const readFields = (data: object): SecretFields =>
+export const toSecretFields = (data: object): SecretFields =>
   new Map(
     Object.entries(data).map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)]),
   );
 
 /** The selected values, by the name of their variable. */
-export interface Selection {
+export interface SelectedSecretFields {
   readonly variables: ReadonlyMap<string, string>;
   readonly files: ReadonlyMap<string, string | Uint8Array>;
   readonly secrets: readonly string[];
@@ -22,14 +22,14 @@ export interface Selection {
 
 /** Fills selectors and templates. A later selector wins over an earlier one. @throws QuorateError `server-error`, `usage`. */
 export function selectFields(
-  selectors: readonly Selector[],
-  templates: ReadonlyMap<string, Template>,
-  lookUp: (selector: Selector) => SecretFields,
-): Selection {
+  selectors: readonly SecretSelector[],
+  templates: ReadonlyMap<string, VariableTemplate>,
+  lookUp: (selector: SecretSelector) => SecretFields,
+): SelectedSecretFields {
   const variables = new Map<string, string>();
   const files = new Map<string, string | Uint8Array>();
   const secrets = new Set<string>();
-  const read = (reference: Reference): string | Uint8Array => {
+  const read = (reference: SecretReference): string | Uint8Array => {
     const fields = lookUp(reference);
     const stored = fields.get(reference.field);
     if (stored === undefined) throw missingField(reference, [...fields.keys()]);
@@ -37,7 +37,7 @@ export function selectFields(
     for (const form of [stored, value]) if (typeof form === 'string') secrets.add(form);
     return value;
   };
-  const readText = (reference: Reference): string => {
+  const readText = (reference: SecretReference): string => {
     const value = read(reference);
     if (typeof value === 'string') return value;
     throw new QuorateError('usage', `the field ${reference.field} of ${reference.path} decodes to binary data`, {
@@ -51,7 +51,7 @@ export function selectFields(
   for (const selector of selectors) {
     for (const field of selector.field === undefined ? lookUp(selector).keys() : [selector.field]) {
       const reference = { ...selector, field };
-      const name = selector.name ?? deriveVariable(reference);
+      const name = selector.name ?? deriveVariableName(reference);
       if (selector.isFile === true) files.set(name, read(reference));
       else variables.set(name, readText(reference));
     }
@@ -60,7 +60,7 @@ export function selectFields(
 }
 
 /** Accepts the standard and the URL-safe alphabet, with line breaks. @returns text if the result is UTF-8. */
-function decodeBase64({ path, field }: Reference, text: string): string | Uint8Array {
+function decodeBase64({ path, field }: SecretReference, text: string): string | Uint8Array {
   const digits = text.replaceAll(/\s/g, '').replace(/={1,2}$/, '');
   // Buffer.from skips invalid characters without an error.
   if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1) {
@@ -72,16 +72,16 @@ function decodeBase64({ path, field }: Reference, text: string): string | Uint8A
   return isUtf8(bytes) ? bytes.toString() : bytes;
 }
 
-function missingField({ path, field }: Reference, fields: readonly string[]): QuorateError {
+function missingField({ path, field }: SecretReference, fields: readonly string[]): QuorateError {
   return new QuorateError('server-error', `the secret ${path} has no field ${field}`, {
     hint: fields.length === 0 ? undefined : `Available fields: ${fields.slice(0, 10).join(', ')}.`,
   });
 }
 
 /** Returns a function that turns a selection into a credential's variables and files. Each selection reuses the paths. */
-export function createDelivery(
+export function createSecretDelivery(
   folder: () => Promise<PrivateFolder>,
-): (selection: Selection) => Promise<Pick<JobCredential, 'delivery' | 'variables' | 'secrets' | 'install'>> {
+): (selection: SelectedSecretFields) => Promise<Pick<JobCredential, 'delivery' | 'variables' | 'secrets' | 'install'>> {
   let path: string | undefined;
   return async ({ variables, files, secrets }) => {
     if (files.size === 0) return { delivery: 'variables', variables, secrets };

@@ -1,17 +1,17 @@
 import { join } from 'node:path';
 import { readCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { CallOptions } from '../../vault/peer.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { serverCli } from '../../vault/server-cli.ts';
-import type { Asker } from '../../vault/versioned.ts';
-import type { Provider } from '../credential.ts';
+import type { VaultRequestOptions } from '../../vault/peer.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
+import type { VaultRequester } from '../../vault/versioned.ts';
+import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
-import { leaseIssuer } from '../lease-issuer.ts';
+import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { ProviderContext } from '../provider-context.ts';
-import { readSetting, readVariableSetting, type RoleRequest } from '../role-request.ts';
-import { capabilityHint, engineRefusal } from './engine-refusal.ts';
+import { readRoleSetting, readVariableNameSetting, type EngineRoleRequest } from '../role-request.ts';
+import { missingCapabilityHint, secretsEngineError } from './engine-refusal.ts';
 
 interface ServiceAccount {
   /** `NAMESPACE/NAME`. */
@@ -33,11 +33,15 @@ const GENERATED_ACCOUNT = /-\d{10}-[a-z0-9]{24}$/;
  * Provides a service account of the Kubernetes secrets engine, in a kubeconfig file.
  * @param caFile the absolute path of the `ca` setting. @throws QuorateError `usage`.
  */
-export function kubernetesProvider(spec: RoleRequest, caFile: string | undefined, context: ProviderContext): Provider {
+export function createKubernetesProvider(
+  spec: EngineRoleRequest,
+  caFile: string | undefined,
+  context: ProviderContext,
+): CredentialProvider {
   const { session } = context.login;
   const name = `${spec.mount}/${spec.role}`;
-  const variable = readVariableSetting(spec, 'config') ?? 'KUBECONFIG';
-  const issue = leaseIssuer<ServiceAccount>(
+  const variable = readVariableNameSetting(spec, 'config') ?? 'KUBECONFIG';
+  const issue = createLeaseIssuer<ServiceAccount>(
     {
       name,
       key: IdempotencyKey.forRole(session, spec, context.idempotencyKey),
@@ -77,21 +81,21 @@ export function kubernetesProvider(spec: RoleRequest, caFile: string | undefined
 
 /** Takes the address from the settings, or else from the engine. @throws QuorateError `usage`, `server-error`. */
 async function findCluster(
-  session: Asker,
-  spec: RoleRequest,
+  session: VaultRequester,
+  spec: EngineRoleRequest,
   ca: string | undefined,
   signal: AbortSignal,
 ): Promise<Cluster> {
-  const given = readSetting(spec, 'server');
+  const given = readRoleSetting(spec, 'server');
   if (given !== undefined) return assertHttps({ server: given, ca });
   const path = `${spec.mount}/config`;
   const reply = await session.request('GET', path, undefined, { signal });
-  const { kubernetes_host: server, kubernetes_ca_cert: engineCa } = payloadOf(reply);
+  const { kubernetes_host: server, kubernetes_ca_cert: engineCa } = getResponseData(reply);
   if (typeof server === 'string' && server !== '') {
     return assertHttps({ server, ca: ca ?? (typeof engineCa === 'string' && engineCa !== '' ? engineCa : undefined) });
   }
   if (reply.status >= 500 || (reply.status === 404 && reply.errors.length > 0))
-    throw engineRefusal(spec, `GET ${path}`, reply);
+    throw secretsEngineError(spec, `GET ${path}`, reply);
   throw new QuorateError('usage', `cannot determine the Kubernetes API server address for ${spec.mount}`, {
     hint: `Specify it: --kubernetes ${spec.role},server=https://kubernetes.example:6443,ca=ca.pem. Or allow the token to read it: path "${path}" { capabilities = ["read"] }`,
   });
@@ -105,13 +109,17 @@ function assertHttps(cluster: Cluster): Cluster {
   });
 }
 
-async function requestAccount(session: Asker, spec: RoleRequest, options: CallOptions): Promise<ServiceAccount> {
+async function requestAccount(
+  session: VaultRequester,
+  spec: EngineRoleRequest,
+  options: VaultRequestOptions,
+): Promise<ServiceAccount> {
   const { mount, role } = spec;
   const path = `${mount}/creds/${role}`;
   const body = {
-    kubernetes_namespace: readSetting(spec, 'namespace'),
-    ttl: readSetting(spec, 'ttl'),
-    cluster_role_binding: readSetting(spec, 'cluster-role-binding') === 'true',
+    kubernetes_namespace: readRoleSetting(spec, 'namespace'),
+    ttl: readRoleSetting(spec, 'ttl'),
+    cluster_role_binding: readRoleSetting(spec, 'cluster-role-binding') === 'true',
   };
   const { reply, lease } = await requestLease(session, { method: 'POST', path, body, role }, options);
   if (reply.status !== 200) {
@@ -119,15 +127,15 @@ async function requestAccount(session: Asker, spec: RoleRequest, options: CallOp
     const hint = lacksNamespace
       ? `Specify the namespace: --kubernetes ${role},namespace=apps`
       : reply.status === 403
-        ? capabilityHint(path, 'update')
-        : `Check that the role allows this: ${serverCli()} read ${mount}/roles/${role}`;
-    throw engineRefusal(spec, `POST ${path}`, reply, hint);
+        ? missingCapabilityHint(path, 'update')
+        : `Check that the role allows this: ${getVaultCliName()} read ${mount}/roles/${role}`;
+    throw secretsEngineError(spec, `POST ${path}`, reply, hint);
   }
   const {
     service_account_name: name,
     service_account_namespace: namespace,
     service_account_token: token,
-  } = payloadOf(reply);
+  } = getResponseData(reply);
   if (typeof name !== 'string' || typeof namespace !== 'string' || typeof token !== 'string' || lease.id === '') {
     throw new QuorateError('server-response', `the response from ${path} lacks a service account, token or lease`);
   }

@@ -1,43 +1,52 @@
 import { isDeepStrictEqual } from 'node:util';
-import { atOnce } from '../../core/at-once.ts';
+import { mapConcurrent } from '../../core/at-once.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/fields.ts';
-import { findStore, type KvStore } from '../../vault/kv-store.ts';
-import type { CallOptions, Reply } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import { serverCli } from '../../vault/server-cli.ts';
-import type { Asker } from '../../vault/versioned.ts';
-import { NO_EXPIRY, NOTHING_TO_REVOKE, type Provider } from '../credential.ts';
+import { findKvMount, type KvMount } from '../../vault/kv-store.ts';
+import type { VaultRequestOptions, VaultResponse } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
+import type { VaultRequester } from '../../vault/versioned.ts';
+import { NO_EXPIRY, NOTHING_TO_REVOKE, type CredentialProvider } from '../credential.ts';
 import type { ProviderContext } from '../provider-context.ts';
-import type { Selector, Template } from '../selector.ts';
-import { capabilityHint } from './engine-refusal.ts';
-import { createDelivery, readFields, type SecretFields, type Selection, selectFields } from './fields.ts';
+import type { SecretSelector, VariableTemplate } from '../selector.ts';
+import { missingCapabilityHint } from './engine-refusal.ts';
+import {
+  createSecretDelivery,
+  toSecretFields,
+  type SecretFields,
+  type SelectedSecretFields,
+  selectFields,
+} from './fields.ts';
 
-export interface KvSpec {
-  readonly selectors: readonly Selector[];
+export interface KvProviderSpec {
+  readonly selectors: readonly SecretSelector[];
   /** From env files and the environment, by variable. Selectors win over them. */
-  readonly templates: ReadonlyMap<string, Template>;
+  readonly templates: ReadonlyMap<string, VariableTemplate>;
   readonly isWatched: boolean;
 }
 
 const MAX_CONCURRENT_READS = 8;
 
 /** Provides values of KV secrets. They have no lease, so there is nothing to revoke. */
-export function kvProvider({ selectors, templates, isWatched }: KvSpec, context: ProviderContext): Provider {
+export function createKvProvider(
+  { selectors, templates, isWatched }: KvProviderSpec,
+  context: ProviderContext,
+): CredentialProvider {
   const reader = new KvReader(context.login.session);
-  const deliver = createDelivery(context.folder);
-  const identify = ({ path, version = 0 }: Selector): string => `${version}:${path}`;
+  const deliver = createSecretDelivery(context.folder);
+  const identify = ({ path, version = 0 }: SecretSelector): string => `${version}:${path}`;
   const references = [...templates.values()].flat().filter((part) => typeof part !== 'string');
   // Each secret is read once, so that its fields are of one version.
   const secrets = [...new Map([...references, ...selectors].map((one) => [identify(one), one])).values()];
 
-  const readAll = async (options: CallOptions): Promise<Selection> => {
-    const read = async (one: Selector): Promise<[string, SecretFields]> => [
+  const readAll = async (options: VaultRequestOptions): Promise<SelectedSecretFields> => {
+    const read = async (one: SecretSelector): Promise<[string, SecretFields]> => [
       identify(one),
       await reader.read(one, options),
     ];
-    const found = new Map(await atOnce(secrets, MAX_CONCURRENT_READS, read));
+    const found = new Map(await mapConcurrent(secrets, MAX_CONCURRENT_READS, read));
     return selectFields(selectors, templates, (one) => found.get(identify(one)) ?? new Map());
   };
 
@@ -58,23 +67,23 @@ export function kvProvider({ selectors, templates, isWatched }: KvSpec, context:
 
 /** Reads secrets of KV versions 1 and 2, by the paths that `vault kv get` takes. */
 class KvReader {
-  readonly #session: Asker;
-  readonly #stores = new Map<string, KvStore>();
+  readonly #session: VaultRequester;
+  readonly #stores = new Map<string, KvMount>();
   /** Paths that turned out to include the API's `data/` segment. */
   readonly #apiPaths = new Set<string>();
 
-  constructor(session: Asker) {
+  constructor(session: VaultRequester) {
     this.#session = session;
   }
 
   /** @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a version of a KV version 1 secret. */
-  async read({ path, version }: Selector, options: CallOptions): Promise<SecretFields> {
+  async read({ path, version }: SecretSelector, options: VaultRequestOptions): Promise<SecretFields> {
     const { mount, isVersioned } = await this.#findStore(path, options);
     if (!isVersioned && version !== undefined) {
       throw new QuorateError('usage', `cannot select a version of ${path}: ${mount} is a KV version 1 engine`);
     }
     const query = version === undefined ? {} : { query: { version: String(version) } };
-    const get = (apiPath: string): Promise<Reply> =>
+    const get = (apiPath: string): Promise<VaultResponse> =>
       this.#session.request('GET', apiPath, undefined, { ...options, ...query });
     const rest = path.slice(mount.length + 1);
     let apiPath = !isVersioned || this.#apiPaths.has(path) ? path : `${mount}/data/${rest}`;
@@ -85,23 +94,23 @@ class KvReader {
       if (reply.status === 200) this.#apiPaths.add(path);
     }
 
-    const data = isVersioned ? payloadOf(reply)['data'] : payloadOf(reply);
-    if (reply.status === 200 && isRecord(data)) return readFields(data);
+    const data = isVersioned ? getResponseData(reply)['data'] : getResponseData(reply);
+    if (reply.status === 200 && isRecord(data)) return toSecretFields(data);
     if (reply.status === 200 || reply.status === 404) {
       const [subject, flag] =
         version === undefined ? ['secret', ''] : [`version ${version} of a secret`, `-version=${version} `];
       throw new QuorateError('server-error', `there is no ${subject} at ${path}`, {
-        hint: `Check whether it was deleted: ${serverCli()} kv get ${flag}${path}`,
+        hint: `Check whether it was deleted: ${getVaultCliName()} kv get ${flag}${path}`,
       });
     }
-    const hint = reply.status === 403 ? capabilityHint(apiPath, 'read') : undefined;
-    throw refusal('the server', `reading ${path}`, reply, hint);
+    const hint = reply.status === 403 ? missingCapabilityHint(apiPath, 'read') : undefined;
+    throw toResponseError('the server', `reading ${path}`, reply, hint);
   }
 
-  async #findStore(path: string, options: CallOptions): Promise<KvStore> {
+  async #findStore(path: string, options: VaultRequestOptions): Promise<KvMount> {
     // Mounts do not nest, so a known prefix is the only match.
     for (const store of this.#stores.values()) if (path.startsWith(`${store.mount}/`)) return store;
-    const store = await findStore(this.#session, path, options);
+    const store = await findKvMount(this.#session, path, options);
     this.#stores.set(store.mount, store);
     return store;
   }

@@ -1,39 +1,45 @@
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/fields.ts';
-import type { CallOptions, Reply } from '../../vault/peer.ts';
-import { isUnrouted, refusal } from '../../vault/refusal.ts';
-import { type Members, payloadOf, readAuth, readWarnings } from '../../vault/responses.ts';
-import { serverCli } from '../../vault/server-cli.ts';
+import type { VaultRequestOptions, VaultResponse } from '../../vault/peer.ts';
+import { isNoRouteResponse, toResponseError } from '../../vault/refusal.ts';
+import { type ResponseFields, getResponseData, parseAuthResponse, getResponseWarnings } from '../../vault/responses.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
 import type { TokenSession } from '../../vault/tokens.ts';
-import type { Asker } from '../../vault/versioned.ts';
+import type { VaultRequester } from '../../vault/versioned.ts';
 import { discardIssuedToken } from '../child-token.ts';
-import { type JobCredential, lifetimeUntil, NO_EXPIRY, type Provider, type Revocation } from '../credential.ts';
+import {
+  type JobCredential,
+  lifetimeUntil,
+  NO_EXPIRY,
+  type CredentialProvider,
+  type RevocationResult,
+} from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
-import { leaseIssuer } from '../lease-issuer.ts';
+import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { ProviderContext } from '../provider-context.ts';
 import { describeRevocation } from '../revoke.ts';
-import type { Selector } from '../selector.ts';
-import { capabilityHint } from './engine-refusal.ts';
-import { createDelivery, readFields, type Selection, selectFields } from './fields.ts';
+import type { SecretSelector } from '../selector.ts';
+import { missingCapabilityHint } from './engine-refusal.ts';
+import { createSecretDelivery, toSecretFields, type SelectedSecretFields, selectFields } from './fields.ts';
 
 /** One request to any path, and the fields that the program gets from its reply. */
-export interface PathSpec {
+export interface PathProviderSpec {
   readonly operation: 'read' | 'write';
   readonly path: string;
   /** The query of a read, or the body of a write. */
   readonly parameters: Readonly<Record<string, string>>;
-  readonly selectors: readonly Selector[];
+  readonly selectors: readonly SecretSelector[];
   readonly isWatched: boolean;
 }
 
 /** Groups selectors by path and parameters: an access key and its secret key must come from one request. */
-export function groupSelectors(
-  operation: PathSpec['operation'],
-  selectors: readonly Selector[],
+export function groupSelectorsByPath(
+  operation: PathProviderSpec['operation'],
+  selectors: readonly SecretSelector[],
   isWatched: boolean,
-): readonly PathSpec[] {
+): readonly PathProviderSpec[] {
   return [...Map.groupBy(selectors, ({ path }) => path)].map(([target, group]) => {
     const [path = '', ...query] = target.split('?');
     // A form's + stands for a space, but here it is more likely part of base64.
@@ -55,7 +61,7 @@ export function groupSelectors(
 
 interface PathSecret {
   readonly lease: Lease;
-  readonly data: Members;
+  readonly data: ResponseFields;
 }
 
 /** AWS clients would send the caller's session token together with the new keys. */
@@ -64,23 +70,24 @@ const AWS_SESSION_VARIABLES = ['AWS_SESSION_TOKEN', 'AWS_SECURITY_TOKEN'];
 const COUNTDOWN_FIELD = 'ttl';
 
 /** Provides fields of any path's reply. A lease is renewed and revoked; a static role's rotation is followed. */
-export function pathProvider(spec: PathSpec, context: ProviderContext): Provider {
+export function createPathProvider(spec: PathProviderSpec, context: ProviderContext): CredentialProvider {
   const { operation, path, parameters, selectors } = spec;
   const { session } = context.login;
   const { idempotencyKey } = context;
-  const deliver = createDelivery(context.folder);
-  const select = (data: Members): Selection => selectFields(selectors, new Map(), () => readFields(data));
+  const deliver = createSecretDelivery(context.folder);
+  const select = (data: ResponseFields): SelectedSecretFields =>
+    selectFields(selectors, new Map(), () => toSecretFields(data));
   const method = operation === 'read' ? 'GET' : 'POST';
 
-  const readData = (reply: Reply): Members => {
+  const readData = (reply: VaultResponse): ResponseFields => {
     // A null, such as the session token of an IAM user, is no value.
-    const data = Object.fromEntries(Object.entries(payloadOf(reply)).filter(([, value]) => value !== null));
+    const data = Object.fromEntries(Object.entries(getResponseData(reply)).filter(([, value]) => value !== null));
     if (reply.status === 200 && Object.keys(data).length > 0) return data;
     if (reply.status < 300) throw new QuorateError('server-response', `the response from ${path} contains no data`);
-    throw refusal('the server', `${method} ${path}`, reply, explainRefusal(spec, reply));
+    throw toResponseError('the server', `${method} ${path}`, reply, explainRefusal(spec, reply));
   };
   const reported = new Set<string>();
-  const request = async (requester: Asker, options: CallOptions): Promise<PathSecret> => {
+  const request = async (requester: VaultRequester, options: VaultRequestOptions): Promise<PathSecret> => {
     const [call, query] = operation === 'read' ? [{}, { query: parameters }] : [{ body: parameters }, {}];
     // Each token has its own cubbyhole.
     const sender = path.startsWith('cubbyhole/') ? session : requester;
@@ -91,14 +98,14 @@ export function pathProvider(spec: PathSpec, context: ProviderContext): Provider
     );
     await assertNoToken(session, path, reply);
     // A mistyped parameter causes only a warning, and the default may be a far longer TTL.
-    for (const warning of readWarnings(reply).filter((text) => !reported.has(text))) {
+    for (const warning of getResponseWarnings(reply).filter((text) => !reported.has(text))) {
       context.warn(`${path}: ${warning}`);
       reported.add(warning);
     }
     return { lease, data: readData(reply) };
   };
   const names = [operation, path, JSON.stringify(Object.entries(parameters).toSorted())];
-  const issue = leaseIssuer<PathSecret>(
+  const issue = createLeaseIssuer<PathSecret>(
     {
       name: path,
       key: idempotencyKey === undefined ? undefined : IdempotencyKey.at(session, [...names, idempotencyKey]),
@@ -112,10 +119,11 @@ export function pathProvider(spec: PathSpec, context: ProviderContext): Provider
     context,
   );
 
-  const follow = (data: Members): Pick<JobCredential, 'check' | 'changesAt'> => {
+  const follow = (data: ResponseFields): Pick<JobCredential, 'check' | 'changesAt'> => {
     const isStaticRole = 'last_vault_rotation' in data;
     if (operation === 'write' || !(isStaticRole || spec.isWatched)) return {};
-    const steady = (fields: Members): Selection => select(isStaticRole ? { ...fields, [COUNTDOWN_FIELD]: 0 } : fields);
+    const steady = (fields: ResponseFields): SelectedSecretFields =>
+      select(isStaticRole ? { ...fields, [COUNTDOWN_FIELD]: 0 } : fields);
     return {
       changesAt: isStaticRole ? Date.now() + Number(data[COUNTDOWN_FIELD] ?? Infinity) * 1000 : undefined,
       async check(signal) {
@@ -146,13 +154,13 @@ export function pathProvider(spec: PathSpec, context: ProviderContext): Provider
     // The PKI engine returns this field, in seconds since 1970.
     const { expiration } = operation === 'write' ? data : {};
     const lifetime = typeof expiration === 'number' ? lifetimeUntil(expiration * 1000) : NO_EXPIRY;
-    const revoke = (): Promise<Revocation> => Promise.resolve(describeUnleased(spec, lifetime.expiresAt));
+    const revoke = (): Promise<RevocationResult> => Promise.resolve(describeUnleased(spec, lifetime.expiresAt));
     return { ...(await describe()), lifetime, ...follow(data), revoke };
   };
 }
 
 /** A read returns a stored secret, as with KV. A write may have created a credential that nothing revokes. */
-function describeUnleased({ operation, path }: PathSpec, expiresAt: number): Revocation {
+function describeUnleased({ operation, path }: PathProviderSpec, expiresAt: number): RevocationResult {
   const facts = { revoked: 'no-lease' };
   if (operation === 'read') return { state: 'proved', facts, left: [] };
   const subject = `the result of ${path}`;
@@ -161,8 +169,8 @@ function describeUnleased({ operation, path }: PathSpec, expiresAt: number): Rev
 }
 
 /** Revokes a token that the path has created. @throws QuorateError `usage` if there is one. */
-async function assertNoToken(parent: TokenSession, path: string, reply: Reply): Promise<void> {
-  const auth = readAuth(reply.body);
+async function assertNoToken(parent: TokenSession, path: string, reply: VaultResponse): Promise<void> {
+  const auth = parseAuthResponse(reply.body);
   if (auth === undefined) return;
   // A path such as renew-self returns the caller's own token, which is not quorate's to revoke.
   const isCreated = /^auth\/token\/create|^auth\/.+\/login(?:\/|$)/.test(path);
@@ -173,10 +181,10 @@ async function assertNoToken(parent: TokenSession, path: string, reply: Reply): 
   });
 }
 
-function explainRefusal({ operation, path }: PathSpec, reply: Reply): string {
-  if (reply.status === 403) return capabilityHint(path, operation === 'read' ? 'read' : 'update');
-  if (isUnrouted(reply)) {
-    return `No secrets engine is mounted at that path. List the mounts with ${serverCli()} secrets list.`;
+function explainRefusal({ operation, path }: PathProviderSpec, reply: VaultResponse): string {
+  if (reply.status === 403) return missingCapabilityHint(path, operation === 'read' ? 'read' : 'update');
+  if (isNoRouteResponse(reply)) {
+    return `No secrets engine is mounted at that path. List the mounts with ${getVaultCliName()} secrets list.`;
   }
-  return `Check the role's name. ${serverCli()} path-help ${path} shows the operations (--read or --write) and parameters.`;
+  return `Check the role's name. ${getVaultCliName()} path-help ${path} shows the operations (--read or --write) and parameters.`;
 }

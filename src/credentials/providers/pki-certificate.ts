@@ -1,18 +1,18 @@
 import { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import type { CallOptions } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { payloadOf, readWarnings } from '../../vault/responses.ts';
+import type { VaultRequestOptions } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { getResponseData, getResponseWarnings } from '../../vault/responses.ts';
 import { isTokenRejected } from '../../vault/tokens.ts';
-import type { Asker } from '../../vault/versioned.ts';
-import type { Revocation } from '../credential.ts';
-import { describeRevocation, revokeAndVerify, type RevokedFact } from '../revoke.ts';
-import { readSetting, type RoleRequest } from '../role-request.ts';
-import { capabilityHint, engineRefusal } from './engine-refusal.ts';
+import type { VaultRequester } from '../../vault/versioned.ts';
+import type { RevocationResult } from '../credential.ts';
+import { describeRevocation, revokeAndVerify, type ReceiptRevocationStatus } from '../revoke.ts';
+import { readRoleSetting, type EngineRoleRequest } from '../role-request.ts';
+import { missingCapabilityHint, secretsEngineError } from './engine-refusal.ts';
 
 /** PEM texts, in the form that an idempotency key stores. */
-export type CertificateTexts = Readonly<Record<'certificate' | 'chain' | 'key', string>>;
+export type CertificatePemBundle = Readonly<Record<'certificate' | 'chain' | 'key', string>>;
 
 export interface IssuedCertificate {
   readonly certificate: string;
@@ -25,7 +25,7 @@ export interface IssuedCertificate {
   readonly expiresAt: number;
 }
 
-export function parseCertificate({ certificate, chain, key }: CertificateTexts): IssuedCertificate {
+export function parseCertificate({ certificate, chain, key }: CertificatePemBundle): IssuedCertificate {
   const { serialNumber, validFromDate, validToDate } = new X509Certificate(certificate);
   return {
     certificate,
@@ -37,38 +37,38 @@ export function parseCertificate({ certificate, chain, key }: CertificateTexts):
   };
 }
 
-export const commonNameHint = ({ role }: RoleRequest): string =>
+export const commonNameHint = ({ role }: EngineRoleRequest): string =>
   `Specify a common name: --cert ${role},common-name=app.internal`;
 
 /**
  * Issues a certificate with a key that the server generates. The request is repeatable: a lost reply held the only copy of
- * its key. @throws QuorateError as `engineRefusal`; `server-response`.
+ * its key. @throws QuorateError as `secretsEngineError`; `server-response`.
  */
 export async function issueCertificate(
-  session: Asker,
-  spec: RoleRequest,
-  options: CallOptions,
+  session: VaultRequester,
+  spec: EngineRoleRequest,
+  options: VaultRequestOptions,
   warn?: (text: string) => void,
 ): Promise<IssuedCertificate> {
   const path = `${spec.mount}/issue/${spec.role}`;
   const list = (name: string): string | undefined => spec.settings.get(name)?.join(',');
   const body = {
-    common_name: readSetting(spec, 'common-name'),
+    common_name: readRoleSetting(spec, 'common-name'),
     alt_names: list('alt-name'),
     ip_sans: list('ip'),
     uri_sans: list('uri'),
-    ttl: readSetting(spec, 'ttl'),
+    ttl: readRoleSetting(spec, 'ttl'),
   };
   const reply = await session.request('POST', path, body, { ...options, repeatable: true });
   if (reply.status !== 200) {
     const says = (text: string): boolean => reply.errors.some((line) => line.includes(text));
     const hint = says("notBefore before signer's notBefore")
       ? "The role backdates certificates (not_before_duration, 30 s by default) to before its CA's own start. Retry when the CA is older than that."
-      : `${capabilityHint(path, 'update')}. Check that the role allows these names and this ttl.`;
-    throw engineRefusal(spec, `POST ${path}`, reply, says('common_name') ? commonNameHint(spec) : hint);
+      : `${missingCapabilityHint(path, 'update')}. Check that the role allows these names and this ttl.`;
+    throw secretsEngineError(spec, `POST ${path}`, reply, says('common_name') ? commonNameHint(spec) : hint);
   }
-  for (const warning of readWarnings(reply)) warn?.(`${path}: ${warning}`);
-  const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = payloadOf(reply);
+  for (const warning of getResponseWarnings(reply)) warn?.(`${path}: ${warning}`);
+  const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = getResponseData(reply);
   if (typeof certificate !== 'string' || typeof key !== 'string') {
     throw new QuorateError('server-response', `the response from ${path} lacks the certificate or its private key`);
   }
@@ -80,31 +80,31 @@ export async function issueCertificate(
 
 /** Returns false also for a certificate that the server does not store (`no_store`). @throws QuorateError as `refusal`. */
 export async function isCertificateRevoked(
-  session: Asker,
+  session: VaultRequester,
   mount: string,
   serial: string,
-  options: CallOptions,
+  options: VaultRequestOptions,
 ): Promise<boolean> {
   const path = `${mount}/cert/${serial}`;
   const reply = await session.request('GET', path, undefined, options);
-  if (reply.status !== 200 && reply.status !== 404) throw refusal('the server', `GET ${path}`, reply);
-  return Number(payloadOf(reply)['revocation_time']) > 0;
+  if (reply.status !== 200 && reply.status !== 404) throw toResponseError('the server', `GET ${path}`, reply);
+  return Number(getResponseData(reply)['revocation_time']) > 0;
 }
 
 /** Revokes a certificate by its own key, which needs no power over other certificates, and wipes the key. Throws only bugs. */
 export async function revokeCertificate(
-  session: Asker,
-  { mount, role }: RoleRequest,
+  session: VaultRequester,
+  { mount, role }: EngineRoleRequest,
   { certificate, key, serial, expiresAt }: IssuedCertificate,
   timeoutMs: number,
-): Promise<Revocation> {
-  const attempt = async (options: CallOptions): Promise<RevokedFact> => {
+): Promise<RevocationResult> {
+  const attempt = async (options: VaultRequestOptions): Promise<ReceiptRevocationStatus> => {
     if (expiresAt < Date.now()) return 'expired';
     const path = `${mount}/revoke-with-key`;
     const reply = await session.request('POST', path, { certificate, private_key: key }, options);
     if (await isCertificateRevoked(session, mount, serial, options)) return true;
     if ([403, 404, 405].includes(reply.status) && !isTokenRejected(reply)) return 'not-allowed';
-    if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
+    if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
     throw new QuorateError('server-error', 'the server does not list the certificate as revoked');
   };
   try {

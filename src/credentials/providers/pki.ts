@@ -1,12 +1,12 @@
 import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import type { CallOptions } from '../../vault/peer.ts';
-import { lifetimeUntil, type Provider, type Revocation } from '../credential.ts';
-import { IdempotencyKey, issueOnce } from '../idempotency.ts';
+import type { VaultRequestOptions } from '../../vault/peer.ts';
+import { lifetimeUntil, type CredentialProvider, type RevocationResult } from '../credential.ts';
+import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
 import type { ProviderContext } from '../provider-context.ts';
-import { readSetting, readVariableSetting, type RoleRequest } from '../role-request.ts';
-import { assertNotExpired, isInFirstHalf } from './validity.ts';
+import { readRoleSetting, readVariableNameSetting, type EngineRoleRequest } from '../role-request.ts';
+import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './validity.ts';
 import {
   commonNameHint,
   isCertificateRevoked,
@@ -17,27 +17,27 @@ import {
 } from './pki-certificate.ts';
 
 /** Provides a TLS certificate and its key, in files or variables. @throws QuorateError `usage`. */
-export function pkiProvider(spec: RoleRequest, context: ProviderContext): Provider {
+export function createPkiProvider(spec: EngineRoleRequest, context: ProviderContext): CredentialProvider {
   const { mount, role } = spec;
   const { session } = context.login;
-  const form = readSetting(spec, 'as') ?? 'files';
+  const form = readRoleSetting(spec, 'as') ?? 'files';
   if (form !== 'files' && form !== 'variables') {
     throw new QuorateError('usage', '--cert takes as=files (default) or as=variables');
   }
   const suffix = form === 'files' ? '_FILE' : '';
   const parts = [
-    [readVariableSetting(spec, 'certificate') ?? `TLS_CERT${suffix}`, 'cert.pem'],
-    [readVariableSetting(spec, 'key') ?? `TLS_KEY${suffix}`, 'key.pem'],
-    [readVariableSetting(spec, 'ca') ?? `TLS_CA${suffix}`, 'ca.pem'],
+    [readVariableNameSetting(spec, 'certificate') ?? `TLS_CERT${suffix}`, 'cert.pem'],
+    [readVariableNameSetting(spec, 'key') ?? `TLS_KEY${suffix}`, 'key.pem'],
+    [readVariableNameSetting(spec, 'ca') ?? `TLS_CA${suffix}`, 'ca.pem'],
   ] as const;
   const key = IdempotencyKey.forRole(session, spec, context.idempotencyKey);
-  const revoke = (issued: IssuedCertificate): Promise<Revocation> =>
+  const revoke = (issued: IssuedCertificate): Promise<RevocationResult> =>
     revokeCertificate(session, spec, issued, context.revokeTimeoutMs);
 
-  const issueChecked = async (options: CallOptions, isFirst: boolean): Promise<IssuedCertificate> => {
+  const issueChecked = async (options: VaultRequestOptions, isFirst: boolean): Promise<IssuedCertificate> => {
     const issued = await issueCertificate(session, spec, options, isFirst ? context.warn : undefined);
     try {
-      assertNotExpired(`${mount}/${role}`, issued.expiresAt);
+      assertCertificateNotExpired(`${mount}/${role}`, issued.expiresAt);
       // A role may need no name and still set a subject, so only the certificate shows whether it has one.
       const { subject, subjectAltName } = new X509Certificate(issued.certificate);
       if ([subject, subjectAltName].some(Boolean)) return issued;
@@ -55,12 +55,12 @@ export function pkiProvider(spec: RoleRequest, context: ProviderContext): Provid
     const folder = form === 'files' ? await context.folder() : undefined;
     path ??= folder?.reserve('tls');
     const reserved = path ?? '';
-    const issued = await issueOnce<IssuedCertificate>(key, {
+    const issued = await issueIdempotently<IssuedCertificate>(key, {
       async restore({ certificate, chain, key: pem }) {
         if (previous !== undefined) return undefined;
         if (typeof certificate !== 'string' || typeof chain !== 'string' || typeof pem !== 'string') return undefined;
         const stored = parseCertificate({ certificate, chain, key: pem });
-        if (isInFirstHalf(stored) && !(await isCertificateRevoked(session, mount, stored.serial, options)))
+        if (isInFirstHalfOfValidity(stored) && !(await isCertificateRevoked(session, mount, stored.serial, options)))
           return stored;
         stored.key.wipe();
         return undefined;

@@ -4,31 +4,31 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
-import type { RunProgram } from '../../core/programs/run.ts';
+import type { SubprocessRunner } from '../../core/programs/run.ts';
 import type { Secret } from '../../core/secret.ts';
 
-const INSTALL = 'Install OpenSSH (Debian: apt-get install openssh-client).';
+const INSTALL_OPENSSH_HINT = 'Install OpenSSH (Debian: apt-get install openssh-client).';
 /** Who fails is noticed at once: this is for machines that are very busy. */
-const READY = 30_000;
-const STEP = 2;
+const AGENT_TIMEOUT_MS = 30_000;
+const POLL_INTERVAL_MS = 2;
 
 /**
  * `ssh-add` looks for a certificate beside the file of a key, and here that file is a FIFO: the key is never on disk.
  * An anonymous pipe would not do: on macOS it has mode 0660, which `ssh-add` refuses.
  */
-const ADD = `umask 077; mkfifo "$0" || exit; exec 3<&0; cat <&3 >"$0" &
+const SSH_ADD_SCRIPT = `umask 077; mkfifo "$0" || exit; exec 3<&0; cat <&3 >"$0" &
 ssh-add -q -t "$1" "$0" </dev/null; status=$?; kill $! 2>/dev/null; exit $status`;
 
 /** An ssh-agent for one program. It ends with quorate, however that ends. */
-export class PrivateAgent {
+export class PrivateSshAgent {
   /** For SSH_AUTH_SOCK. */
   readonly socket: string;
   readonly #folder: string;
-  readonly #run: RunProgram;
+  readonly #run: SubprocessRunner;
   readonly #keeper: ChildProcess;
   #number = 0;
 
-  private constructor(folder: string, run: RunProgram, keeper: ChildProcess) {
+  private constructor(folder: string, run: SubprocessRunner, keeper: ChildProcess) {
     this.socket = join(folder, 'agent');
     this.#folder = folder;
     this.#run = run;
@@ -36,7 +36,7 @@ export class PrivateAgent {
   }
 
   /** @param folder of mode 0700. @throws QuorateError `program-missing`, `program-failed`. */
-  static async start(folder: string, run: RunProgram, path: string): Promise<PrivateAgent> {
+  static async start(folder: string, run: SubprocessRunner, path: string): Promise<PrivateSshAgent> {
     // In the foreground, and ended by a shell that reads until quorate has ended.
     const script =
       'command -v ssh-agent >/dev/null || exit; ssh-agent -D -a "$0" >/dev/null 2>&1 & cat >/dev/null; kill $!; wait $!';
@@ -47,14 +47,14 @@ export class PrivateAgent {
     });
     keeper.on('error', () => undefined);
     keeper.stdin.on('error', () => undefined);
-    const agent = new PrivateAgent(folder, run, keeper);
-    const until = Date.now() + READY;
+    const agent = new PrivateSshAgent(folder, run, keeper);
+    const until = Date.now() + AGENT_TIMEOUT_MS;
     while (!existsSync(agent.socket)) {
       if (keeper.pid === undefined || keeper.exitCode !== null || Date.now() > until) {
         await agent.stop();
-        throw new QuorateError('program-failed', 'cannot start ssh-agent', { hint: INSTALL });
+        throw new QuorateError('program-failed', 'cannot start ssh-agent', { hint: INSTALL_OPENSSH_HINT });
       }
-      await pause(STEP);
+      await pause(POLL_INTERVAL_MS);
     }
     return agent;
   }
@@ -66,11 +66,11 @@ export class PrivateAgent {
     // The agent's clock counts whole seconds, so it drops a key up to a second early.
     await this.#run({
       program: 'sh',
-      args: ['-c', ADD, file, String(Math.max(1, Math.ceil(seconds) + 1))],
+      args: ['-c', SSH_ADD_SCRIPT, file, String(Math.max(1, Math.ceil(seconds) + 1))],
       stdin: key,
       env: { SSH_AUTH_SOCK: this.socket },
       timeout: 30_000,
-      hint: INSTALL,
+      hint: INSTALL_OPENSSH_HINT,
     }).finally(() => Promise.all([file, `${file}-cert.pub`].map((path) => rm(path, { force: true }))));
   }
 
@@ -84,7 +84,7 @@ export class PrivateAgent {
       });
     });
     this.#keeper.stdin?.end();
-    await Promise.race([ended, pause(READY, undefined, { ref: false })]);
+    await Promise.race([ended, pause(AGENT_TIMEOUT_MS, undefined, { ref: false })]);
     return !existsSync(this.socket);
   }
 }

@@ -1,54 +1,59 @@
-import type { RunProgram } from '../../core/programs/run.ts';
+import type { SubprocessRunner } from '../../core/programs/run.ts';
 import { Secret } from '../../core/secret.ts';
-import { type IssueOptions, lifetimeUntil, type Provider } from '../credential.ts';
-import { IdempotencyKey, issueOnce } from '../idempotency.ts';
+import { type CredentialIssueOptions, lifetimeUntil, type CredentialProvider } from '../credential.ts';
+import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
 import type { ProviderContext } from '../provider-context.ts';
-import type { RoleRequest } from '../role-request.ts';
-import type { PrivateAgent } from './ssh-agent.ts';
-import { inspectSshCertificate, type SignedKey, signNewKey, type SshCertificateDetails } from './ssh-certificate.ts';
-import { assertNotExpired, isInFirstHalf } from './validity.ts';
+import type { EngineRoleRequest } from '../role-request.ts';
+import type { PrivateSshAgent } from './ssh-agent.ts';
+import {
+  inspectSshCertificate,
+  type SignedSshKey,
+  signNewSshKey,
+  type SshCertificateDetails,
+} from './ssh-certificate.ts';
+import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './validity.ts';
 
 interface SshTools {
-  readonly run: RunProgram;
+  readonly run: SubprocessRunner;
   /** Starts the program's agent at the first call. */
-  readonly agent: () => Promise<PrivateAgent>;
+  readonly agent: () => Promise<PrivateSshAgent>;
 }
 
-type Identity = SignedKey & SshCertificateDetails & { readonly role: string };
+type Identity = SignedSshKey & SshCertificateDetails & { readonly role: string };
 
 /** Provides SSH certificates in a private agent. They cannot be revoked, but their keys end with the agent. */
-export function sshProvider(
-  specs: readonly RoleRequest[],
+export function createSshProvider(
+  specs: readonly EngineRoleRequest[],
   { run, agent }: SshTools,
   context: ProviderContext,
-): Provider {
+): CredentialProvider {
   const { session } = context.login;
   const roles = specs.map((spec) => ({ spec, key: IdempotencyKey.forRole(session, spec, context.idempotencyKey) }));
 
   const issue = async (
     { spec, key }: (typeof roles)[number],
-    { previous, ...options }: IssueOptions,
+    { previous, ...options }: CredentialIssueOptions,
   ): Promise<Identity> => {
     const role = `${spec.mount}/${spec.role}`;
-    const inspect = async (signed: SignedKey): Promise<Identity> => ({
+    const inspect = async (signed: SignedSshKey): Promise<Identity> => ({
       role,
       ...signed,
       ...(await inspectSshCertificate(run, signed.certificate)),
     });
-    const identity = await issueOnce<Identity>(key, {
+    const identity = await issueIdempotently<Identity>(key, {
       async restore({ key: pem, certificate }) {
         if (previous !== undefined || typeof pem !== 'string' || typeof certificate !== 'string') return undefined;
         const stored = await inspect({ key: Secret.fromText(pem), certificate });
-        return isInFirstHalf(stored) ? stored : undefined;
+        return isInFirstHalfOfValidity(stored) ? stored : undefined;
       },
-      claim: () => ({ issue: async () => inspect(await signNewKey(session, spec, options)) }),
+      claim: () => ({ issue: async () => inspect(await signNewSshKey(session, spec, options)) }),
       serialize: ({ certificate, key: secret }) => ({ certificate, key: secret.exposeText() }),
       discard({ key: secret }) {
         secret.wipe();
         return Promise.resolve();
       },
     });
-    assertNotExpired(role, identity.expiresAt);
+    assertCertificateNotExpired(role, identity.expiresAt);
     return identity;
   };
 

@@ -1,17 +1,23 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { CallOptions, ClusterSession, Reply } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
-import { readAuth } from '../../vault/responses.ts';
-import { isTokenSubstituted, renewSelf, requestSelf, revokeSelf, type TokenSession } from '../../vault/tokens.ts';
-import { discardIssuedToken, tokenSubstituted } from '../child-token.ts';
-import type { Revocation } from '../credential.ts';
-import { describeRevocation, revokeAndVerify, type RevokedFact } from '../revoke.ts';
-import { capabilityHint } from './engine-refusal.ts';
+import type { VaultRequestOptions, ClusterSession, VaultResponse } from '../../vault/peer.ts';
+import { toResponseError } from '../../vault/refusal.ts';
+import { parseAuthResponse } from '../../vault/responses.ts';
+import {
+  isTokenSubstituted,
+  renewOwnToken,
+  requestTokenLookupSelf,
+  revokeOwnToken,
+  type TokenSession,
+} from '../../vault/tokens.ts';
+import { discardIssuedToken, tokenSubstitutedError } from '../child-token.ts';
+import type { RevocationResult } from '../credential.ts';
+import { describeRevocation, revokeAndVerify, type ReceiptRevocationStatus } from '../revoke.ts';
+import { missingCapabilityHint } from './engine-refusal.ts';
 
 /** A token that can use one transit key. */
-export interface KeyToken {
+export interface TransitToken {
   readonly secret: Secret;
   readonly session: ClusterSession;
   /** Milliseconds since 1970, at the time of issuance. */
@@ -21,52 +27,53 @@ export interface KeyToken {
 }
 
 /** Returns the name of the policy and of the token role that `quorate access setup` creates for a key. */
-export const keyRole = (mount: string, key: string): string => `quorate-key.${mount.replaceAll('/', '.')}.${key}`;
+export const transitTokenRoleName = (mount: string, key: string): string =>
+  `quorate-key.${mount.replaceAll('/', '.')}.${key}`;
 
 /** Short, because a token whose reply is lost is never renewed or revoked. This makes the request repeatable. */
 const INITIAL_TTL = '30s';
 
-export function closeKeyToken({ secret, session }: Pick<KeyToken, 'secret' | 'session'>): void {
+export function closeTransitToken({ secret, session }: Pick<TransitToken, 'secret' | 'session'>): void {
   session.close();
   secret.wipe();
 }
 
 /** Renews a token to `ttlMs`. @returns undefined if the server rejects it. @throws QuorateError `usage` behind a forcing agent. */
-export async function openKeyToken(
+export async function openTransitToken(
   parent: TokenSession,
   text: string,
   ttlMs: number,
-  options: CallOptions,
-): Promise<KeyToken | undefined> {
+  options: VaultRequestOptions,
+): Promise<TransitToken | undefined> {
   const secret = Secret.fromText(text);
   const session = parent.withToken(secret);
-  let token: KeyToken | undefined;
+  let token: TransitToken | undefined;
   try {
     // The program would act with all of the agent's policies.
-    if (isTokenSubstituted(await requestSelf(session, options))) throw tokenSubstituted('--transit');
+    if (isTokenSubstituted(await requestTokenLookupSelf(session, options))) throw tokenSubstitutedError('--transit');
     const sentAt = Date.now();
-    const renewal = await renewSelf(session, ttlMs, options);
+    const renewal = await renewOwnToken(session, ttlMs, options);
     if (renewal.ttlMs > 0) token = { secret, session, expiresAt: sentAt + renewal.ttlMs, isFinal: renewal.isFinal };
     return token;
   } finally {
-    if (token === undefined) closeKeyToken({ secret, session });
+    if (token === undefined) closeTransitToken({ secret, session });
   }
 }
 
-/** @throws QuorateError `denied`, `preflight-failed` (the token role grants more), `server-response`; as `openKeyToken`. */
-export async function createKeyToken(
+/** @throws QuorateError `denied`, `preflight-failed` (the token role grants more), `server-response`; as `openTransitToken`. */
+export async function createTransitToken(
   parent: TokenSession,
   mount: string,
   key: string,
   ttlMs: number,
-  options: CallOptions,
-): Promise<KeyToken> {
-  const role = keyRole(mount, key);
+  options: VaultRequestOptions,
+): Promise<TransitToken> {
+  const role = transitTokenRoleName(mount, key);
   const [method, path] = apiCall('tokenCreateRole', { role_name: role });
   const body = { ttl: INITIAL_TTL, display_name: 'quorate-exec' };
   const reply = await parent.request(method, path, body, { ...options, repeatable: true });
-  if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply, explainRefusal(reply, path));
-  const auth = readAuth(reply.body);
+  if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply, explainRefusal(reply, path));
+  const auth = parseAuthResponse(reply.body);
   if (auth === undefined) throw new QuorateError('server-response', `the response from ${path} contains no token`);
   try {
     const others = auth.policies.filter((policy) => policy !== role);
@@ -79,7 +86,7 @@ export async function createKeyToken(
         },
       );
     }
-    const token = await openKeyToken(parent, auth.token, ttlMs, options);
+    const token = await openTransitToken(parent, auth.token, ttlMs, options);
     if (token !== undefined) return token;
     throw new QuorateError('denied', `the server issued a token for ${key}, but rejects it from this machine`, {
       hint: "The token is bound to the networks in the access setup file. Run the command from one of them, or add this machine's network.",
@@ -90,23 +97,27 @@ export async function createKeyToken(
   }
 }
 
-function explainRefusal({ errors }: Reply, path: string): string {
+function explainRefusal({ errors }: VaultResponse, path: string): string {
   if (errors.some((line) => /unknown role/i.test(line))) {
     return 'Add the key under encryption-keys in the setup file, then run quorate access setup.';
   }
   if (errors.some((line) => /batch token|restricted use token/i.test(line))) {
     return 'Use an auth role that issues service tokens without a use limit: only these can create tokens.';
   }
-  return capabilityHint(path, 'update');
+  return missingCapabilityHint(path, 'update');
 }
 
 /** Revokes the token, verifies that, and wipes it. Throws only bugs. */
-export async function revokeKeyToken(key: string, token: KeyToken, timeoutMs: number): Promise<Revocation> {
+export async function revokeTransitToken(
+  key: string,
+  token: TransitToken,
+  timeoutMs: number,
+): Promise<RevocationResult> {
   const credential = { subject: `the token for ${key}`, expiresAt: token.expiresAt };
   let wasAccepted = false;
-  const attempt = async (options: CallOptions): Promise<RevokedFact> => {
-    wasAccepted ||= (await requestSelf(token.session, options)).status === 200;
-    const result = await revokeSelf(token.session, undefined, options);
+  const attempt = async (options: VaultRequestOptions): Promise<ReceiptRevocationStatus> => {
+    wasAccepted ||= (await requestTokenLookupSelf(token.session, options)).status === 200;
+    const result = await revokeOwnToken(token.session, undefined, options);
     if (result === 'valid' || result === 'substituted')
       throw new QuorateError('server-error', 'the server still accepts the token');
     if (wasAccepted) return true;
@@ -115,9 +126,9 @@ export async function revokeKeyToken(key: string, token: KeyToken, timeoutMs: nu
     throw new QuorateError('denied', 'the server no longer accepts the token from this machine');
   };
   const revocation = describeRevocation(credential, await revokeAndVerify(attempt, { timeoutMs }));
-  closeKeyToken(token);
+  closeTransitToken(token);
   if (revocation.state !== 'failed') return revocation;
-  const recheck = (): Promise<Revocation> =>
+  const recheck = (): Promise<RevocationResult> =>
     Promise.resolve(
       Date.now() > credential.expiresAt ? describeRevocation(credential, { result: 'expired' }) : revocation,
     );

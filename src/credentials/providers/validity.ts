@@ -1,16 +1,17 @@
 import { QuorateError } from '../../core/errors.ts';
 
 /** A certificate's validity, in milliseconds since 1970. */
-export interface Validity {
+export interface CertificateValidity {
   readonly validFrom: number;
   readonly expiresAt: number;
 }
 
 /** Whether a stored certificate is fresh enough for a repeated job. */
-export const isInFirstHalf = ({ validFrom, expiresAt }: Validity): boolean => Date.now() < (validFrom + expiresAt) / 2;
+export const isInFirstHalfOfValidity = ({ validFrom, expiresAt }: CertificateValidity): boolean =>
+  Date.now() < (validFrom + expiresAt) / 2;
 
 /** @throws QuorateError `server-response` for a new certificate that has already expired by the local clock. */
-export function assertNotExpired(role: string, expiresAt: number): void {
+export function assertCertificateNotExpired(role: string, expiresAt: number): void {
   if (expiresAt > Date.now()) return;
   throw new QuorateError(
     'server-response',

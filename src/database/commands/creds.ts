@@ -1,27 +1,34 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { resolve } from 'node:path';
-import type { Caller } from '../caller.ts';
-import { type Credential, issue, revoke } from '../lease.ts';
+import type { VaultSession } from '../caller.ts';
+import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import type { DatabaseTarget } from '../drivers/database.ts';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { ClusterSession } from '../../vault/peer.ts';
-import type { Mapping } from '../output/fields.ts';
-import type { Sink } from '../../core/files/sink.ts';
+import type { VariableMapping } from '../output/fields.ts';
+import type { SecretSink } from '../../core/files/sink.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { logIn } from '../../cli/log-in.ts';
-import type { findPlace } from './find-place.ts';
-import { checkMount, checkRole, defaultMapping, namedMapping, roleOptions, variableOptions } from './options.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import type { resolveDatabaseTarget } from './find-place.ts';
+import {
+  parseDatabaseMount,
+  parseDatabaseRoleName,
+  getDefaultVariableMapping,
+  parseVariableMapping,
+  databaseMountOption,
+  databaseVariableOptions,
+} from './options.ts';
 
 const FORMATS = ['json', 'yaml', 'env', 'url', 'pgpass', 'my.cnf', 'github', 'gitlab', 'dotenv'] as const;
 type Format = (typeof FORMATS)[number];
 
 const options = {
   'format': { value: 'FORMAT', choices: FORMATS, description: 'output format (default: json)' },
-  ...roleOptions,
-  ...variableOptions,
+  ...databaseMountOption,
+  ...databaseVariableOptions,
   'output': { value: 'FILE', short: 'o', description: 'write the credential to this new file (mode 0600)' },
   'fd': { value: 'N', description: 'write the credential to this open file descriptor' },
   'show': { description: 'print the credential even if standard output is a terminal' },
@@ -52,25 +59,29 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [role = '']) {
-    const mount = checkMount(values.mount);
-    checkRole(role);
-    const format = formatOf(context, values);
-    const mapping = await namedMapping(values);
+    const mount = parseDatabaseMount(values.mount);
+    parseDatabaseRoleName(role);
+    const format = resolveFormat(context, values);
+    const mapping = await parseVariableMapping(values);
     const sink = await openSink(context, values, format);
-    let receipt: Sink | undefined;
+    let receipt: SecretSink | undefined;
     let failed = true;
     try {
       if (values.receipt !== undefined) {
-        receipt = await (await import('../../core/files/sink.ts')).fileSink(resolve(context.cwd, values.receipt));
+        receipt = await (await import('../../core/files/sink.ts')).createFileSink(resolve(context.cwd, values.receipt));
       }
-      const { session: caller, own, accessor } = await logIn(context, values, { unchecked: true, lasting: true });
+      const {
+        session: caller,
+        own,
+        accessor,
+      } = await logInToCluster(context, values, { unchecked: true, lasting: true });
       try {
         const { signal } = context;
-        const target = await placeFor(context, values, format, { caller, mount, role, mapping, signal });
+        const target = await resolveTargetForFormat(context, values, format, { caller, mount, role, mapping, signal });
         const key = values['idempotency-key'];
         const credential = await (key === undefined
           ? issueOnly(context, caller, mount, role)
-          : (await import('../idempotency.ts')).issueForKey(caller, {
+          : (await import('../idempotency.ts')).issueForIdempotencyKey(caller, {
               mount,
               role,
               key,
@@ -78,7 +89,7 @@ export const command = defineCommand({
               say: context.output.say,
             }));
         try {
-          const text = await rendered(credential, target, format, mapping);
+          const text = await renderCredential(credential, target, format, mapping);
           try {
             // First, so that the lease is on record before the password can be used.
             await receipt?.write(renderReceipt(role, credential));
@@ -88,7 +99,7 @@ export const command = defineCommand({
             text.wipe();
           }
         } catch (error) {
-          await takeBack(context, caller, credential, key);
+          await revokeUndeliveredCredential(context, caller, credential, key);
           throw error;
         } finally {
           credential.password.wipe();
@@ -96,7 +107,7 @@ export const command = defineCommand({
       } catch (error) {
         // Nothing hangs on a login that was made for this alone.
         if (own && values['idempotency-key'] === undefined) {
-          await (await import('../../vault/tokens.ts')).tryRevokeSelf(caller, accessor);
+          await (await import('../../vault/tokens.ts')).tryRevokeOwnToken(caller, accessor);
         }
         throw error;
       }
@@ -109,18 +120,18 @@ export const command = defineCommand({
   },
 });
 
-function formatOf(context: Context, values: Values): Format {
+function resolveFormat(context: CommandContext, values: Values): Format {
   // json and yaml are formats of every command, and come by the way of those.
   const asked = FORMATS.find((one) => one === values.format);
   return asked ?? (context.output.format === 'yaml' ? 'yaml' : 'json');
 }
 
-async function openSink(context: Context, values: Values, format: Format): Promise<Sink> {
+async function openSink(context: CommandContext, values: Values, format: Format): Promise<SecretSink> {
   const { output, fd } = values;
   if (output !== undefined && fd !== undefined) throw new QuorateError('usage', '--output and --fd cannot be combined');
   if (output !== undefined) {
-    const { fileSink } = await import('../../core/files/sink.ts');
-    return fileSink(resolve(context.cwd, output));
+    const { createFileSink } = await import('../../core/files/sink.ts');
+    return createFileSink(resolve(context.cwd, output));
   }
   if (format === 'github' && fd === undefined) {
     const name = values['github-output'] === true ? 'GITHUB_OUTPUT' : 'GITHUB_ENV';
@@ -130,7 +141,7 @@ async function openSink(context: Context, values: Values, format: Format): Promi
         hint: 'Run it in a step of a GitHub workflow, or name a file with --output.',
       });
     }
-    return (await import('../../core/files/sink.ts')).appendSink(file);
+    return (await import('../../core/files/sink.ts')).createAppendSink(file);
   }
   if (fd !== undefined && !/^[0-9]{1,4}$/.test(fd))
     throw new QuorateError('usage', '--fd takes the number of a file descriptor');
@@ -139,18 +150,18 @@ async function openSink(context: Context, values: Values, format: Format): Promi
   return { write: async (text) => stdout.write(text), end: () => Promise.resolve() };
 }
 
-/** Where the database is, as far as the format has a place for it. @throws QuorateError as `findPlace`. */
-async function placeFor(
-  context: Context,
+/** Where the database is, as far as the format has a place for it. @throws QuorateError as `resolveDatabaseTarget`. */
+async function resolveTargetForFormat(
+  context: CommandContext,
   values: Values,
   format: Format,
-  search: Parameters<typeof findPlace>[2],
+  search: Parameters<typeof resolveDatabaseTarget>[2],
 ): Promise<DatabaseTarget | undefined> {
   const isData = format === 'json' || format === 'yaml';
   if (isData && values.target === undefined) return undefined;
-  const { findPlace } = await import('./find-place.ts');
+  const { resolveDatabaseTarget } = await import('./find-place.ts');
   try {
-    return await findPlace(context, values, search, {
+    return await resolveDatabaseTarget(context, values, search, {
       kind: `--format ${format}`,
       isWhole: format === 'url' || format === 'my.cnf',
       // A pgpass file says nothing of how the database is verified.
@@ -165,11 +176,11 @@ async function placeFor(
 }
 
 /** The text to write; the caller wipes it. */
-async function rendered(
-  credential: Credential,
+async function renderCredential(
+  credential: DatabaseCredential,
   target: DatabaseTarget | undefined,
   format: Format,
-  mapping: Mapping | undefined,
+  mapping: VariableMapping | undefined,
 ): Promise<Secret> {
   if (format === 'json' || format === 'yaml') {
     const { username, password, lease } = credential;
@@ -182,55 +193,63 @@ async function rendered(
         expires: new Date(lease.expires).toISOString(),
         renewable: lease.renewable,
       },
-      ...defined({ target }),
+      ...omitUndefined({ target }),
     };
     if (format === 'json') return Secret.fromText(`${JSON.stringify(value, null, 2)}\n`);
     return Secret.fromText((await import('../../core/documents/document.ts')).renderYaml(value));
   }
-  const [{ render }, { fieldsOf }] = await Promise.all([import('../output/formats.ts'), import('../output/fields.ts')]);
-  const login = mapping ?? (await defaultMapping(target));
+  const [{ renderCredentialText }, { toCredentialFields }] = await Promise.all([
+    import('../output/formats.ts'),
+    import('../output/fields.ts'),
+  ]);
+  const login = mapping ?? (await getDefaultVariableMapping(target));
   // A later step revokes it by its id.
-  const names: Mapping = format === 'github' || format === 'gitlab' ? { ...login, QUORATE_LEASE: 'lease' } : login;
-  return Secret.fromText(render(format, fieldsOf(credential, target), names));
+  const names: VariableMapping =
+    format === 'github' || format === 'gitlab' ? { ...login, QUORATE_LEASE: 'lease' } : login;
+  return Secret.fromText(renderCredentialText(format, toCredentialFields(credential, target), names));
 }
 
 /** Contains no secret, so it needs no wiping. */
-function renderReceipt(role: string, { username, lease }: Credential): Secret {
+function renderReceipt(role: string, { username, lease }: DatabaseCredential): Secret {
   const receipt = { role, lease: lease.id, username, expires: new Date(lease.expires).toISOString() };
   return Secret.fromText(`${JSON.stringify(receipt, null, 2)}\n`);
 }
 
-async function mask(context: Context, credential: Credential, target: DatabaseTarget | undefined): Promise<void> {
-  const [{ createMasker }, { fieldsOf, secretsOf }] = await Promise.all([
+async function mask(
+  context: CommandContext,
+  credential: DatabaseCredential,
+  target: DatabaseTarget | undefined,
+): Promise<void> {
+  const [{ createMasker }, { toCredentialFields, listValuesToMask }] = await Promise.all([
     import('../../cli/mask-secrets.ts'),
     import('../output/fields.ts'),
   ]);
-  await createMasker(context)(secretsOf(fieldsOf(credential, target)));
+  await createMasker(context)(listValuesToMask(toCredentialFields(credential, target)));
 }
 
 async function issueOnly(
-  { signal }: Context,
+  { signal }: CommandContext,
   caller: ClusterSession,
   mount: string,
   role: string,
-): Promise<Credential> {
+): Promise<DatabaseCredential> {
   try {
-    return await issue(caller, mount, role, { signal });
+    return await issueDatabaseCredential(caller, mount, role, { signal });
   } catch (error) {
-    const { issueRenamed } = await import('../issue-renamed.ts');
-    return issueRenamed(caller, mount, role, { signal }, error);
+    const { retryIssueWithChildToken } = await import('../issue-renamed.ts');
+    return retryIssueWithChildToken(caller, mount, role, { signal }, error);
   }
 }
 
 /** Nobody has the credential that could not be written: it must not live on. One by key waits for the next try. */
-async function takeBack(
-  context: Context,
-  caller: Caller,
-  { lease }: Credential,
+async function revokeUndeliveredCredential(
+  context: CommandContext,
+  caller: VaultSession,
+  { lease }: DatabaseCredential,
   key: string | undefined,
 ): Promise<void> {
   if (key !== undefined) return;
-  await revoke(caller, lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
+  await revokeDatabaseLease(caller, lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
     context.output.warn(error instanceof QuorateError ? error.message : 'the credential could not be revoked');
   });
 }

@@ -1,26 +1,26 @@
 import { join, resolve } from 'node:path';
 import { existsSync } from 'node:fs';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { authorityFiles } from '../../core/authorities.ts';
-import { certificatesIn, readCertificates } from '../../core/certificates.ts';
+import { findCaBundleFiles } from '../../core/authorities.ts';
+import { extractCertificates, readCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { oneHost, parseConnection, parseTarget, placesOf } from '../target.ts';
-import type { Connection } from '../connection.ts';
-import type { Databases, DatabaseTarget } from '../drivers/database.ts';
-import { authorityOption } from './options.ts';
+import { requireSingleHost, parseConnectionSettings, parseDatabaseTarget, listTargetHosts } from '../target.ts';
+import type { DatabaseConnectionConfig } from '../connection.ts';
+import type { DatabaseConnector, DatabaseTarget } from '../drivers/database.ts';
+import { databaseCaOption } from './options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
-export const targetOption = {
+export const databaseTargetOptions = {
   target: { value: 'URL', description: 'database address as seen from this machine, without credentials' },
-  ...authorityOption,
+  ...databaseCaOption,
 } as const;
 
 /** A password from a 0600 file, or asked for; never from the command line. The caller wipes it. */
 export async function readPassword(
-  context: Context,
+  context: CommandContext,
   file: string | undefined,
   { question, instead }: { readonly question: string; readonly instead: string },
 ): Promise<Secret> {
@@ -32,26 +32,26 @@ export async function readPassword(
  * Where this machine reaches a connection's database, and how it verifies that: as `--target` and `--database-ca` say,
  * else as the server does.
  * @param setupCa the authority of the setup file, absolute.
- * @throws QuorateError `database-target-unknown`, and as `withAuthority`.
+ * @throws QuorateError `database-target-unknown`, and as `resolveDatabaseTlsFiles`.
  */
-export async function targetOfConnection(
-  context: Context,
-  { settings, target, authority }: Connection,
-  values: OptionValues<typeof targetOption>,
+export async function resolveConnectionTarget(
+  context: CommandContext,
+  { settings, target, authority }: DatabaseConnectionConfig,
+  values: OptionValues<typeof databaseTargetOptions>,
   setupCa?: string,
 ): Promise<DatabaseTarget> {
   if (values.target !== undefined) {
-    const asked = oneHost(parseTarget(values.target));
+    const asked = requireSingleHost(parseDatabaseTarget(values.target));
     const given = values['database-ca'] ?? (asked.caFile === undefined ? setupCa : undefined);
-    return withAuthority(context, asked, { given });
+    return resolveDatabaseTlsFiles(context, asked, { given });
   }
   const given = values['database-ca'] ?? setupCa;
   if (target !== undefined) {
     const adopt = (pem: string): Promise<Pick<DatabaseTarget, 'authority'>> => Promise.resolve({ authority: pem });
-    return withAuthority(context, oneHost(target), { given, theirs: authority, adopt });
+    return resolveDatabaseTlsFiles(context, requireSingleHost(target), { given, theirs: authority, adopt });
   }
   // It says why it cannot be taken.
-  return parseConnection(settings);
+  return parseConnectionSettings(settings);
 }
 
 /** What a target says of the authority, and the server's connection. */
@@ -73,16 +73,16 @@ const SYSTEM = 'system';
  * @throws QuorateError `database-authority-unknown` when the database is known to be verified by none of those that this
  *   machine trusts; `file-missing`, `file-invalid`.
  */
-export async function withAuthority(
-  context: Context,
+export async function resolveDatabaseTlsFiles(
+  context: CommandContext,
   target: DatabaseTarget,
   known: KnownAuthority,
 ): Promise<DatabaseTarget> {
-  return verifiable(context, { ...target, ...clientFiles(context, target) }, known);
+  return resolveDatabaseCa(context, { ...target, ...findLibpqClientCertificate(context, target) }, known);
 }
 
-async function verifiable(
-  context: Context,
+async function resolveDatabaseCa(
+  context: CommandContext,
   target: DatabaseTarget,
   { given, theirs, adopt }: KnownAuthority,
 ): Promise<DatabaseTarget> {
@@ -97,12 +97,12 @@ async function verifiable(
     (one) => one !== undefined && one !== '',
   );
   if (named !== undefined && named !== SYSTEM) return { ...place, caFile: named };
-  const files = authorityFiles(context.env);
+  const files = findCaBundleFiles(context.env);
   const [first] = files;
   if (theirs !== undefined) {
-    const wanted = certificatesIn(Buffer.from(theirs)).map(dense);
+    const wanted = extractCertificates(Buffer.from(theirs)).map(stripWhitespace);
     for (const caFile of files) {
-      const trusted = new Set(certificatesIn(Buffer.from(await readCertificates(caFile))).map(dense));
+      const trusted = new Set(extractCertificates(Buffer.from(await readCertificates(caFile))).map(stripWhitespace));
       if (wanted.some((one) => trusted.has(one))) return { ...place, caFile };
     }
     if (adopt === undefined) throw untrusted(target);
@@ -113,7 +113,7 @@ async function verifiable(
   if (target.engine !== 'postgresql') return { ...place, caFile: first };
   const databases = await loadDatabaseDrivers();
   for (const caFile of files) {
-    const isTrusted = await vouched(databases, { ...place, caFile });
+    const isTrusted = await isDatabaseCertificateTrusted(databases, { ...place, caFile });
     if (isTrusted === true) return { ...place, caFile };
     // Whoever reaches it, from another machine perhaps, may have a file of their own.
     if (isTrusted === undefined) return place;
@@ -122,18 +122,24 @@ async function verifiable(
 }
 
 /** By the first host that answers. */
-async function vouched(databases: Databases, target: DatabaseTarget): Promise<boolean | undefined> {
-  for (const place of placesOf(target)) {
+async function isDatabaseCertificateTrusted(
+  databases: DatabaseConnector,
+  target: DatabaseTarget,
+): Promise<boolean | undefined> {
+  for (const place of listTargetHosts(target)) {
     const isTrusted = await databases.isTrusted({ ...target, ...place });
     if (isTrusted !== undefined) return isTrusted;
   }
   return undefined;
 }
 
-const dense = (pem: string): string => pem.replaceAll(/\s/g, '');
+const stripWhitespace = (pem: string): string => pem.replaceAll(/\s/g, '');
 
 /** The client certificate that programs of libpq would show, for quorate's own logins. */
-export function clientFiles(context: Context, { engine }: DatabaseTarget): Pick<DatabaseTarget, 'clientCertificate'> {
+export function findLibpqClientCertificate(
+  context: CommandContext,
+  { engine }: DatabaseTarget,
+): Pick<DatabaseTarget, 'clientCertificate'> {
   const { PGSSLCERT: certificate = '', PGSSLKEY: key = '' } = context.env;
   const files = {
     certificate: certificate === '' ? homeFile(context, 'postgresql.crt') : certificate,
@@ -144,7 +150,7 @@ export function clientFiles(context: Context, { engine }: DatabaseTarget): Pick<
 }
 
 /** Where libpq looks when it is told nothing. */
-function homeFile({ env }: Context, name: string): string | undefined {
+function homeFile({ env }: CommandContext, name: string): string | undefined {
   const { HOME: home = '' } = env;
   const file = join(home, '.postgresql', name);
   return home !== '' && existsSync(file) ? file : undefined;

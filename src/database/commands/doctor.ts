@@ -1,25 +1,25 @@
 import { resolve } from 'node:path';
-import { examineRole } from '../doctor/examine.ts';
-import type { LoginLife } from '../doctor/times.ts';
-import { dropUser, type MadeUser } from '../doctor/orphans.ts';
-import { type DatabaseSession, type DatabaseTarget, quoting } from '../drivers/database.ts';
-import type { Expectation } from '../doctor/rights.ts';
-import type { Context } from '../../cli/context.ts';
+import { checkDatabaseRole } from '../doctor/examine.ts';
+import type { TokenLifetime } from '../doctor/times.ts';
+import { dropDatabaseUser, type DynamicDatabaseUser } from '../doctor/orphans.ts';
+import { type DatabaseSession, type DatabaseTarget, createIdentifierQuoter } from '../drivers/database.ts';
+import type { RoleTemplateName } from '../doctor/rights.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hasFault, toFindingJson } from '../../core/finding.ts';
+import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
 import type { Secret } from '../../core/secret.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { findingLines } from '../../cli/finding-lines.ts';
-import { logIn } from '../../cli/log-in.ts';
-import { readPassword, targetOfConnection, targetOption } from './database-target.ts';
-import { checkMount, checkRole, roleOptions, secondsOf } from './options.ts';
+import { renderFindings } from '../../cli/finding-lines.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import { readPassword, resolveConnectionTarget, databaseTargetOptions } from './database-target.ts';
+import { parseDatabaseMount, parseDatabaseRoleName, databaseMountOption, parseDurationSeconds } from './options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
-const TEMPLATES = ['read-only', 'read-write', 'migration'] as const satisfies readonly Expectation[];
+const TEMPLATES = ['read-only', 'read-write', 'migration'] as const satisfies readonly RoleTemplateName[];
 
 const options = {
-  ...roleOptions,
+  ...databaseMountOption,
   'setup': {
     value: 'FILE',
     description: "the setup file that defines the role's expected privileges",
@@ -30,7 +30,7 @@ const options = {
     description: "the role's expected privileges, if there is no setup file",
   },
   'job-length': { value: 'TIME', description: "a job's typical duration, to check the role's TTLs against" },
-  ...targetOption,
+  ...databaseTargetOptions,
   'admin': {
     value: 'NAME',
     description: 'a database administrator, to find (MySQL) and drop users without a lease',
@@ -56,26 +56,26 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [given = '']) {
-    const mount = checkMount(values.mount);
-    const role = checkRole(given);
+    const mount = parseDatabaseMount(values.mount);
+    const role = parseDatabaseRoleName(given);
     const { 'job-length': length } = values;
-    const jobLength = length === undefined ? undefined : secondsOf('job-length', length);
-    const { expectation, ca, logins = [] } = await reviewed(context, values, role);
-    const { session: caller } = await logIn(context, values, { unchecked: true });
-    const admin = await adminOf(context, values);
+    const jobLength = length === undefined ? undefined : parseDurationSeconds('job-length', length);
+    const { expectation, ca, logins = [] } = await loadRoleExpectations(context, values, role);
+    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
+    const admin = await promptForAdmin(context, values);
     try {
       const databases = await loadDatabaseDrivers();
       const { findings, droppable, target } = await context.output.progress('checking the role', () =>
-        examineRole({
+        checkDatabaseRole({
           ...{ caller, mount, role, databases, expectation, jobLength, logins, signal: context.signal },
           admin: admin?.open,
-          target: (connection) => targetOfConnection(context, connection, values, ca),
+          target: (connection) => resolveConnectionTarget(context, connection, values, ca),
         }),
       );
-      const isBad = hasFault(findings);
+      const isBad = hasErrorFinding(findings);
       const { paint } = context.output;
       context.output.result({ role, findings: findings.map(toFindingJson) }, () => [
-        ...findingLines(findings, paint),
+        ...renderFindings(findings, paint),
         '',
         isBad ? paint.bad(`${role} has problems.`) : paint.good(`${role} passed the checks.`),
       ]);
@@ -88,17 +88,17 @@ export const command = defineCommand({
 });
 
 /** What the role should be able to do; and as the setup file has them, the database's authority and who may use the role. */
-interface Reviewed {
-  readonly expectation: Expectation | undefined;
+interface RoleExpectations {
+  readonly expectation: RoleTemplateName | undefined;
   readonly ca?: string | undefined;
-  readonly logins?: readonly LoginLife[];
+  readonly logins?: readonly TokenLifetime[];
 }
 
-async function reviewed(context: Context, values: Values, role: string): Promise<Reviewed> {
+async function loadRoleExpectations(context: CommandContext, values: Values, role: string): Promise<RoleExpectations> {
   if (values.setup === undefined) return { expectation: TEMPLATES.find((one) => one === values.expect) };
   if (values.expect !== undefined) throw new QuorateError('usage', '--setup and --expect cannot be combined');
-  const { loadSetup } = await import('../setup/schema.ts');
-  const { setup, ca } = await loadSetup(resolve(context.cwd, values.setup));
+  const { loadDatabaseSetup } = await import('../setup/schema.ts');
+  const { setup, ca } = await loadDatabaseSetup(resolve(context.cwd, values.setup));
   const found = setup.roles.find(({ name }) => name === role);
   if (found !== undefined) {
     const logins = setup.login
@@ -116,7 +116,7 @@ interface Admin {
   readonly open: (target: DatabaseTarget) => Promise<DatabaseSession>;
 }
 
-async function adminOf(context: Context, values: Values): Promise<Admin | undefined> {
+async function promptForAdmin(context: CommandContext, values: Values): Promise<Admin | undefined> {
   const user = values.admin;
   if (user === undefined) return undefined;
   const question = { question: `Password for ${user}`, instead: '--admin-password-file' };
@@ -127,8 +127,8 @@ async function adminOf(context: Context, values: Values): Promise<Admin | undefi
 
 /** One after the other; an empty answer leaves one, and all after it. */
 async function offerToDrop(
-  context: Context,
-  users: readonly MadeUser[],
+  context: CommandContext,
+  users: readonly DynamicDatabaseUser[],
   target: DatabaseTarget,
   open: Admin['open'],
 ): Promise<void> {
@@ -141,12 +141,12 @@ async function offerToDrop(
         `Database user ${name} has no lease on this server. It can be dropped, unless another Vault server created it.`,
       );
       await prompts.typed("Type the user's name to drop it, or press Enter to keep it", name);
-      if ((await dropUser(session, target.engine, name)) === 'dropped') output.say(`dropped  ${name}`);
+      if ((await dropDatabaseUser(session, target.engine, name)) === 'dropped') output.say(`dropped  ${name}`);
       else if (target.engine === 'mysql')
         output.warn(`${name} was kept: it is the definer of views, triggers, routines or events`);
       else
         output.warn(
-          `${name} was kept because it owns objects: first run REASSIGN OWNED BY ${quoting('postgresql')(name)} TO a new owner`,
+          `${name} was kept because it owns objects: first run REASSIGN OWNED BY ${createIdentifierQuoter('postgresql')(name)} TO a new owner`,
         );
     }
   } catch (error) {

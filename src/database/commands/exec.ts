@@ -1,18 +1,24 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { programOptions } from '../../cli/program-options.ts';
-import { signalOf } from '../../cli/reload-signal.ts';
+import { childProgramOptions } from '../../cli/program-options.ts';
+import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { runProgram } from '../../cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { ReplacementPolicy } from '../../credentials/slot.ts';
-import { addEarlierLeases, type Receipt } from '../receipt.ts';
-import { checkMount, checkRole, jobOptions, roleOptions, variableOptions } from './options.ts';
-import { prepareDatabase } from './provider.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/slot.ts';
+import { addEarlierLeases, type DatabaseReceipt } from '../receipt.ts';
+import {
+  parseDatabaseMount,
+  parseDatabaseRoleName,
+  databaseJobOptions,
+  databaseMountOption,
+  databaseVariableOptions,
+} from './options.ts';
+import { prepareDatabaseProvider } from './provider.ts';
 
 const options = {
-  ...roleOptions,
-  ...variableOptions,
-  ...jobOptions,
+  ...databaseMountOption,
+  ...databaseVariableOptions,
+  ...databaseJobOptions,
   'fd': { value: 'N', description: 'pass the credential as JSON on this file descriptor instead of variables' },
   'on-expiry': {
     value: 'WHAT',
@@ -25,7 +31,7 @@ const options = {
     description:
       'with --file: replace the credential before it expires, and send the program this signal, such as SIGHUP',
   },
-  ...programOptions,
+  ...childProgramOptions,
   ...clusterOptions,
   ...loginOption,
 } as const;
@@ -55,13 +61,13 @@ export const command = defineCommand({
   ],
   async run(context, values, [role = '', ...words]) {
     const policy = readPolicy(values);
-    let last: Receipt | undefined;
-    const onReceipt = (receipt: Receipt): void => {
+    let last: DatabaseReceipt | undefined;
+    const onReceipt = (receipt: DatabaseReceipt): void => {
       last = receipt;
     };
-    const provider = await prepareDatabase(
+    const provider = await prepareDatabaseProvider(
       context,
-      { mount: checkMount(values.mount), role: checkRole(role), onReceipt },
+      { mount: parseDatabaseMount(values.mount), role: parseDatabaseRoleName(role), onReceipt },
       values,
     );
     return runProgram(context, values, {
@@ -82,7 +88,7 @@ function readPolicy({
   'on-expiry': given,
   reload,
   file,
-}: Values): Pick<ReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
+}: Values): Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
   const onExpiry =
     options['on-expiry'].choices.find((choice) => choice === given) ?? (reload === undefined ? 'term' : 'replace');
   if (reload !== undefined && onExpiry !== 'replace') {
@@ -93,5 +99,5 @@ function readPolicy({
       hint: 'For a program that reads environment variables, use --on-expiry restart.',
     });
   }
-  return { onExpiry, reloadSignal: reload === undefined ? undefined : signalOf(reload) };
+  return { onExpiry, reloadSignal: reload === undefined ? undefined : parseReloadSignal(reload) };
 }

@@ -1,11 +1,11 @@
-import { showDuration } from '../../core/duration.ts';
-import { lookUpLease, renewLease, unknownLease } from '../../credentials/lease.ts';
-import { explainRenewal } from '../lease.ts';
-import { fittedTable } from '../../core/layout.ts';
+import { formatDuration } from '../../core/duration.ts';
+import { lookUpLease, renewLease, unknownLeaseError } from '../../credentials/lease.ts';
+import { explainDatabaseRenewalError } from '../lease.ts';
+import { formatTableToWidth } from '../../core/layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { logIn } from '../../cli/log-in.ts';
-import { checkLease, secondsOf } from './options.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import { parseLeaseId, parseDurationSeconds } from './options.ts';
 
 /** `quorate db renew LEASE...`: lengthens leases, as far as their maximum goes. */
 export const command = defineCommand({
@@ -19,23 +19,23 @@ export const command = defineCommand({
     { command: 'quorate db renew database/creds/app-read/Q0ur8tE --by 30m', text: 'exit 2 if the lease has expired' },
   ],
   async run(context, values, ids) {
-    const by = secondsOf('by', values.by ?? '0s');
-    ids.forEach(checkLease);
-    const { session: caller } = await logIn(context, values, { unchecked: true });
+    const by = parseDurationSeconds('by', values.by ?? '0s');
+    ids.forEach(parseLeaseId);
+    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
     const { signal } = context;
     const rows: { lease: string; seconds: number; expires: string; atMaximum: boolean }[] = [];
     for (const id of ids) {
       // 0 is the server's word for the time that the role gives.
-      const { lease } = await renewLease(caller, id, by, { signal }, explainRenewal);
+      const { lease } = await renewLease(caller, id, by, { signal }, explainDatabaseRenewalError);
       const state = await lookUpLease(caller, id, { signal });
-      if (state === undefined) throw unknownLease(id);
+      if (state === undefined) throw unknownLeaseError(id);
       const short = by > 0 && lease.ttl < by - 1;
-      if (short) context.output.warn(`${id} has reached its maximum TTL: it expires in ${showDuration(lease.ttl)}`);
+      if (short) context.output.warn(`${id} has reached its maximum TTL: it expires in ${formatDuration(lease.ttl)}`);
       rows.push({ lease: id, seconds: lease.ttl, expires: new Date(lease.expires).toISOString(), atMaximum: short });
     }
     context.output.result({ leases: rows }, (width) =>
-      fittedTable(
-        rows.map((row) => [row.lease, showDuration(row.seconds), row.expires]),
+      formatTableToWidth(
+        rows.map((row) => [row.lease, formatDuration(row.seconds), row.expires]),
         ['lease', 'time left', 'expires'],
         width,
       ),

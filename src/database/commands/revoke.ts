@@ -1,14 +1,20 @@
-import type { Caller } from '../caller.ts';
-import type { EndedKey } from '../idempotency.ts';
-import { revoke } from '../lease.ts';
+import type { VaultSession } from '../caller.ts';
+import type { IdempotencyKeyRevocation } from '../idempotency.ts';
+import { revokeDatabaseLease } from '../lease.ts';
 import { lookUpLease } from '../../credentials/lease.ts';
-import type { RevokeLimits } from '../../credentials/revoke.ts';
+import type { RevokeRetryOptions } from '../../credentials/revoke.ts';
 import { QuorateError, rethrowBug } from '../../core/errors.ts';
-import { tableLines } from '../../core/layout.ts';
+import { formatTable } from '../../core/layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { logIn } from '../../cli/log-in.ts';
-import { checkLease, checkMount, checkRole, roleOptions, secondsOf } from './options.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import {
+  parseLeaseId,
+  parseDatabaseMount,
+  parseDatabaseRoleName,
+  databaseMountOption,
+  parseDurationSeconds,
+} from './options.ts';
 
 const options = {
   'idempotency-key': {
@@ -16,13 +22,13 @@ const options = {
     description: 'with --role: revoke the credential of this key, and delete its stored copy',
   },
   'role': { value: 'ROLE', description: 'with --idempotency-key: the role of the credential' },
-  ...roleOptions,
+  ...databaseMountOption,
   'timeout': { value: 'TIME', description: 'how long to keep trying, for each lease (default: 1m)' },
   ...clusterOptions,
   ...loginOption,
 } as const;
 
-interface Row extends EndedKey {
+interface Row extends IdempotencyKeyRevocation {
   /** The server did not know the lease: a mistyped id must not look like a revoked credential. */
   readonly unknown?: true;
 }
@@ -51,13 +57,13 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, ids) {
-    const seconds = secondsOf('timeout', values.timeout ?? '1m');
+    const seconds = parseDurationSeconds('timeout', values.timeout ?? '1m');
     const named = keyOf(values);
     if ((named === undefined) === (ids.length === 0)) {
       throw new QuorateError('usage', 'specify either lease IDs, or --role with --idempotency-key');
     }
-    ids.forEach(checkLease);
-    const { session: caller } = await logIn(context, values, { unchecked: true });
+    ids.forEach(parseLeaseId);
+    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
     const limits = {
       timeoutMs: seconds * 1000,
       onError: (error: QuorateError) => {
@@ -67,8 +73,12 @@ export const command = defineCommand({
     const rows =
       named === undefined
         ? await revokeAll(caller, ids, limits)
-        : [await (await import('../idempotency.ts')).endKey(caller, { ...named, ...limits, signal: context.signal })];
-    context.output.result({ revoked: rows }, () => tableLines(rows.map(shown)));
+        : [
+            await (
+              await import('../idempotency.ts')
+            ).revokeByIdempotencyKey(caller, { ...named, ...limits, signal: context.signal }),
+          ];
+    context.output.result({ revoked: rows }, () => formatTable(rows.map(shown)));
     return undefined;
   },
 });
@@ -85,17 +95,25 @@ function keyOf(values: OptionValues<typeof options>): Named | undefined {
   if (key === undefined && role === undefined) return undefined;
   if (key === undefined || role === undefined)
     throw new QuorateError('usage', '--role and --idempotency-key must be used together');
-  return { key, role: checkRole(role), mount: checkMount(mount) };
+  return { key, role: parseDatabaseRoleName(role), mount: parseDatabaseMount(mount) };
 }
 
 /** All are tried, whatever becomes of one; the first failure is told at the end. */
-async function revokeAll(caller: Caller, ids: readonly string[], limits: RevokeLimits): Promise<readonly Row[]> {
+async function revokeAll(
+  caller: VaultSession,
+  ids: readonly string[],
+  limits: RevokeRetryOptions,
+): Promise<readonly Row[]> {
   const rows: Row[] = [];
   let failure: Error | undefined;
   for (const lease of ids) {
     try {
       const isUnknown = await isUnknownLease(caller, lease, limits.timeoutMs);
-      rows.push({ lease, ...(await revoke(caller, lease, limits)), ...(isUnknown ? { unknown: true } : {}) });
+      rows.push({
+        lease,
+        ...(await revokeDatabaseLease(caller, lease, limits)),
+        ...(isUnknown ? { unknown: true } : {}),
+      });
     } catch (error) {
       if (!(error instanceof Error)) throw error;
       failure ??= error;
@@ -106,7 +124,7 @@ async function revokeAll(caller: Caller, ids: readonly string[], limits: RevokeL
 }
 
 /** False where the login may not look. */
-async function isUnknownLease(caller: Caller, id: string, timeout: number): Promise<boolean> {
+async function isUnknownLease(caller: VaultSession, id: string, timeout: number): Promise<boolean> {
   try {
     return (await lookUpLease(caller, id, { timeout })) === undefined;
   } catch (error) {

@@ -1,22 +1,27 @@
 import { resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { agree } from '../../cli/changes.ts';
+import { requireConfirmation } from '../../cli/changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { logIn } from '../../cli/log-in.ts';
-import type { Caller } from '../caller.ts';
-import { type Connection, findRole, hidePasswords, readConnection } from '../connection.ts';
-import { findNeighbours, type Neighbour, refuseShared } from '../root/neighbours.ts';
-import { type Rotated, rotateRoot } from '../root/rotate.ts';
-import { openSecondAdmin } from '../root/second-admin.ts';
-import { readPassword, targetOfConnection, targetOption } from './database-target.ts';
-import { checkMount, checkRole, roleOptions, secondsOf } from './options.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import type { VaultSession } from '../caller.ts';
+import {
+  type DatabaseConnectionConfig,
+  findConnectionRole,
+  getEnableScramCommand,
+  readDatabaseConnection,
+} from '../connection.ts';
+import { findSameAccountConnections, type SameAccountConnection, assertAccountNotShared } from '../root/neighbours.ts';
+import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate.ts';
+import { connectAsSecondAdmin } from '../root/second-admin.ts';
+import { readPassword, resolveConnectionTarget, databaseTargetOptions } from './database-target.ts';
+import { parseDatabaseMount, parseDatabaseRoleName, databaseMountOption, parseDurationSeconds } from './options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 const options = {
-  ...roleOptions,
+  ...databaseMountOption,
   'second-admin': {
     value: 'NAME',
     description: 'another database administrator, who can reset the password if it is lost',
@@ -30,7 +35,7 @@ const options = {
     description: 'a file with the current password, to verify that it stops working',
   },
   'role': { value: 'ROLE', description: 'role of the test credential (default: the first allowed role)' },
-  ...targetOption,
+  ...databaseTargetOptions,
   'setup': {
     value: 'FILE',
     repeat: true,
@@ -65,50 +70,50 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [given = '']) {
-    const mount = checkMount(values.mount);
-    const name = checkRole(given);
-    const patience = secondsOf('timeout', values.timeout ?? '1m');
+    const mount = parseDatabaseMount(values.mount);
+    const name = parseDatabaseRoleName(given);
+    const patience = parseDurationSeconds('timeout', values.timeout ?? '1m');
     const user = values['second-admin'];
     if (user === undefined) {
       throw new QuorateError('usage', 'the rotation needs a second database administrator', {
         hint: 'Name one with --second-admin. If the server fails to store the new password, only another administrator can reset it.',
       });
     }
-    const { session: caller } = await logIn(context, values, { unchecked: true });
+    const { session: caller } = await logInToCluster(context, values, { unchecked: true });
     const secrets: Secret[] = [];
     const keep = (secret: Secret): Secret => {
       secrets.push(secret);
       return secret;
     };
     try {
-      const connection = await readConnection(caller, mount, name, { signal: context.signal });
-      checkPasswordLasts(connection);
-      refuseWithoutPassword(connection);
+      const connection = await readDatabaseConnection(caller, mount, name, { signal: context.signal });
+      assertPasswordSurvivesRestart(connection);
+      assertUsesPassword(connection);
       const { described, ca } = await readSetups(context, values.setup ?? [], connection);
-      await refuseNeighbours(context, caller, values, { connection, described });
-      const hiding = hidePasswords(connection);
+      await assertNoOtherConnectionUsesAccount(context, caller, values, { connection, described });
+      const hiding = getEnableScramCommand(connection);
       if (hiding !== undefined) {
         context.output.warn(
           `the database receives the new password in plaintext and may log it. To prevent that, first run: ${hiding}`,
         );
       }
       const role = await roleFor(context, caller, values, connection);
-      const target = await targetOfConnection(context, connection, values, ca);
+      const target = await resolveConnectionTarget(context, connection, values, ca);
       const databases = await loadDatabaseDrivers();
       const oldFile = values['old-password-file'];
       const old =
         oldFile === undefined
           ? undefined
-          : { databases, target, password: keep(await readPassword(context, oldFile, OLD)) };
+          : { databases, target, password: keep(await readPassword(context, oldFile, OLD_PASSWORD_PROMPT)) };
       const file = values['second-admin-password-file'];
       const question = { question: `Password for ${user}`, instead: '--second-admin-password-file' };
       const password = keep(await readPassword(context, file, question));
-      const second = await openSecondAdmin(databases, { target, user, password, account: connection.username });
+      const second = await connectAsSecondAdmin(databases, { target, user, password, account: connection.username });
       try {
-        const rotated = await rotateRoot({
+        const rotated = await rotateDatabaseRootPassword({
           ...{ caller, connection, role, second, old, patience: patience * 1000, signal: context.signal },
           acceptSessions: values['accept-sessions'] === true,
-          agree: () => agree(context, values.yes === true, passwordQuestion(connection)),
+          agree: () => requireConfirmation(context, values.yes === true, passwordQuestion(connection)),
           agreeRepair: () => agreeRepair(context, values, connection),
           say: context.output.say,
         });
@@ -124,7 +129,7 @@ export const command = defineCommand({
 });
 
 /** Accounts of a cloud's identity service log in without one. @throws QuorateError `database-account-unfit`. */
-function refuseWithoutPassword({ name, username, settings }: Connection): void {
+function assertUsesPassword({ name, username, settings }: DatabaseConnectionConfig): void {
   const details = (settings['connection_details'] ?? {}) as Readonly<Record<string, unknown>>;
   const { auth_type: type } = details;
   if (typeof type !== 'string' || type === '' || type === 'password') return;
@@ -136,14 +141,17 @@ function refuseWithoutPassword({ name, username, settings }: Connection): void {
 }
 
 /** @throws QuorateError `database-account-unfit`. What could not be looked at is said. */
-async function refuseNeighbours(
-  context: Context,
-  caller: Caller,
+async function assertNoOtherConnectionUsesAccount(
+  context: CommandContext,
+  caller: VaultSession,
   values: Values,
-  { connection, described }: { readonly connection: Connection; readonly described: readonly Neighbour[] },
+  {
+    connection,
+    described,
+  }: { readonly connection: DatabaseConnectionConfig; readonly described: readonly SameAccountConnection[] },
 ): Promise<void> {
-  const { found, unseen } = await findNeighbours(caller, connection, { signal: context.signal });
-  await refuseShared(connection, [...found, ...described], values['other-database'] ?? []);
+  const { found, unseen } = await findSameAccountConnections(caller, connection, { signal: context.signal });
+  await assertAccountNotShared(connection, [...found, ...described], values['other-database'] ?? []);
   if (unseen.length === 0) return;
   context.output.warn(
     `this token may not read ${unseen.join(', ')}: connections there that also use ${connection.username} would be locked out`,
@@ -152,33 +160,42 @@ async function refuseNeighbours(
 
 interface Described {
   /** Connections of setup files with the same account. */
-  readonly described: readonly Neighbour[];
+  readonly described: readonly SameAccountConnection[];
   /** The authority that the connection's own setup file names. */
   readonly ca: string | undefined;
 }
 
-async function readSetups(context: Context, files: readonly string[], connection: Connection): Promise<Described> {
+async function readSetups(
+  context: CommandContext,
+  files: readonly string[],
+  connection: DatabaseConnectionConfig,
+): Promise<Described> {
   if (files.length === 0) return { described: [], ca: undefined };
-  const [{ loadSetup }, { targetOf }] = await Promise.all([
+  const [{ loadDatabaseSetup }, { buildSetupTarget }] = await Promise.all([
     import('../setup/schema.ts'),
     import('../setup/engines.ts'),
   ]);
-  const described: Neighbour[] = [];
+  const described: SameAccountConnection[] = [];
   let own: string | undefined;
   for (const file of files) {
-    const { setup, ca } = await loadSetup(resolve(context.cwd, file));
+    const { setup, ca } = await loadDatabaseSetup(resolve(context.cwd, file));
     if (setup.mount === connection.mount && setup.connection.name === connection.name) own = ca?.file;
     else if (setup.connection.admin === connection.username)
-      described.push({ name: file, target: targetOf(setup, undefined) });
+      described.push({ name: file, target: buildSetupTarget(setup, undefined) });
   }
   return { described, ca: own };
 }
 
-const OLD = { question: 'Current password', instead: '--old-password-file' };
+const OLD_PASSWORD_PROMPT = { question: 'Current password', instead: '--old-password-file' };
 
-async function roleFor(context: Context, caller: Caller, { role }: Values, connection: Connection): Promise<string> {
-  if (role !== undefined) return checkRole(role);
-  const found = await findRole(caller, connection, context.signal);
+async function roleFor(
+  context: CommandContext,
+  caller: VaultSession,
+  { role }: Values,
+  connection: DatabaseConnectionConfig,
+): Promise<string> {
+  if (role !== undefined) return parseDatabaseRoleName(role);
+  const found = await findConnectionRole(caller, connection, context.signal);
   if (found !== undefined) return found;
   throw new QuorateError(
     'usage',
@@ -189,10 +206,14 @@ async function roleFor(context: Context, caller: Caller, { role }: Values, conne
   );
 }
 
-const passwordQuestion = ({ username, name }: Connection): string =>
+const passwordQuestion = ({ username, name }: DatabaseConnectionConfig): string =>
   `Set a new password for ${username}, which only the server will know (connection ${name})?`;
 
-async function agreeRepair(context: Context, values: Values, { username, name }: Connection): Promise<void> {
+async function agreeRepair(
+  context: CommandContext,
+  values: Values,
+  { username, name }: DatabaseConnectionConfig,
+): Promise<void> {
   if (values.repair === true) return;
   if (!context.prompts.interactive) {
     throw new QuorateError('database-password-lost', `the password of ${username} is lost`, {
@@ -204,7 +225,10 @@ async function agreeRepair(context: Context, values: Values, { username, name }:
   await context.prompts.typed(`To continue, type the connection's name (${name})`, name, { instead: '--repair' });
 }
 
-function lines({ output: { paint } }: Context, { account, outcome, proof }: Rotated): readonly string[] {
+function lines(
+  { output: { paint } }: CommandContext,
+  { account, outcome, proof }: RootRotationResult,
+): readonly string[] {
   const old = {
     'refused': `the old password is rejected`,
     'refused-before': 'the old password you gave was already invalid',
@@ -225,7 +249,11 @@ function lines({ output: { paint } }: Context, { account, outcome, proof }: Rota
  * saves the users of credentials as well, which would come back with a restart after they were revoked.
  * @throws QuorateError `database-account-unfit`.
  */
-function checkPasswordLasts({ name, username, target }: Pick<Connection, 'name' | 'username' | 'target'>): void {
+function assertPasswordSurvivesRestart({
+  name,
+  username,
+  target,
+}: Pick<DatabaseConnectionConfig, 'name' | 'username' | 'target'>): void {
   if (target?.engine !== 'redis') return;
   throw new QuorateError(
     'database-account-unfit',

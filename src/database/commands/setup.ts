@@ -1,19 +1,19 @@
 import { resolve } from 'node:path';
-import { checkPlugin, engineOf, targetOf } from '../setup/engines.ts';
-import { type LoadedSetup, loadSetup } from '../setup/schema.ts';
-import { findLeftovers } from '../setup/leftovers.ts';
-import { refuseForeignPolicies } from '../setup/policies.ts';
-import { resourcesOf } from '../setup/resources.ts';
-import type { Context } from '../../cli/context.ts';
+import { assertDatabasePluginInstalled, getSetupEngine, buildSetupTarget } from '../setup/engines.ts';
+import { type LoadedDatabaseSetup, loadDatabaseSetup } from '../setup/schema.ts';
+import { findObsoleteDatabaseResources } from '../setup/leftovers.ts';
+import { assertNoPolicyNameConflict } from '../setup/policies.ts';
+import { buildDatabaseResources } from '../setup/resources.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import type { Secret } from '../../core/secret.ts';
-import { findChanges } from '../../vault/setup/changes.ts';
+import { diffResources } from '../../vault/setup/changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { logIn } from '../../cli/log-in.ts';
-import { lookForLeftovers, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
-import { announceSetup } from '../../watch/commands/announce.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
+import { recordPlannedSetupChanges } from '../../watch/commands/announce.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */
@@ -42,20 +42,20 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [file = '']) {
-    const loaded = await loadSetup(resolve(context.cwd, file));
+    const loaded = await loadDatabaseSetup(resolve(context.cwd, file));
     const { setup } = loaded;
     if (values['account-sql'] === true) {
-      const sql = engineOf(setup.connection).accountSql(setup);
+      const sql = getSetupEngine(setup.connection).accountSql(setup);
       context.output.result({ sql }, () => sql.trimEnd().split('\n'));
       return undefined;
     }
-    const { session } = await logIn(context, values, { unchecked: true });
-    const changes = await findChanges(session, resourcesOf(loaded), context.signal);
-    await refuseForeignPolicies(session, setup, changes, context.signal);
+    const { session } = await logInToCluster(context, values, { unchecked: true });
+    const changes = await diffResources(session, buildDatabaseResources(loaded), context.signal);
+    await assertNoPolicyNameConflict(session, setup, changes, context.signal);
     const fresh = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
-    if (fresh) await checkPlugin(session, setup, context.signal);
-    const leftovers = await lookForLeftovers(context, 'auth roles and database roles', () =>
-      findLeftovers(session, setup, context.signal),
+    if (fresh) await assertDatabasePluginInstalled(session, setup, context.signal);
+    const leftovers = await findLeftoversIfPermitted(context, 'auth roles and database roles', () =>
+      findObsoleteDatabaseResources(session, setup, context.signal),
     );
     // Before the changes are listed, which can fill screens.
     const isWritten = values.check !== true && (fresh || values['new-password'] === true);
@@ -65,7 +65,7 @@ export const command = defineCommand({
         session,
         changes,
         leftovers,
-        announce: (paths) => announceSetup(context, session, 'quorate db setup', paths),
+        announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate db setup', paths),
         also: ({ kind }) => {
           if (kind !== 'connection') return undefined;
           const again = password !== undefined;
@@ -78,7 +78,8 @@ export const command = defineCommand({
         yes: values.yes === true,
         again: values['new-password'] === true ? 'Write the password again?' : undefined,
         prepare: async () => {
-          if (password !== undefined && values['skip-account-check'] !== true) await look(context, loaded, password);
+          if (password !== undefined && values['skip-account-check'] !== true)
+            await checkAdminAccount(context, loaded, password);
         },
       });
     } finally {
@@ -87,10 +88,14 @@ export const command = defineCommand({
   },
 });
 
-async function look(context: Context, { setup, ca }: LoadedSetup, password: Secret): Promise<void> {
+async function checkAdminAccount(
+  context: CommandContext,
+  { setup, ca }: LoadedDatabaseSetup,
+  password: Secret,
+): Promise<void> {
   const databases = await loadDatabaseDrivers();
   const session = await databases
-    .open(targetOf(setup, ca?.file), setup.connection.admin, password)
+    .open(buildSetupTarget(setup, ca?.file), setup.connection.admin, password)
     .catch((error: unknown) => {
       if (isQuorateError(error, 'database-denied')) {
         throw new QuorateError('database-denied', `the account ${setup.connection.admin}: ${error.message}`, {
@@ -107,7 +112,8 @@ async function look(context: Context, { setup, ca }: LoadedSetup, password: Secr
       );
     });
   try {
-    for (const warning of await engineOf(setup.connection).checkAccount(session, setup)) context.output.warn(warning);
+    for (const warning of await getSetupEngine(setup.connection).checkAccount(session, setup))
+      context.output.warn(warning);
   } finally {
     await session.close();
   }

@@ -1,122 +1,133 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
-import type { DatabaseSession, DatabaseTarget, Engine } from '../drivers/database.ts';
-import { demandsCertificate, placeOfUsers } from '../target.ts';
-import { type Connection, hidePasswords, readConnection } from '../connection.ts';
-import { openWitness } from '../verify-revoked.ts';
-import { keepsDefiners } from '../mysql-accounts.ts';
-import { type Credential, issue, listLeases, revoke } from '../lease.ts';
-import { judgeLeases, judgeLogins, judgeTimes, ownLife } from './times.ts';
-import { findMadeUsers, judgeOrphans, type MadeUser, namesOf, orphansAmong } from './orphans.ts';
-import { leaveOwnTable, postgresqlChecks } from './postgresql.ts';
-import { leaveOwnView, mysqlChecks } from './mysql.ts';
-import { examineDocuments } from './mongodb.ts';
-import { examineKeys } from './redis.ts';
-import { type ExamineRequest, type Probe, readRole, REVOKE_TIMEOUT } from './request.ts';
-import { judgeRights, tryRights } from './rights.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import type { DatabaseSession, DatabaseTarget, DatabaseEngine } from '../drivers/database.ts';
+import { requiresClientCertificate, withMongodbUserDatabase } from '../target.ts';
+import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
+import { openSessionMonitor } from '../verify-revoked.ts';
+import { revocationKeepsDefiners } from '../mysql-accounts.ts';
+import { type DatabaseCredential, issueDatabaseCredential, listDatabaseLeases, revokeDatabaseLease } from '../lease.ts';
+import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls, measureOwnTokenLifetime } from './times.ts';
+import {
+  findDynamicUsers,
+  reportOrphanedUsers,
+  type DynamicDatabaseUser,
+  getConnectionUsernamePattern,
+  filterOrphanedUsers,
+} from './orphans.ts';
+import { checkRevocationOfTableOwner, buildPostgresqlChecks } from './postgresql.ts';
+import { checkDefinerAfterRevocation, buildMysqlChecks } from './mysql.ts';
+import { checkMongodbPrivileges } from './mongodb.ts';
+import { checkRedisPrivileges } from './redis.ts';
+import {
+  type DatabaseDoctorRequest,
+  type TestUserContext,
+  readDatabaseRole,
+  TEST_REVOKE_TIMEOUT_MS,
+} from './request.ts';
+import { evaluateSqlPrivileges, probeSqlPrivileges } from './rights.ts';
 
-interface Examined {
+interface DatabaseRoleReport {
   readonly findings: readonly Finding[];
   /** Those that have neither a lease nor a session: they can be dropped. */
-  readonly droppable: readonly MadeUser[];
+  readonly droppable: readonly DynamicDatabaseUser[];
   readonly target: DatabaseTarget;
 }
 
 /**
  * Makes a credential of the role, logs in with it, tries what it can do, revokes it and sees that it is gone; then looks
  * for what earlier ones have left.
- * @throws QuorateError as `readRole` and `readConnection`; `database-denied`, `database-failed` and
+ * @throws QuorateError as `readDatabaseRole` and `readDatabaseConnection`; `database-denied`, `database-failed` and
  *   `database-unreachable` where trying it ended early, `lease-unrevoked` when the credential then stayed;
  *   `cancelled`, or `credential-reply-lost` when that came while one was made. What is wrong with the role is in the
  *   findings.
  */
-export async function examineRole(request: ExamineRequest): Promise<Examined> {
+export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise<DatabaseRoleReport> {
   const { caller, mount, role, jobLength, signal } = request;
-  const live = await readRole(caller, mount, role, signal);
-  const connection = await readConnection(caller, mount, live.connection, { signal });
+  const live = await readDatabaseRole(caller, mount, role, signal);
+  const connection = await readDatabaseConnection(caller, mount, live.connection, { signal });
   const target = await request.target(connection);
-  const place = placeOfUsers(target, live.creation);
-  const own = await ownLife(caller, jobLength ?? live.defaultTtl, { signal });
+  const place = withMongodbUserDatabase(target, live.creation);
+  const own = await measureOwnTokenLifetime(caller, jobLength ?? live.defaultTtl, { signal });
   const findings: Finding[] = [
-    ...judgeTimes(live, jobLength),
-    ...judgeLogins([own, ...request.logins], live, jobLength),
+    ...checkRoleTtls(live, jobLength),
+    ...checkTokenLifetimes([own, ...request.logins], live, jobLength),
   ];
-  const hiding = hidePasswords(connection);
+  const hiding = getEnableScramCommand(connection);
   if (hiding !== undefined) {
     const text = "the database receives new users' passwords in plaintext and may log them";
-    findings.push(warning('password-log', text, hiding));
+    findings.push(warningFinding('password-log', text, hiding));
   }
   // Before anything is made: an administrator's password may be mistyped.
-  let users = await madeUsers(request, connection, target);
-  const credential = await make(request, findings);
+  let users = await listDynamicUsers(request, connection, target);
+  const credential = await issueTestCredential(request, findings);
   if (credential !== undefined) {
     try {
-      const session = await enter(request, { live, target: place, credential }, findings);
+      const session = await logInAsTestUser(request, { live, target: place, credential }, findings);
       if (session !== undefined) {
         try {
           if (target.engine === 'redis') {
-            findings.push(...(await examineKeys(session, request.expectation)));
+            findings.push(...(await checkRedisPrivileges(session, request.expectation)));
           } else if (target.engine === 'mongodb') {
-            findings.push(...(await examineDocuments(session, place.database, request.expectation)));
+            findings.push(...(await checkMongodbPrivileges(session, place.database, request.expectation)));
           } else {
-            const rights = await tryRights(session, target.engine);
-            findings.push(...judgeRights(rights, request.expectation));
-            users ??= await madeUsers(request, connection, target, session);
-            findings.push(...(await examineServer(request, connection, { live, target, credential, session })));
-            const leaveOwn = target.engine === 'postgresql' ? leaveOwnTable : leaveOwnView;
+            const rights = await probeSqlPrivileges(session, target.engine);
+            findings.push(...evaluateSqlPrivileges(rights, request.expectation));
+            users ??= await listDynamicUsers(request, connection, target, session);
+            findings.push(...(await checkDatabaseServer(request, connection, { live, target, credential, session })));
+            const leaveOwn = target.engine === 'postgresql' ? checkRevocationOfTableOwner : checkDefinerAfterRevocation;
             await leaveOwn(request, { live, target, credential, session, rights }, findings);
           }
         } finally {
           await session.close();
         }
       }
-      await end(request, { target: place, credential, hasEntered: session !== undefined }, findings);
+      await checkRevocation(request, { target: place, credential, hasEntered: session !== undefined }, findings);
     } catch (error) {
       // Whatever could not be found out: the credential goes before anything is said.
-      await revoke(caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT });
+      await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
       throw error;
     } finally {
       credential.password.wipe();
     }
   }
-  const droppable = await lookForLeftovers(request, connection, users, findings);
+  const droppable = await checkLeasesAndOrphans(request, connection, users, findings);
   return { findings, droppable, target };
 }
 
-async function make(
-  { caller, mount, role, signal }: ExamineRequest,
+async function issueTestCredential(
+  { caller, mount, role, signal }: DatabaseDoctorRequest,
   findings: Finding[],
-): Promise<Credential | undefined> {
+): Promise<DatabaseCredential | undefined> {
   try {
-    const credential = await issue(caller, mount, role, { signal });
-    findings.push(ok('issue', `the server created ${credential.username}`));
+    const credential = await issueDatabaseCredential(caller, mount, role, { signal });
+    findings.push(okFinding('issue', `the server created ${credential.username}`));
     return credential;
   } catch (error) {
     if (!isQuorateError(error) || error.code === 'denied' || signal.aborted) throw error;
-    findings.push(fault('issue', error.message, error.hint));
+    findings.push(errorFinding('issue', error.message, error.hint));
     return undefined;
   }
 }
 
-async function enter(
-  { databases }: ExamineRequest,
-  { live, target, credential: { username, password } }: Omit<Probe, 'session' | 'rights'>,
+async function logInAsTestUser(
+  { databases }: DatabaseDoctorRequest,
+  { live, target, credential: { username, password } }: Omit<TestUserContext, 'session' | 'rights'>,
   findings: Finding[],
 ): Promise<DatabaseSession | undefined> {
   try {
     const session = await databases.open(target, username, password);
-    findings.push(ok('login', 'the test user can log in to the database'));
+    findings.push(okFinding('login', 'the test user can log in to the database'));
     return session;
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    if (error.code === 'database-denied' && demandsCertificate(live.creation)) {
+    if (error.code === 'database-denied' && requiresClientCertificate(live.creation)) {
       const text = "the role's users need a client certificate, and quorate has none: skipped the remaining checks";
-      findings.push(warning('login', text, 'For programs, set ssl-cert and ssl-key in ~/.my.cnf.'));
+      findings.push(warningFinding('login', text, 'For programs, set ssl-cert and ssl-key in ~/.my.cnf.'));
       return undefined;
     }
     const fix =
       `${error.hint ?? ''} If this machine reaches the database at another address, pass it with --target.`.trim();
-    findings.push(fault('login', error.message, fix));
+    findings.push(errorFinding('login', error.message, fix));
     return undefined;
   }
 }
@@ -126,19 +137,19 @@ async function enter(
  * do not show everything to everybody: then that is a warning.
  * @throws QuorateError `database-unreachable`, `database-timeout`.
  */
-async function examineServer(
-  { databases, admin, expectation }: ExamineRequest,
-  connection: Connection,
-  { live, target, credential, session }: Omit<Probe, 'rights'>,
+async function checkDatabaseServer(
+  { databases, admin, expectation }: DatabaseDoctorRequest,
+  connection: DatabaseConnectionConfig,
+  { live, target, credential, session }: Omit<TestUserContext, 'rights'>,
 ): Promise<readonly Finding[]> {
   const administrator = await admin?.(target);
-  const checks = (target.engine === 'postgresql' ? postgresqlChecks : mysqlChecks)({
+  const checks = (target.engine === 'postgresql' ? buildPostgresqlChecks : buildMysqlChecks)({
     session,
     admin: administrator,
     migrates: expectation === 'migration',
-    keepsDefiners: keepsDefiners(live.revocation),
+    keepsDefiners: revocationKeepsDefiners(live.revocation),
     openOther: (database) => databases.open({ ...target, database }, credential.username, credential.password),
-    pattern: namesOf(connection, target.engine),
+    pattern: getConnectionUsernamePattern(connection, target.engine),
   });
   const findings: Finding[] = [];
   try {
@@ -148,7 +159,7 @@ async function examineServer(
       } catch (error) {
         if (!isQuorateError(error, 'database-denied') && !isQuorateError(error, 'database-failed')) throw error;
         findings.push(
-          warning(
+          warningFinding(
             'unseen',
             `${what} could not be checked: ${error.message}`,
             'Name a database administrator with --admin.',
@@ -163,7 +174,7 @@ async function examineServer(
 }
 
 /** What ends sessions, which no engine does by itself when their user is dropped. */
-const ENDING: Readonly<Record<Engine, string>> = {
+const TERMINATE_SESSION_HINTS: Readonly<Record<DatabaseEngine, string>> = {
   postgresql:
     "The revocation statements need SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}' before DROP ROLE, like those of quorate db setup.",
   mysql:
@@ -176,24 +187,26 @@ const ENDING: Readonly<Record<Engine, string>> = {
 
 interface Ending {
   readonly target: DatabaseTarget;
-  readonly credential: Credential;
+  readonly credential: DatabaseCredential;
   /** Without that a refusal proves nothing. */
   readonly hasEntered: boolean;
 }
 
-async function end(
-  { caller, databases }: ExamineRequest,
+async function checkRevocation(
+  { caller, databases }: DatabaseDoctorRequest,
   { target, credential, hasEntered }: Ending,
   findings: Finding[],
 ): Promise<void> {
-  const witness = await openWitness(databases, target, credential);
+  const witness = await openSessionMonitor(databases, target, credential);
   try {
-    const { tries } = await revoke(caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT });
-    findings.push(ok('revoke', tries === 1 ? 'the lease is revoked' : `the lease is revoked, after ${tries} attempts`));
+    const { tries } = await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+    findings.push(
+      okFinding('revoke', tries === 1 ? 'the lease is revoked' : `the lease is revoked, after ${tries} attempts`),
+    );
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     findings.push(
-      fault(
+      errorFinding(
         'revoke',
         error.message,
         `${error.hint ?? ''} Check that the role's revocation statements undo its creation statements.`,
@@ -203,48 +216,56 @@ async function end(
   const { login, session } = await witness.ask();
   if (login === 'accepted') {
     findings.push(
-      fault('gone', 'the revoked user can still log in', "Make the role's revocation statements drop the user."),
+      errorFinding('gone', 'the revoked user can still log in', "Make the role's revocation statements drop the user."),
     );
   } else if (login === 'unknown' && hasEntered) {
-    findings.push(warning('gone', 'could not determine whether the database rejects the revoked user', 'Try again.'));
+    findings.push(
+      warningFinding('gone', 'could not determine whether the database rejects the revoked user', 'Try again.'),
+    );
   } else if (hasEntered) {
-    findings.push(ok('gone', 'the database rejects the revoked user'));
+    findings.push(okFinding('gone', 'the database rejects the revoked user'));
   }
   if (session === 'open') {
-    findings.push(fault('session', 'an existing session stays open after the revocation', ENDING[target.engine]));
+    findings.push(
+      errorFinding(
+        'session',
+        'an existing session stays open after the revocation',
+        TERMINATE_SESSION_HINTS[target.engine],
+      ),
+    );
   }
 }
 
 /** Undefined where nobody may look, or the names tell nothing. Every user of PostgreSQL sees the names of all. */
-async function madeUsers(
-  { admin }: ExamineRequest,
-  connection: Connection,
+async function listDynamicUsers(
+  { admin }: DatabaseDoctorRequest,
+  connection: DatabaseConnectionConfig,
   target: DatabaseTarget,
   session?: DatabaseSession,
-): Promise<readonly MadeUser[] | undefined> {
-  const pattern = namesOf(connection, target.engine);
+): Promise<readonly DynamicDatabaseUser[] | undefined> {
+  const pattern = getConnectionUsernamePattern(connection, target.engine);
   if (pattern === undefined) return undefined;
-  if (session !== undefined && target.engine === 'postgresql') return findMadeUsers(session, target.engine, pattern);
+  if (session !== undefined && target.engine === 'postgresql') return findDynamicUsers(session, target.engine, pattern);
   if (admin === undefined) return undefined;
   const own = await admin(target);
   try {
-    return await findMadeUsers(own, target.engine, pattern);
+    return await findDynamicUsers(own, target.engine, pattern);
   } finally {
     await own.close();
   }
 }
 
 /** The users were listed before the leases are: one whose lease was just issued has it by now. */
-async function lookForLeftovers(
-  { caller, mount, admin, signal }: ExamineRequest,
-  connection: Connection,
-  users: readonly MadeUser[] | undefined,
+async function checkLeasesAndOrphans(
+  { caller, mount, admin, signal }: DatabaseDoctorRequest,
+  connection: DatabaseConnectionConfig,
+  users: readonly DynamicDatabaseUser[] | undefined,
   findings: Finding[],
-): Promise<readonly MadeUser[]> {
-  const leases = await listLeases(caller, mount, [], { signal }).catch((error: unknown) => {
+): Promise<readonly DynamicDatabaseUser[]> {
+  const leases = await listDatabaseLeases(caller, mount, [], { signal }).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     findings.push(
-      warning(
+      warningFinding(
         'lease',
         'this token may not list leases, so overdue leases and orphaned users were not checked',
         error.hint,
@@ -253,21 +274,21 @@ async function lookForLeftovers(
     return undefined;
   });
   if (leases === undefined) return [];
-  findings.push(...judgeLeases(leases));
+  findings.push(...checkLeaseBacklog(leases));
   if (users === undefined) {
     const { engine = 'postgresql' } = connection.target ?? {};
     findings.push(
-      warning(
+      warningFinding(
         'user',
         'users without a lease were not checked',
-        admin === undefined && (engine === 'mysql' || namesOf(connection, engine) !== undefined)
+        admin === undefined && (engine === 'mysql' || getConnectionUsernamePattern(connection, engine) !== undefined)
           ? 'Use --admin to name a database administrator who can list users.'
           : "This connection's user names contain no creation time. Run quorate db setup to set a username template that does.",
       ),
     );
     return [];
   }
-  const orphans = orphansAmong(users, leases, Date.now() / 1000);
-  findings.push(...judgeOrphans(orphans, connection));
+  const orphans = filterOrphanedUsers(users, leases, Date.now() / 1000);
+  findings.push(...reportOrphanedUsers(orphans, connection));
   return orphans.filter(({ hasSession }) => !hasSession);
 }

@@ -1,17 +1,17 @@
-import type { DatabaseSession, Row } from '../drivers/database.ts';
-import { fault, type Finding, warning } from '../../core/finding.ts';
-import { listSessions, readPrivileges } from '../mongodb-accounts.ts';
-import { asExpected, type Expectation, notExpected } from './rights.ts';
+import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
+import { errorFinding, type Finding, warningFinding } from '../../core/finding.ts';
+import { listMongodbSessions, readMongodbPrivileges } from '../mongodb-accounts.ts';
+import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './rights.ts';
 
 const FIX = 'Check the roles in the creation statement:';
 
 /** What the role should and should not be able to do in `database`, against the rights that MongoDB counts. */
-export async function examineDocuments(
+export async function checkMongodbPrivileges(
   session: DatabaseSession,
   database: string,
-  expectation: Expectation | undefined,
+  expectation: RoleTemplateName | undefined,
 ): Promise<readonly Finding[]> {
-  const { may, databases, hasCluster } = await readPrivileges(session);
+  const { may, databases, hasCluster } = await readMongodbPrivileges(session);
   const [reads, writes, changes] = [may('find', database), may('insert', database), may('collMod', database)];
   const findings: Finding[] = [];
   const isGiver = ['createUser', 'grantRole', 'changePassword'].some((one) => may(one, database) || may(one, 'admin'));
@@ -21,13 +21,13 @@ export async function examineDocuments(
   ] as const) {
     if (isHeld)
       findings.push(
-        fault('power', `the role has ${power}, which no job needs`, `${FIX} remove the one that grants this.`),
+        errorFinding('power', `the role has ${power}, which no job needs`, `${FIX} remove the one that grants this.`),
       );
   }
   const others = databases.filter((one) => one !== database).map((one) => (one === '*' ? 'every database' : one));
   if (others.length > 0) {
     findings.push(
-      warning(
+      warningFinding(
         'other-database',
         `the role also has access to ${others.join(', ')}`,
         `${FIX} remove access that no job needs.`,
@@ -35,32 +35,36 @@ export async function examineDocuments(
     );
   }
   const can = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${changes ? 'administers' : 'does not administer'} ${database}`;
-  if (expectation === undefined) return [...findings, notExpected(can)];
-  if (!reads) findings.push(fault('read', 'the role should be able to read, but cannot', `${FIX} add read.`));
+  if (expectation === undefined) return [...findings, privilegesUnspecifiedFinding(can)];
+  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX} add read.`));
   if (expectation === 'read-only' && writes)
-    findings.push(fault('write', 'the role should be read-only, but can write', `${FIX} grant only read.`));
+    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX} grant only read.`));
   if (expectation !== 'read-only' && !writes)
-    findings.push(fault('write', 'the role should be able to write, but cannot', `${FIX} add readWrite.`));
+    findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX} add readWrite.`));
   if (expectation !== 'migration' && changes)
     findings.push(
-      fault('ddl', 'the role can administer the database, but is not a migration role', `${FIX} remove dbAdmin.`),
+      errorFinding(
+        'ddl',
+        'the role can administer the database, but is not a migration role',
+        `${FIX} remove dbAdmin.`,
+      ),
     );
   if (expectation === 'migration' && !changes)
-    findings.push(fault('ddl', 'the migration role cannot change collections', `${FIX} add dbAdmin.`));
-  return findings.length > 0 ? findings : [asExpected(expectation, can)];
+    findings.push(errorFinding('ddl', 'the migration role cannot change collections', `${FIX} add dbAdmin.`));
+  return findings.length > 0 ? findings : [privilegesMatchFinding(expectation, can)];
 }
 
 /** @throws QuorateError `database-denied` when the session may not see them. */
-export async function listDocumentUsers(session: DatabaseSession): Promise<readonly Row[]> {
+export async function listMongodbUsers(session: DatabaseSession): Promise<readonly DatabaseRow[]> {
   const [row = {}] = await session.query(JSON.stringify({ usersInfo: 1 }));
-  const busy = new Set((await listSessions(session)).map(({ user }) => user));
+  const busy = new Set((await listMongodbSessions(session)).map(({ user }) => user));
   return (row['users'] as readonly { readonly user: string }[]).map(({ user: name }) => ({
     ...{ name, opens: true, busy: busy.has(name) },
   }));
 }
 
 /** Nobody owns anything here. */
-export async function dropDocumentUser(session: DatabaseSession, name: string): Promise<'dropped'> {
+export async function dropMongodbUser(session: DatabaseSession, name: string): Promise<'dropped'> {
   await session.query(JSON.stringify({ dropUser: name }));
   return 'dropped';
 }

@@ -1,20 +1,25 @@
-import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { type DatabaseSession, quoting } from '../drivers/database.ts';
-import { keepsDefiners, OWN_GRANTEE } from '../mysql-accounts.ts';
-import { issue, revoke } from '../lease.ts';
+import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
+import { revocationKeepsDefiners, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
+import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
-  type ServerCheck,
-  type ExamineRequest,
-  leftBehind,
-  openSessions,
-  type ServerChecks,
-  type Probe,
-  REVOKE_TIMEOUT,
+  type DatabaseCheckContext,
+  type DatabaseDoctorRequest,
+  leftoverObjectWarning,
+  reportDroppedUserSessions,
+  type DatabaseServerChecks,
+  type TestUserContext,
+  TEST_REVOKE_TIMEOUT_MS,
 } from './request.ts';
-import { allows, probeName } from './rights.ts';
+import { canExecuteSql, generateProbeName } from './rights.ts';
 
-export function mysqlChecks({ session, admin, pattern, keepsDefiners }: ServerCheck): ServerChecks {
+export function buildMysqlChecks({
+  session,
+  admin,
+  pattern,
+  keepsDefiners,
+}: DatabaseCheckContext): DatabaseServerChecks {
   return {
     'other databases': () => otherDatabases(session),
     'views and routines of dropped users': () =>
@@ -26,7 +31,7 @@ export function mysqlChecks({ session, admin, pattern, keepsDefiners }: ServerCh
 /** In a GRANT `_` and `%` stand for any characters, in the name of any database, unless a backslash is before them. */
 async function otherDatabases(session: DatabaseSession): Promise<readonly Finding[]> {
   const granted = await session.query(
-    `SELECT DISTINCT table_schema AS name FROM information_schema.schema_privileges WHERE grantee = ${OWN_GRANTEE}`,
+    `SELECT DISTINCT table_schema AS name FROM information_schema.schema_privileges WHERE grantee = ${CURRENT_GRANTEE_SQL}`,
   );
   const there = await session.query('SELECT schema_name AS name FROM information_schema.schemata');
   return granted.flatMap((row) => {
@@ -39,14 +44,16 @@ async function otherDatabases(session: DatabaseSession): Promise<readonly Findin
     const fix = `In the role's GRANT statements, write ${given.replaceAll(/(?<!\\)[_%]/g, '\\$&')}, as quorate db setup does.`;
     if (others.length === 0) {
       return [
-        warning(
+        warningFinding(
           'other-database',
           `the role's privileges on ${given} also apply to any database whose name matches that pattern`,
           fix,
         ),
       ];
     }
-    return [fault('other-database', `the role's privileges on ${given} also apply to ${others.join(', ')}`, fix)];
+    return [
+      errorFinding('other-database', `the role's privileges on ${given} also apply to ${others.join(', ')}`, fix),
+    ];
   });
 }
 
@@ -63,7 +70,11 @@ const nameOf = (account: string): string => account.slice(0, account.lastIndexOf
 
 async function brokenObjects(
   session: DatabaseSession,
-  { isAdmin, pattern, keepsDefiners }: { readonly isAdmin: boolean } & Pick<ServerCheck, 'pattern' | 'keepsDefiners'>,
+  {
+    isAdmin,
+    pattern,
+    keepsDefiners,
+  }: { readonly isAdmin: boolean } & Pick<DatabaseCheckContext, 'pattern' | 'keepsDefiners'>,
 ): Promise<readonly Finding[]> {
   const users = isAdmin ? await session.query("SELECT concat(user, '@', host) AS name FROM mysql.user") : [];
   const known = new Set(users.map((row) => String(row['name'])));
@@ -73,7 +84,7 @@ async function brokenObjects(
   if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(nameOf(String(row['definer']))))) {
     const text =
       "a job's user is the definer of some views, routines, triggers or events; only an administrator can check that user's state";
-    return [warning('unseen', text, 'Name a database administrator with --admin.')];
+    return [warningFinding('unseen', text, 'Name a database administrator with --admin.')];
   }
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
@@ -82,10 +93,14 @@ async function brokenObjects(
     const kind = String(row['kind']);
     const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !known.has(definer)) {
-      return [fault(about, `the ${kind} fails for all users, because its definer ${definer} no longer exists`, fix)];
+      return [
+        errorFinding(about, `the ${kind} fails for all users, because its definer ${definer} no longer exists`, fix),
+      ];
     }
     if (pattern?.regexp.test(name) !== true || keepsDefiners) return [];
-    return [fault(about, `the ${kind} will fail once its definer ${name}, a job's temporary user, is dropped`, fix)];
+    return [
+      errorFinding(about, `the ${kind} will fail once its definer ${name}, a job's temporary user, is dropped`, fix),
+    ];
   });
 }
 
@@ -95,7 +110,7 @@ async function sessionsWithoutUser(admin: DatabaseSession): Promise<readonly Fin
        AND user NOT IN ('system user', 'event_scheduler', 'unauthenticated user') ORDER BY 1`,
   );
   const ids = rows.map((row) => String(row['id']));
-  return openSessions(ids, 'As an administrator, run KILL for each session.');
+  return reportDroppedUserSessions(ids, 'As an administrator, run KILL for each session.');
 }
 
 interface Made {
@@ -108,49 +123,58 @@ interface Made {
  * Has the user make a view and a procedure, as a migration does, and uses them once its lease is revoked: in MariaDB and
  * MySQL they work with the rights of whoever made them, and fail for everybody when that user is gone.
  */
-export async function leaveOwnView(request: ExamineRequest, own: Probe, findings: Finding[]): Promise<void> {
+export async function checkDefinerAfterRevocation(
+  request: DatabaseDoctorRequest,
+  own: TestUserContext,
+  findings: Finding[],
+): Promise<void> {
   const { live, target, credential, session, rights } = own;
   const [schema] = rights.makes;
   if (request.expectation !== 'migration' || schema === undefined) return;
-  if (keepsDefiners(live.revocation)) {
+  if (revocationKeepsDefiners(live.revocation)) {
     // To try it would leave a user behind.
     findings.push(
-      ok(
+      okFinding(
         'definer',
         'a revoked user is locked instead of dropped while it is the definer of a view, trigger, routine or event',
       ),
     );
     return;
   }
-  const quote = quoting('mysql');
-  const name = `${quote(schema)}.${quote(probeName())}`;
+  const quote = createIdentifierQuoter('mysql');
+  const name = `${quote(schema)}.${quote(generateProbeName())}`;
   const wanted: readonly (Made & { readonly make: string })[] = [
     { kind: 'view', name, make: `CREATE VIEW ${name} AS SELECT 1 AS one`, use: `SELECT * FROM ${name}` },
     { kind: 'procedure', name, make: `CREATE PROCEDURE ${name}() SELECT 1`, use: `CALL ${name}()` },
   ];
   const made: Made[] = [];
-  for (const one of wanted) if (await allows(session, one.make)) made.push(one);
+  for (const one of wanted) if (await canExecuteSql(session, one.make)) made.push(one);
   if (made.length === 0) return;
-  await revoke(request.caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT }).catch((error: unknown) => {
-    // It is tried again, and told, at the end.
-    if (!isQuorateError(error, 'lease-unrevoked')) throw error;
+  await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS }).catch(
+    (error: unknown) => {
+      // It is tried again, and told, at the end.
+      if (!isQuorateError(error, 'lease-unrevoked')) throw error;
+    },
+  );
+  const another = await issueDatabaseCredential(request.caller, request.mount, request.role, {
+    signal: request.signal,
   });
-  const another = await issue(request.caller, request.mount, request.role, { signal: request.signal });
   try {
     const next = await request.databases.open(target, another.username, another.password);
     try {
       const broken: string[] = [];
-      for (const { kind, use } of made) if (!(await allows(next, use))) broken.push(kind);
+      for (const { kind, use } of made) if (!(await canExecuteSql(next, use))) broken.push(kind);
       for (const { kind } of made) {
-        if (!(await allows(next, `DROP ${kind.toUpperCase()} ${name}`))) findings.push(leftBehind(kind, name));
+        if (!(await canExecuteSql(next, `DROP ${kind.toUpperCase()} ${name}`)))
+          findings.push(leftoverObjectWarning(kind, name));
       }
       findings.push(
         broken.length === 0
-          ? ok(
+          ? okFinding(
               'definer',
               `every ${made.map(({ kind }) => kind).join(' and ')} that a user creates still works after the user is revoked`,
             )
-          : warning(
+          : warningFinding(
               'definer',
               `every ${broken.join(' and ')} that a user creates fails after the user is revoked`,
               FIX,
@@ -161,7 +185,7 @@ export async function leaveOwnView(request: ExamineRequest, own: Probe, findings
     }
   } finally {
     another.password.wipe();
-    await revoke(request.caller, another.lease.id, { timeoutMs: REVOKE_TIMEOUT });
+    await revokeDatabaseLease(request.caller, another.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
   }
 }
 

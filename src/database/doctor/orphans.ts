@@ -1,28 +1,28 @@
-import { type DatabaseSession, type Engine, quoting } from '../drivers/database.ts';
+import { type DatabaseSession, type DatabaseEngine, createIdentifierQuoter } from '../drivers/database.ts';
 import { escapeRegExp } from '../../core/escape-regexp.ts';
-import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
-import type { Connection } from '../connection.ts';
-import { findDefiners } from '../mysql-accounts.ts';
-import type { ListedLease } from '../lease.ts';
-import { dropDocumentUser, listDocumentUsers } from './mongodb.ts';
-import { dropKeyUser, keyUserNames, listKeyUsers } from './redis.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
+import type { DatabaseConnectionConfig } from '../connection.ts';
+import { listMysqlDefiners } from '../mysql-accounts.ts';
+import type { DatabaseLeaseSummary } from '../lease.ts';
+import { dropMongodbUser, listMongodbUsers } from './mongodb.ts';
+import { dropRedisUser, buildRedisUsernamePattern, listRedisUsers } from './redis.ts';
 
 /** How a connection names its users: what matches was made by it, or by another one with the same template. */
-export interface NamePattern {
+export interface UsernamePattern {
   /** With a group `time`: when the user was made, in seconds since 1970. */
   readonly regexp: RegExp;
 }
 
 /** Undefined where the names of a connection tell too little. */
-export function namesOf(
-  { usernameTemplate, allowedRoles }: Pick<Connection, 'usernameTemplate' | 'allowedRoles'>,
-  engine: Engine,
-): NamePattern | undefined {
-  return engine === 'redis' ? keyUserNames(allowedRoles) : namePattern(usernameTemplate, engine);
+export function getConnectionUsernamePattern(
+  { usernameTemplate, allowedRoles }: Pick<DatabaseConnectionConfig, 'usernameTemplate' | 'allowedRoles'>,
+  engine: DatabaseEngine,
+): UsernamePattern | undefined {
+  return engine === 'redis' ? buildRedisUsernamePattern(allowedRoles) : parseUsernameTemplate(usernameTemplate, engine);
 }
 
 /** The plugins' own (OpenBao 2.7.2). MySQL's is cut at 32 characters, which takes the time away. */
-const DEFAULTS: Readonly<Record<Exclude<Engine, 'redis'>, string | undefined>> = {
+const DEFAULTS: Readonly<Record<Exclude<DatabaseEngine, 'redis'>, string | undefined>> = {
   postgresql: '{{printf "v-%s-%s-%s-%s" (.DisplayName | truncate 8) (.RoleName | truncate 8) (random 20) (unix_time)}}',
   mysql: undefined,
   // Vault 1.14.0, whose own puts hyphens for dots.
@@ -30,7 +30,10 @@ const DEFAULTS: Readonly<Record<Exclude<Engine, 'redis'>, string | undefined>> =
 };
 
 /** Undefined for a template that tells too little, or that is not understood. */
-export function namePattern(template: string | undefined, engine: keyof typeof DEFAULTS): NamePattern | undefined {
+export function parseUsernameTemplate(
+  template: string | undefined,
+  engine: keyof typeof DEFAULTS,
+): UsernamePattern | undefined {
   const text = template ?? DEFAULTS[engine];
   const [, format, rest] =
     /^\s*\{\{-?\s*printf "([^"\\]*)"((?:\s+(?:"[^"\\]*"|\([^()]*\)))*)\s*-?\}\}\s*$/.exec(text ?? '') ?? [];
@@ -65,7 +68,7 @@ function piece(call: string): string | undefined {
 }
 
 /** A user of the database that a connection seems to have made. */
-export interface MadeUser {
+export interface DynamicDatabaseUser {
   readonly name: string;
   /** Seconds since 1970. */
   readonly made: number;
@@ -74,16 +77,16 @@ export interface MadeUser {
 }
 
 /** @throws QuorateError `database-denied` when the session may not see the users. */
-export async function findMadeUsers(
+export async function findDynamicUsers(
   session: DatabaseSession,
-  engine: Engine,
-  { regexp }: NamePattern,
-): Promise<readonly MadeUser[]> {
+  engine: DatabaseEngine,
+  { regexp }: UsernamePattern,
+): Promise<readonly DynamicDatabaseUser[]> {
   const rows =
     engine === 'redis'
-      ? await listKeyUsers(session)
+      ? await listRedisUsers(session)
       : engine === 'mongodb'
-        ? await listDocumentUsers(session)
+        ? await listMongodbUsers(session)
         : await session.query(
             engine === 'postgresql'
               ? `SELECT rolname AS name, rolcanlogin AND (rolvaliduntil IS NULL OR rolvaliduntil > now()) AS opens,
@@ -91,8 +94,8 @@ export async function findMadeUsers(
               : `SELECT user AS name, host AS at, 1 AS opens,
            user IN (SELECT user FROM information_schema.processlist) AS busy FROM mysql.user`,
           );
-  const definers = engine === 'mysql' ? await findDefiners(session) : new Set<string>();
-  const users: MadeUser[] = [];
+  const definers = engine === 'mysql' ? await listMysqlDefiners(session) : new Set<string>();
+  const users: DynamicDatabaseUser[] = [];
   for (const row of rows) {
     const [name, host] = [String(row['name']), String(row['at'])];
     const made = regexp.exec(name)?.groups?.['time'];
@@ -106,7 +109,7 @@ export async function findMadeUsers(
 }
 
 async function isLocked(session: DatabaseSession, name: string, host: string): Promise<boolean> {
-  const quote = quoting('mysql');
+  const quote = createIdentifierQuoter('mysql');
   const [made] = await session.query(`SHOW CREATE USER ${quote(name)}@${quote(host)}`);
   return /\bACCOUNT LOCK\b/.test(String(Object.values(made ?? {})[0]));
 }
@@ -114,7 +117,7 @@ async function isLocked(session: DatabaseSession, name: string, host: string): P
 const truth = (value: unknown): boolean => value === true || Number(value) === 1;
 
 /** A credential that is being made has no lease yet; both times are the server's. */
-const YOUNG = 120;
+const MIN_ORPHAN_AGE_SECONDS = 120;
 /** Its lease is issued a moment after its SQL has begun; leaders' clocks may differ. */
 const [EARLIER, LATER] = [5, 60];
 
@@ -123,19 +126,23 @@ const [EARLIER, LATER] = [5, 60];
  * the same minute as one with a lease is not found; none that has a lease ever is.
  * @param now seconds since 1970.
  */
-export function orphansAmong(
-  users: readonly MadeUser[],
-  leases: readonly Pick<ListedLease, 'issued'>[],
+export function filterOrphanedUsers(
+  users: readonly DynamicDatabaseUser[],
+  leases: readonly Pick<DatabaseLeaseSummary, 'issued'>[],
   now: number,
-): readonly MadeUser[] {
+): readonly DynamicDatabaseUser[] {
   const issued = leases.map((one) => Date.parse(one.issued) / 1000);
   return users.filter(
-    ({ made }) => now - made > YOUNG && !issued.some((at) => at >= made - EARLIER && at <= made + LATER),
+    ({ made }) =>
+      now - made > MIN_ORPHAN_AGE_SECONDS && !issued.some((at) => at >= made - EARLIER && at <= made + LATER),
   );
 }
 
-export function judgeOrphans(orphans: readonly MadeUser[], { name }: Connection): readonly Finding[] {
-  if (orphans.length === 0) return [ok('user', `every database user of the connection ${name} has a lease`)];
+export function reportOrphanedUsers(
+  orphans: readonly DynamicDatabaseUser[],
+  { name }: DatabaseConnectionConfig,
+): readonly Finding[] {
+  if (orphans.length === 0) return [okFinding('user', `every database user of the connection ${name} has a lease`)];
   return orphans.map((one) => {
     const about = namedCheck('user', one.name);
     const since = new Date(one.made * 1000).toISOString();
@@ -143,7 +150,7 @@ export function judgeOrphans(orphans: readonly MadeUser[], { name }: Connection)
     const text = `the user has no lease on this server; it was created ${since}${state}`;
     const fix =
       'Check that no other Vault server with a connection of this name created the user. To drop it, run quorate db doctor --admin NAME in a terminal.';
-    return one.canLogIn ? fault(about, text, fix) : warning(about, text, fix);
+    return one.canLogIn ? errorFinding(about, text, fix) : warningFinding(about, text, fix);
   });
 }
 
@@ -151,12 +158,16 @@ export function judgeOrphans(orphans: readonly MadeUser[], { name }: Connection)
  * Drops a user that owns nothing, with what was granted to it.
  * @throws QuorateError `database-denied`, `database-failed` (it owns something, or is somebody's grantor).
  */
-export async function dropUser(session: DatabaseSession, engine: Engine, name: string): Promise<'dropped' | 'owner'> {
-  if (engine === 'redis') return dropKeyUser(session, name);
-  if (engine === 'mongodb') return dropDocumentUser(session, name);
+export async function dropDatabaseUser(
+  session: DatabaseSession,
+  engine: DatabaseEngine,
+  name: string,
+): Promise<'dropped' | 'owner'> {
+  if (engine === 'redis') return dropRedisUser(session, name);
+  if (engine === 'mongodb') return dropMongodbUser(session, name);
   if (engine === 'mysql') {
     const hosts = await session.query('SELECT host AS at FROM mysql.user WHERE user = ?', [name]);
-    const definers = await findDefiners(session);
+    const definers = await listMysqlDefiners(session);
     if (hosts.some((row) => definers.has(`${name}@${String(row['at'])}`))) return 'owner';
     for (const row of hosts) await session.query('DROP USER ?@?', [name, String(row['at'])]);
     return 'dropped';
@@ -167,7 +178,7 @@ export async function dropUser(session: DatabaseSession, engine: Engine, name: s
     [name],
   );
   if (truth(owns?.['anything'])) return 'owner';
-  const quoted = quoting('postgresql')(name);
+  const quoted = createIdentifierQuoter('postgresql')(name);
   await session.query(`DROP OWNED BY ${quoted}`);
   await session.query(`DROP ROLE ${quoted}`);
   return 'dropped';

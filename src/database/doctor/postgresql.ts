@@ -1,39 +1,39 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
-import { counted } from '../../core/layout.ts';
-import { type DatabaseSession, quoting } from '../drivers/database.ts';
-import { type Credential, issue, revoke } from '../lease.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
+import { formatCount } from '../../core/layout.ts';
+import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
+import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
-  type ServerCheck,
-  type ExamineRequest,
-  leftBehind,
-  openSessions,
-  type ServerChecks,
-  type Probe,
-  REVOKE_TIMEOUT,
+  type DatabaseCheckContext,
+  type DatabaseDoctorRequest,
+  leftoverObjectWarning,
+  reportDroppedUserSessions,
+  type DatabaseServerChecks,
+  type TestUserContext,
+  TEST_REVOKE_TIMEOUT_MS,
 } from './request.ts';
-import { probeName } from './rights.ts';
+import { generateProbeName } from './rights.ts';
 
-const quote = quoting('postgresql');
+const quote = createIdentifierQuoter('postgresql');
 /** So many other databases are logged in to. */
-const MOST = 10;
+const MAX_OTHER_DATABASES = 10;
 
-export function postgresqlChecks(check: ServerCheck): ServerChecks {
+export function buildPostgresqlChecks(check: DatabaseCheckContext): DatabaseServerChecks {
   const { session, migrates } = check;
   return {
     'other databases': () => otherDatabases(check),
     'users that cannot be revoked': () => blockedUsers(check),
     'sessions of dropped users': () => sessionsWithoutUser(session),
-    'access to new tables': () => (migrates ? blindReaders(session) : blindSpots(session)),
+    'access to new tables': () => (migrates ? checkReadersOfNewTables(session) : checkAccessToNewTables(session)),
   };
 }
 
 /** A role can be dropped only once it owns nothing in any database, and a statement reaches only its own. */
-async function otherDatabases({ session, openOther }: ServerCheck): Promise<readonly Finding[]> {
+async function otherDatabases({ session, openOther }: DatabaseCheckContext): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT datname AS name FROM pg_database
      WHERE datallowconn AND NOT datistemplate AND datname <> current_database()
-       AND has_database_privilege(session_user, datname, 'CONNECT') ORDER BY 1 LIMIT ${MOST}`,
+       AND has_database_privilege(session_user, datname, 'CONNECT') ORDER BY 1 LIMIT ${MAX_OTHER_DATABASES}`,
   );
   const findings: Finding[] = [];
   for (const name of rows.map((row) => String(row['name']))) {
@@ -51,7 +51,7 @@ async function otherDatabases({ session, openOther }: ServerCheck): Promise<read
       const [schema] = schemas.map((row) => String(row['name']));
       if (schema === undefined) continue;
       findings.push(
-        warning(
+        warningFinding(
           namedCheck('other-database', name),
           `the role can also create tables in schema ${schema} of that database; a user that does so cannot be revoked`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
@@ -65,7 +65,7 @@ async function otherDatabases({ session, openOther }: ServerCheck): Promise<read
 }
 
 /** Users of the connection that have something in another database, where no revocation statement reaches it. */
-async function blockedUsers({ session, pattern }: ServerCheck): Promise<readonly Finding[]> {
+async function blockedUsers({ session, pattern }: DatabaseCheckContext): Promise<readonly Finding[]> {
   if (pattern === undefined) return [];
   const rows = await session.query(
     `SELECT r.rolname AS name, d.datname AS place, count(*)::int AS things, bool_or(s.deptype = 'o') AS owns
@@ -77,9 +77,9 @@ async function blockedUsers({ session, pattern }: ServerCheck): Promise<readonly
     .filter((row) => pattern.regexp.test(String(row['name'])))
     .map((row) => {
       const [name, place] = [String(row['name']), String(row['place'])];
-      const things = counted(Number(row['things']), 'object', 'objects');
+      const things = formatCount(Number(row['things']), 'object', 'objects');
       const has = row['owns'] === true ? `owns ${things}` : `has privileges on ${things}`;
-      return fault(
+      return errorFinding(
         namedCheck('blocked-user', name),
         `the user cannot be revoked, because it ${has} in the database ${place}`,
         `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
@@ -91,7 +91,7 @@ async function sessionsWithoutUser(session: DatabaseSession): Promise<readonly F
   const rows = await session.query(
     `SELECT pid::text AS id FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL ORDER BY 1`,
   );
-  return openSessions(
+  return reportDroppedUserSessions(
     rows.map((row) => String(row['id'])),
     "As an administrator, run SELECT pg_terminate_backend(pid) for each. Make the role's revocation statements terminate sessions, as those of quorate db setup do.",
   );
@@ -101,7 +101,7 @@ async function sessionsWithoutUser(session: DatabaseSession): Promise<readonly F
  * Who owns tables that it can read, and will make others that it cannot. Superusers are left out: they make tables for
  * many purposes.
  */
-async function blindSpots(session: DatabaseSession): Promise<readonly Finding[]> {
+async function checkAccessToNewTables(session: DatabaseSession): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT n.nspname AS place, o.rolname AS owner,
        min((SELECT min(g.rolname::text) FROM pg_roles g
@@ -126,12 +126,12 @@ async function blindSpots(session: DatabaseSession): Promise<readonly Finding[]>
     const text = `the role will not be able to read new tables that ${owner} creates in this schema`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
-    return warning(namedCheck('new-tables', place), text, defaults(owner, place, readers));
+    return warningFinding(namedCheck('new-tables', place), text, defaults(owner, place, readers));
   });
 }
 
 /** Groups that read tables where a migration makes others, and will not be able to read those. */
-async function blindReaders(session: DatabaseSession): Promise<readonly Finding[]> {
+async function checkReadersOfNewTables(session: DatabaseSession): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT DISTINCT n.nspname AS place, r.rolname AS reader, current_user AS owner
      FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace CROSS JOIN pg_roles r
@@ -148,7 +148,7 @@ async function blindReaders(session: DatabaseSession): Promise<readonly Finding[
   return rows.map((row) => {
     const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
-    return warning(namedCheck('new-tables', place), text, defaults(owner, place, quote(reader)));
+    return warningFinding(namedCheck('new-tables', place), text, defaults(owner, place, quote(reader)));
   });
 }
 
@@ -159,28 +159,32 @@ const defaults = (owner: string, place: string, readers: string): string =>
  * Has the user own a table when its lease is revoked, as a migration does that makes one under its own name: in
  * PostgreSQL a user that owns anything cannot be dropped.
  */
-export async function leaveOwnTable(request: ExamineRequest, own: Probe, findings: Finding[]): Promise<void> {
+export async function checkRevocationOfTableOwner(
+  request: DatabaseDoctorRequest,
+  own: TestUserContext,
+  findings: Finding[],
+): Promise<void> {
   const { live, target, credential, session, rights } = own;
   const [schema] = rights.makes;
   if (schema === undefined) return;
   const handsOver = live.revocation.some((one) => /\b(?:REASSIGN|DROP)\s+OWNED\b/i.test(one));
   if (request.expectation !== 'migration') {
     // What it would leave behind belongs to nobody who could remove it from here.
-    if (!handsOver) findings.push(fault('revocation', OWNS, FIX_OWNS));
+    if (!handsOver) findings.push(errorFinding('revocation', OWNS, FIX_OWNS));
     return;
   }
-  const quote = quoting('postgresql');
-  const table = `${quote(schema)}.${quote(probeName())}`;
+  const quote = createIdentifierQuoter('postgresql');
+  const table = `${quote(schema)}.${quote(generateProbeName())}`;
   // RESET would go back to the group where the role's statements have it act as that.
   await session.query('SET ROLE NONE');
   try {
     await session.query(`CREATE TABLE ${table} ()`);
   } catch (error) {
     if (!isQuorateError(error, 'database-denied')) throw error;
-    findings.push(ok('revocation', 'the user itself cannot create tables, which would block the revocation'));
+    findings.push(okFinding('revocation', 'the user itself cannot create tables, which would block the revocation'));
     return;
   }
-  const drop = async (user: Credential, acting: 'as it logs in' | 'as itself'): Promise<void> => {
+  const drop = async (user: DatabaseCredential, acting: 'as it logs in' | 'as itself'): Promise<void> => {
     const again = await request.databases.open(target, user.username, user.password);
     try {
       if (acting === 'as itself') await again.query('SET ROLE NONE');
@@ -190,22 +194,24 @@ export async function leaveOwnTable(request: ExamineRequest, own: Probe, finding
     }
   };
   try {
-    await revoke(request.caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT / 3 });
+    await revokeDatabaseLease(request.caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS / 3 });
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
-    findings.push(fault('revocation', OWNS, FIX_OWNS));
+    findings.push(errorFinding('revocation', OWNS, FIX_OWNS));
     // The failed revocation may have ended the session, not the login: it is undone as a whole.
-    await drop(credential, 'as itself').catch(() => findings.push(leftBehind('table', table)));
+    await drop(credential, 'as itself').catch(() => findings.push(leftoverObjectWarning('table', table)));
     return;
   }
-  findings.push(ok('revocation', 'revocation also works when the user owns a table: the table is reassigned'));
+  findings.push(okFinding('revocation', 'revocation also works when the user owns a table: the table is reassigned'));
   // Whoever it was handed over to, another credential of the role has a part in.
-  const another = await issue(request.caller, request.mount, request.role, { signal: request.signal });
+  const another = await issueDatabaseCredential(request.caller, request.mount, request.role, {
+    signal: request.signal,
+  });
   try {
-    await drop(another, 'as it logs in').catch(() => findings.push(leftBehind('table', table)));
+    await drop(another, 'as it logs in').catch(() => findings.push(leftoverObjectWarning('table', table)));
   } finally {
     another.password.wipe();
-    await revoke(request.caller, another.lease.id, { timeoutMs: REVOKE_TIMEOUT });
+    await revokeDatabaseLease(request.caller, another.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
   }
 }
 

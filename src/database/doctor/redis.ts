@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import type { DatabaseSession, Row } from '../drivers/database.ts';
+import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { fault, type Finding } from '../../core/finding.ts';
-import { asExpected, type Expectation, notExpected } from './rights.ts';
+import { errorFinding, type Finding } from '../../core/finding.ts';
+import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './rights.ts';
 
 /** What a credential of Redis or Valkey turned out to be able to do. */
-interface KeyRights {
+interface RedisPrivileges {
   readonly reads: boolean;
   readonly writes: boolean;
   /** What no job's credential should have. */
@@ -16,7 +16,7 @@ interface KeyRights {
  * Tries it with the credential's own session, and changes nothing: no key has the name that is read and deleted, and a
  * database that is swapped with itself stays as it is. That stands for all that empties or replaces databases.
  */
-async function tryKeys(session: DatabaseSession): Promise<KeyRights> {
+async function probeRedisPrivileges(session: DatabaseSession): Promise<RedisPrivileges> {
   const key = `quorate-doctor-${randomBytes(6).toString('hex')}`;
   const powers: Readonly<Record<string, readonly [string, ...string[]]>> = {
     'the @dangerous commands, such as FLUSHALL': ['SWAPDB', '0', '0'],
@@ -50,24 +50,28 @@ async function mayRun(session: DatabaseSession, command: string, values: readonl
 }
 
 /** What the role should and should not be able to do, against what it can. */
-export async function examineKeys(
+export async function checkRedisPrivileges(
   session: DatabaseSession,
-  expectation: Expectation | undefined,
+  expectation: RoleTemplateName | undefined,
 ): Promise<readonly Finding[]> {
-  const { reads, writes, powers } = await tryKeys(session);
+  const { reads, writes, powers } = await probeRedisPrivileges(session);
   const findings: Finding[] = powers.map((power) =>
-    fault('power', `the role has access to ${power}, which no job needs`, `${FIX} append -@admin and -@dangerous.`),
+    errorFinding(
+      'power',
+      `the role has access to ${power}, which no job needs`,
+      `${FIX} append -@admin and -@dangerous.`,
+    ),
   );
   const can = `${reads ? 'reads' : 'does not read'} and ${writes ? 'writes' : 'does not write'} keys`;
-  if (expectation === undefined) return [...findings, notExpected(can)];
-  if (!reads) findings.push(fault('read', 'the role should be able to read, but cannot', `${FIX} add +@read.`));
+  if (expectation === undefined) return [...findings, privilegesUnspecifiedFinding(can)];
+  if (!reads) findings.push(errorFinding('read', 'the role should be able to read, but cannot', `${FIX} add +@read.`));
   if (expectation === 'read-only' && writes) {
-    findings.push(fault('write', 'the role should be read-only, but can write', `${FIX} remove +@write.`));
+    findings.push(errorFinding('write', 'the role should be read-only, but can write', `${FIX} remove +@write.`));
   }
   if (expectation !== 'read-only' && !writes) {
-    findings.push(fault('write', 'the role should be able to write, but cannot', `${FIX} add +@write.`));
+    findings.push(errorFinding('write', 'the role should be able to write, but cannot', `${FIX} add +@write.`));
   }
-  return findings.length > 0 ? findings : [asExpected(expectation, can)];
+  return findings.length > 0 ? findings : [privilegesMatchFinding(expectation, can)];
 }
 
 const FIX = 'Check the ACL rules in the creation statement:';
@@ -76,14 +80,14 @@ const FIX = 'Check the ACL rules in the creation statement:';
  * The plugins' own names, in capitals: V, the login, the role, 20 letters and digits, and the time (OpenBao 2.7.2, Vault
  * 1.14.0). Only the roles tell one connection from another.
  */
-export function keyUserNames(roles: readonly string[]): { readonly regexp: RegExp } | undefined {
+export function buildRedisUsernamePattern(roles: readonly string[]): { readonly regexp: RegExp } | undefined {
   if (roles.length === 0 || roles.some((role) => !/^[\w.-]+$/.test(role))) return undefined;
   const names = roles.map((role) => role.toUpperCase().replaceAll('.', '\\.')).join('|');
   return { regexp: new RegExp(`^V_.*_(?:${names})_[A-Z0-9]{20}_(?<time>[0-9]{9,11})$`) };
 }
 
 /** @throws QuorateError `database-denied` when the session may not see them. */
-export async function listKeyUsers(session: DatabaseSession): Promise<readonly Row[]> {
+export async function listRedisUsers(session: DatabaseSession): Promise<readonly DatabaseRow[]> {
   const [users] = await session.query('ACL LIST');
   const [clients] = await session.query('CLIENT LIST');
   const busy = new Set([...String(clients?.['reply']).matchAll(/ user=(\S+)/g)].map(([, name]) => name));
@@ -95,7 +99,7 @@ export async function listKeyUsers(session: DatabaseSession): Promise<readonly R
 }
 
 /** Nobody owns anything here. */
-export async function dropKeyUser(session: DatabaseSession, name: string): Promise<'dropped'> {
+export async function dropRedisUser(session: DatabaseSession, name: string): Promise<'dropped'> {
   await session.query('ACL DELUSER', [name]);
   return 'dropped';
 }

@@ -1,35 +1,35 @@
-import { fault, type Finding, warning } from '../../core/finding.ts';
-import { counted } from '../../core/layout.ts';
-import type { Databases, DatabaseSession, DatabaseTarget } from '../drivers/database.ts';
-import { type Caller, refusal } from '../caller.ts';
-import { payloadOf } from '../../vault/responses.ts';
-import type { Connection } from '../connection.ts';
-import { missingRole } from '../missing.ts';
-import type { LoginLife, RoleTimes } from './times.ts';
-import type { Expectation, Rights } from './rights.ts';
-import type { NamePattern } from './orphans.ts';
-import type { Credential } from '../lease.ts';
+import { errorFinding, type Finding, warningFinding } from '../../core/finding.ts';
+import { formatCount } from '../../core/layout.ts';
+import type { DatabaseConnector, DatabaseSession, DatabaseTarget } from '../drivers/database.ts';
+import { type VaultSession, databaseEngineError } from '../caller.ts';
+import { getResponseData } from '../../vault/responses.ts';
+import type { DatabaseConnectionConfig } from '../connection.ts';
+import { diagnoseMissingRole } from '../missing.ts';
+import type { TokenLifetime, RoleTtls } from './times.ts';
+import type { RoleTemplateName, SqlPrivileges } from './rights.ts';
+import type { UsernamePattern } from './orphans.ts';
+import type { DatabaseCredential } from '../lease.ts';
 
-export interface ExamineRequest {
-  readonly caller: Caller;
+export interface DatabaseDoctorRequest {
+  readonly caller: VaultSession;
   readonly mount: string;
   readonly role: string;
-  readonly databases: Databases;
-  readonly target: (connection: Connection) => Promise<DatabaseTarget>;
-  readonly expectation: Expectation | undefined;
+  readonly databases: DatabaseConnector;
+  readonly target: (connection: DatabaseConnectionConfig) => Promise<DatabaseTarget>;
+  readonly expectation: RoleTemplateName | undefined;
   /** Seconds. */
   readonly jobLength: number | undefined;
   /** Those that the setup describes for the role. */
-  readonly logins: readonly LoginLife[];
+  readonly logins: readonly TokenLifetime[];
   /** An administrator's session, to see the users where a role cannot (MySQL). */
   readonly admin: ((target: DatabaseTarget) => Promise<DatabaseSession>) | undefined;
   readonly signal: AbortSignal;
 }
 
 /** Milliseconds for all tries to revoke a credential that was made for the test. */
-export const REVOKE_TIMEOUT = 15_000;
+export const TEST_REVOKE_TIMEOUT_MS = 15_000;
 
-export interface ServerCheck {
+export interface DatabaseCheckContext {
   /** Of the credential that is examined. */
   readonly session: DatabaseSession;
   /** Its login in another database of the server. */
@@ -41,25 +41,30 @@ export interface ServerCheck {
   /** Whether it makes tables for others. */
   readonly migrates: boolean;
   /** How the connection names its users. */
-  readonly pattern: NamePattern | undefined;
+  readonly pattern: UsernamePattern | undefined;
 }
 
 /** By what each one looks at, for a warning where the database does not allow it. */
-export type ServerChecks = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
+export type DatabaseServerChecks = Readonly<Record<string, () => Promise<readonly Finding[]>>>;
 
-interface ServerRole extends RoleTimes {
+interface ServerRole extends RoleTtls {
   readonly connection: string;
   readonly creation: readonly string[];
   readonly revocation: readonly string[];
 }
 
 /** @throws QuorateError `denied`, `server-error` (no such role), and as a request does. */
-export async function readRole(caller: Caller, mount: string, role: string, signal: AbortSignal): Promise<ServerRole> {
+export async function readDatabaseRole(
+  caller: VaultSession,
+  mount: string,
+  role: string,
+  signal: AbortSignal,
+): Promise<ServerRole> {
   const path = `${mount}/roles/${role}`;
   const reply = await caller.request('GET', path, undefined, { signal });
-  if (reply.status === 404) throw await missingRole(caller, { mount, role }, reply, signal);
-  if (reply.status !== 200) throw refusal(`GET ${path}`, reply);
-  const data = payloadOf(reply);
+  if (reply.status === 404) throw await diagnoseMissingRole(caller, { mount, role }, reply, signal);
+  if (reply.status !== 200) throw databaseEngineError(`GET ${path}`, reply);
+  const data = getResponseData(reply);
   const statements = (name: string): readonly string[] => (Array.isArray(data[name]) ? data[name].map(String) : []);
   return {
     connection: String(data['db_name']),
@@ -71,24 +76,24 @@ export async function readRole(caller: Caller, mount: string, role: string, sign
 }
 
 /** A role's credential, logged in, with what it turned out to be able to do. */
-export interface Probe {
+export interface TestUserContext {
   readonly live: ServerRole;
   readonly target: DatabaseTarget;
-  readonly credential: Credential;
+  readonly credential: DatabaseCredential;
   readonly session: DatabaseSession;
-  readonly rights: Rights;
+  readonly rights: SqlPrivileges;
 }
 
-export const leftBehind = (kind: string, name: string): Finding =>
-  warning(
+export const leftoverObjectWarning = (kind: string, name: string): Finding =>
+  warningFinding(
     'probe',
     `the empty ${kind} ${name} was created for this check, and could not be dropped`,
     `DROP ${kind.toUpperCase()} ${name}`,
   );
 
 /** @param ids of sessions whose user was dropped: neither PostgreSQL nor MySQL ends them by that. */
-export function openSessions(ids: readonly string[], fix: string): readonly Finding[] {
+export function reportDroppedUserSessions(ids: readonly string[], fix: string): readonly Finding[] {
   if (ids.length === 0) return [];
-  const text = counted(ids.length, 'session of a dropped user is', 'sessions of dropped users are');
-  return [fault('dropped-user-session', `${text} still open (${ids.join(', ')})`, fix)];
+  const text = formatCount(ids.length, 'session of a dropped user is', 'sessions of dropped users are');
+  return [errorFinding('dropped-user-session', `${text} still open (${ids.join(', ')})`, fix)];
 }

@@ -1,15 +1,15 @@
 import { randomBytes } from 'node:crypto';
-import { type DatabaseSession, type Engine, quoting } from '../drivers/database.ts';
+import { type DatabaseSession, type DatabaseEngine, createIdentifierQuoter } from '../drivers/database.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
-import { OWN_GRANTEE } from '../mysql-accounts.ts';
-import type { SetupRole } from '../setup/schema.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
+import type { DatabaseSetupRole } from '../setup/schema.ts';
 
 /** What a role is for, in the words of the setup's templates: it says what it must be able to do, and what it must not. */
-export type Expectation = SetupRole['template'];
+export type RoleTemplateName = DatabaseSetupRole['template'];
 
 /** What a credential turned out to be able to do. Tables as `schema.table`. */
-export interface Rights {
+export interface SqlPrivileges {
   readonly reads: readonly string[];
   readonly writes: readonly string[];
   /** Where it can make tables: schemas (PostgreSQL), databases (MySQL). */
@@ -20,45 +20,48 @@ export interface Rights {
 }
 
 /** So many tables and schemas are tried. */
-const MOST = 25;
+const MAX_PROBED_OBJECTS = 25;
 const SYSTEM = "('pg_catalog', 'information_schema', 'mysql', 'performance_schema', 'sys')";
 
 /**
  * Tries it all with the credential's own session. Nothing is changed: reading and writing are explained, which checks the
  * rights and runs nothing; tables are made in a transaction that is rolled back, or under names that are there already.
  */
-export async function tryRights(session: DatabaseSession, engine: Engine): Promise<Rights> {
+export async function probeSqlPrivileges(session: DatabaseSession, engine: DatabaseEngine): Promise<SqlPrivileges> {
   const tables = await session.query(
     `SELECT table_schema AS s, table_name AS t FROM information_schema.tables
-     WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ${SYSTEM} ORDER BY 1, 2 LIMIT ${MOST}`,
+     WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ${SYSTEM} ORDER BY 1, 2 LIMIT ${MAX_PROBED_OBJECTS}`,
   );
-  const quote = quoting(engine);
+  const quote = createIdentifierQuoter(engine);
   const [reads, writes]: [string[], string[]] = [[], []];
   for (const row of tables) {
     const [schema, table] = [String(row['s']), String(row['t'])];
     const name = `${quote(schema)}.${quote(table)}`;
-    if (await allows(session, `EXPLAIN SELECT 1 FROM ${name}`)) reads.push(`${schema}.${table}`);
+    if (await canExecuteSql(session, `EXPLAIN SELECT 1 FROM ${name}`)) reads.push(`${schema}.${table}`);
     const insert = `EXPLAIN INSERT INTO ${name} ${engine === 'postgresql' ? 'DEFAULT VALUES' : '() VALUES ()'}`;
-    if ((await allows(session, insert)) || (await allows(session, `EXPLAIN DELETE FROM ${name} WHERE 1 = 0`))) {
+    if (
+      (await canExecuteSql(session, insert)) ||
+      (await canExecuteSql(session, `EXPLAIN DELETE FROM ${name} WHERE 1 = 0`))
+    ) {
       writes.push(`${schema}.${table}`);
     }
   }
   const common = { reads, writes };
   return engine === 'postgresql'
-    ? { ...common, ...(await makingInPostgresql(session)) }
+    ? { ...common, ...(await probePostgresqlDdl(session)) }
     : {
         ...common,
-        ...(await makingInMysql(
+        ...(await probeMysqlDdl(
           session,
           tables.map((row) => [String(row['s']), String(row['t'])] as const),
         )),
       };
 }
 
-export const probeName = (): string => `quorate_doctor_${randomBytes(6).toString('hex')}`;
+export const generateProbeName = (): string => `quorate_doctor_${randomBytes(6).toString('hex')}`;
 
 /** Whether the user can run it; what the database refuses for another reason (it is read-only, say) cannot be done either. */
-export async function allows(session: DatabaseSession, sql: string): Promise<boolean> {
+export async function canExecuteSql(session: DatabaseSession, sql: string): Promise<boolean> {
   try {
     await session.query(sql);
     return true;
@@ -68,18 +71,18 @@ export async function allows(session: DatabaseSession, sql: string): Promise<boo
   }
 }
 
-type Making = Pick<Rights, 'makes' | 'drops' | 'powers'>;
+type DdlPrivileges = Pick<SqlPrivileges, 'makes' | 'drops' | 'powers'>;
 
-async function makingInPostgresql(session: DatabaseSession): Promise<Making> {
+async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileges> {
   const schemas = await session.query(
     `SELECT nspname AS s FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
-     ORDER BY 1 LIMIT ${MOST}`,
+     ORDER BY 1 LIMIT ${MAX_PROBED_OBJECTS}`,
   );
-  const quote = quoting('postgresql');
+  const quote = createIdentifierQuoter('postgresql');
   const rolledBack = async (sql: string): Promise<boolean> => {
     await session.query('BEGIN');
     try {
-      return await allows(session, sql);
+      return await canExecuteSql(session, sql);
     } finally {
       await session.query('ROLLBACK');
     }
@@ -87,7 +90,7 @@ async function makingInPostgresql(session: DatabaseSession): Promise<Making> {
   const makes: string[] = [];
   for (const row of schemas) {
     const schema = String(row['s']);
-    if (await rolledBack(`CREATE TABLE ${quote(schema)}.${quote(probeName())} ()`)) makes.push(schema);
+    if (await rolledBack(`CREATE TABLE ${quote(schema)}.${quote(generateProbeName())} ()`)) makes.push(schema);
   }
   const [own] = await session.query(
     `SELECT rolsuper, rolcreaterole, rolcreatedb, rolreplication, rolbypassrls,
@@ -111,29 +114,30 @@ async function makingInPostgresql(session: DatabaseSession): Promise<Making> {
     ...Object.entries(words).flatMap(([key, word]) => (own?.[key] === true ? [word] : [])),
     ...supers.map((name) => `membership in the superuser ${quote(name)}`),
   ];
-  if (makes.length > 0 && (await rolledBack(`CREATE SCHEMA ${quote(probeName())}`))) makes.push('(new schemas)');
+  if (makes.length > 0 && (await rolledBack(`CREATE SCHEMA ${quote(generateProbeName())}`)))
+    makes.push('(new schemas)');
   return { makes, drops: makes.length > 0, powers };
 }
 
 /** DDL cannot be rolled back: what is there already is made again, and what is not there is dropped. */
-async function makingInMysql(
+async function probeMysqlDdl(
   session: DatabaseSession,
   tables: readonly (readonly [string, string])[],
-): Promise<Making> {
-  const quote = quoting('mysql');
+): Promise<DdlPrivileges> {
+  const quote = createIdentifierQuoter('mysql');
   const makes = new Set<string>();
   let drops = false;
   for (const [schema, table] of tables) {
     if (makes.has(schema)) continue;
     const at = quote(schema);
-    if (await allows(session, `CREATE TABLE IF NOT EXISTS ${at}.${quote(table)} (id int)`)) makes.add(schema);
-    if (await allows(session, `DROP TABLE IF EXISTS ${at}.${quote(probeName())}`)) drops = true;
+    if (await canExecuteSql(session, `CREATE TABLE IF NOT EXISTS ${at}.${quote(table)} (id int)`)) makes.add(schema);
+    if (await canExecuteSql(session, `DROP TABLE IF EXISTS ${at}.${quote(generateProbeName())}`)) drops = true;
   }
   if (tables.length === 0) {
     // Nothing is there to try it with: what the database says of the rights has to do.
     const rights = await session.query(
       `SELECT table_schema AS s, privilege_type AS held FROM information_schema.schema_privileges
-       WHERE privilege_type IN ('CREATE', 'DROP') AND grantee = ${OWN_GRANTEE}`,
+       WHERE privilege_type IN ('CREATE', 'DROP') AND grantee = ${CURRENT_GRANTEE_SQL}`,
     );
     for (const row of rights) {
       // As a GRANT has it, where these two alone stand for any characters.
@@ -143,11 +147,11 @@ async function makingInMysql(
   }
   const rows = await session.query(
     `SELECT DISTINCT privilege_type AS held FROM information_schema.user_privileges
-     WHERE privilege_type <> 'USAGE' AND grantee = ${OWN_GRANTEE}`,
+     WHERE privilege_type <> 'USAGE' AND grantee = ${CURRENT_GRANTEE_SQL}`,
   );
   const grants = await session.query(
     `SELECT 1 AS one FROM information_schema.schema_privileges
-     WHERE is_grantable = 'YES' AND grantee = ${OWN_GRANTEE} LIMIT 1`,
+     WHERE is_grantable = 'YES' AND grantee = ${CURRENT_GRANTEE_SQL} LIMIT 1`,
   );
   const powers = [
     ...rows.map((row) => `${String(row['held'])} on all databases`),
@@ -164,28 +168,35 @@ const FIX_MAKE =
   'Revoke CREATE from the role. Before PostgreSQL 15, all users have it: REVOKE CREATE ON SCHEMA public FROM PUBLIC.';
 
 /** What the role should and should not be able to do, against what it can. */
-export function judgeRights(rights: Rights, expectation: Expectation | undefined): readonly Finding[] {
+export function evaluateSqlPrivileges(
+  rights: SqlPrivileges,
+  expectation: RoleTemplateName | undefined,
+): readonly Finding[] {
   const { reads, writes, makes, drops, powers } = rights;
   const can = `reads ${count(reads)}, writes ${count(writes)}, creates tables in ${makes.length === 0 ? 'no schema' : list(makes)}`;
   const findings: Finding[] = powers.map((power) =>
-    fault(
+    errorFinding(
       'power',
       `the role has ${power}, which no job needs`,
       "Remove the privilege from the role's group or its creation statements.",
     ),
   );
-  if (expectation === undefined) return [...findings, notExpected(can)];
+  if (expectation === undefined) return [...findings, privilegesUnspecifiedFinding(can)];
   if (expectation === 'read-only' && reads.length === 0) {
     findings.push(
-      fault('read', 'the role should be able to read, but cannot read any table', "Grant SELECT to the role's group."),
+      errorFinding(
+        'read',
+        'the role should be able to read, but cannot read any table',
+        "Grant SELECT to the role's group.",
+      ),
     );
   }
   if (expectation === 'read-only' && writes.length > 0) {
-    findings.push(fault('write', `the role should be read-only, but can write to ${list(writes)}`, FIX_WRITE));
+    findings.push(errorFinding('write', `the role should be read-only, but can write to ${list(writes)}`, FIX_WRITE));
   }
   if (expectation === 'read-write' && writes.length === 0) {
     findings.push(
-      fault(
+      errorFinding(
         'write',
         'the role should be able to write, but cannot write to any table',
         "Grant INSERT, UPDATE, DELETE to the role's group.",
@@ -194,21 +205,21 @@ export function judgeRights(rights: Rights, expectation: Expectation | undefined
   }
   if (expectation !== 'migration' && (makes.length > 0 || drops)) {
     const where = makes.length === 0 ? 'can drop tables' : `can create tables in ${list(makes)}`;
-    findings.push(fault('ddl', `the role is not a migration role, but ${where}`, FIX_MAKE));
+    findings.push(errorFinding('ddl', `the role is not a migration role, but ${where}`, FIX_MAKE));
   }
   if (expectation === 'migration' && makes.length === 0) {
     findings.push(
-      fault('ddl', 'the migration role cannot create tables', "Grant CREATE on the schema to the role's group."),
+      errorFinding('ddl', 'the migration role cannot create tables', "Grant CREATE on the schema to the role's group."),
     );
   }
-  return findings.length > 0 ? findings : [asExpected(expectation, can)];
+  return findings.length > 0 ? findings : [privilegesMatchFinding(expectation, can)];
 }
 
-export const asExpected = (expectation: Expectation, can: string): Finding =>
-  ok('rights', `as expected of a ${expectation} role: it ${can}`);
+export const privilegesMatchFinding = (expectation: RoleTemplateName, can: string): Finding =>
+  okFinding('rights', `as expected of a ${expectation} role: it ${can}`);
 
-export const notExpected = (can: string): Finding =>
-  warning(
+export const privilegesUnspecifiedFinding = (can: string): Finding =>
+  warningFinding(
     'rights',
     `the role ${can}; its expected privileges were not specified`,
     'Specify them with --setup FILE or --expect.',

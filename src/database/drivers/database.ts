@@ -2,20 +2,25 @@ import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 
 /** MariaDB speaks MySQL's protocol, Valkey that of Redis. */
-export type Engine = 'postgresql' | 'mysql' | 'redis' | 'mongodb';
+export type DatabaseEngine = 'postgresql' | 'mysql' | 'redis' | 'mongodb';
 
 /** Where each listens unless it is told otherwise. */
-export const PORTS: Readonly<Record<Engine, number>> = { postgresql: 5432, mysql: 3306, redis: 6379, mongodb: 27017 };
+export const DEFAULT_DATABASE_PORTS: Readonly<Record<DatabaseEngine, number>> = {
+  postgresql: 5432,
+  mysql: 3306,
+  redis: 6379,
+  mongodb: 27017,
+};
 
 /**
  * How a connection is protected, in PostgreSQL's words: `prefer` falls back to plain, `require` encrypts and checks
  * nothing, `verify-ca` checks the authority, `verify-full` also the name.
  */
-export type TlsMode = 'disable' | 'prefer' | 'require' | 'verify-ca' | 'verify-full';
+export type DatabaseTlsMode = 'disable' | 'prefer' | 'require' | 'verify-ca' | 'verify-full';
 
 /** Where a database is; nothing secret. */
 export interface DatabaseTarget {
-  readonly engine: Engine;
+  readonly engine: DatabaseEngine;
   /**
    * A name or an address; for PostgreSQL also the absolute path of a socket's folder, for MySQL of the socket. As libpq has
    * it, PostgreSQL's may be several, parted by commas, which quorate itself does not log in to.
@@ -28,7 +33,7 @@ export interface DatabaseTarget {
   readonly sessions?: string;
   /** For Redis a number, or nothing. */
   readonly database: string;
-  readonly tls: TlsMode;
+  readonly tls: DatabaseTlsMode;
   /**
    * PEM file on this machine with the authorities that `verify-ca` and `verify-full` go by, for quorate and for programs;
    * without one each driver's own.
@@ -44,7 +49,7 @@ export interface DatabaseTarget {
   readonly replicaSet?: string;
 }
 
-export type Row = Readonly<Record<string, unknown>>;
+export type DatabaseRow = Readonly<Record<string, unknown>>;
 
 export interface DatabaseSession {
   /**
@@ -55,35 +60,35 @@ export interface DatabaseSession {
    *   connection broke), `database-timeout` (it did not end in time). After the last two it is not known whether it took
    *   effect.
    */
-  query(sql: string, values?: readonly unknown[]): Promise<readonly Row[]>;
+  query(sql: string, values?: readonly unknown[]): Promise<readonly DatabaseRow[]>;
   close(): Promise<void>;
 }
 
-export interface LoginOptions {
+export interface DatabaseTimeouts {
   /** Milliseconds until the login is given up. Default 10 s. */
   readonly timeout?: number;
   /** Milliseconds until a statement is given up, which may wait for somebody's lock. Default 30 s. */
   readonly statementTimeout?: number;
 }
 
-export const limitsOf = ({
+export const withDefaultTimeouts = ({
   timeout = 10_000,
   statementTimeout = 30_000,
-}: LoginOptions = {}): Required<LoginOptions> => ({
+}: DatabaseTimeouts = {}): Required<DatabaseTimeouts> => ({
   timeout,
   statementTimeout,
 });
 
 /** The database itself ends a statement that takes too long; only after this one is no longer waited for that. */
-export const giveUpAfter = (statementTimeout: number): number => 1.2 * statementTimeout;
+export const getClientTimeoutMs = (statementTimeout: number): number => 1.2 * statementTimeout;
 
 /** Logging in to databases, for proofs: that a credential works, or works no more. */
-export interface Databases {
+export interface DatabaseConnector {
   /**
    * @throws QuorateError `database-denied` (the database refused the login itself), `database-unreachable` (no answer,
    *   TLS failed, or it is starting up), `database-failed` (the login was fine, this database is not there for it).
    */
-  open(target: DatabaseTarget, user: string, password: Secret, options?: LoginOptions): Promise<DatabaseSession>;
+  open(target: DatabaseTarget, user: string, password: Secret, options?: DatabaseTimeouts): Promise<DatabaseSession>;
   /**
    * Whether the authorities in the target's file vouch for the database, found out without a login; undefined where that
    * cannot be told. @throws QuorateError `file-missing`, `file-invalid`.
@@ -132,11 +137,11 @@ export class DatabaseErrors {
   }
 }
 
-export const FULL_HINT =
+export const CONNECTION_LIMIT_HINT =
   'The database has reached its connection limit. Wait for connections to close, or raise the limit.';
 
 /** Makes an identifier of any name, as the database writes it. */
-export const quoting =
-  (engine: Engine) =>
+export const createIdentifierQuoter =
+  (engine: DatabaseEngine) =>
   (name: string): string =>
     engine === 'postgresql' ? `"${name.replaceAll('"', '""')}"` : `\`${name.replaceAll('`', '``')}\``;

@@ -1,6 +1,6 @@
-import type { Databases } from './database.ts';
+import type { DatabaseConnector } from './database.ts';
 
 /** Loads the database drivers, which only commands that connect to a database need. */
-export async function loadDatabaseDrivers(): Promise<Databases> {
-  return (await import('./open.ts')).databases;
+export async function loadDatabaseDrivers(): Promise<DatabaseConnector> {
+  return (await import('./open.ts')).databaseConnector;
 }

@@ -1,15 +1,21 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { MongoClient, type MongoClientOptions, MongoNetworkTimeoutError, MongoServerError } from 'mongodb';
 import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { DatabaseErrors, type DatabaseSession, type DatabaseTarget, type LoginOptions, limitsOf } from './database.ts';
-import { reachHint, tlsOptions } from './tls.ts';
+import {
+  DatabaseErrors,
+  type DatabaseSession,
+  type DatabaseTarget,
+  type DatabaseTimeouts,
+  withDefaultTimeouts,
+} from './database.ts';
+import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** https://github.com/mongodb/mongo/blob/master/src/mongo/base/error_codes.yml */
 const AUTHENTICATION_FAILED = 18;
 const UNAUTHORIZED = 13;
 /** Shutting down, stepping down, no primary at the moment. */
-const AWAY: ReadonlySet<unknown> = new Set([91, 189, 11600, 11602, 13436]);
+const UNAVAILABLE_CODES: ReadonlySet<unknown> = new Set([91, 189, 11600, 11602, 13436]);
 const NOT_PRIMARY = 10107;
 
 /** Throws as `Databases.open` says. */
@@ -17,11 +23,11 @@ export async function openMongodb(
   target: DatabaseTarget,
   user: string,
   password: Secret,
-  options?: LoginOptions,
+  options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
   const { host, port, replicaSet, userDatabase = 'admin' } = target;
-  const tls = await tlsOptions(target);
-  const { timeout, statementTimeout } = limitsOf(options);
+  const tls = await buildDatabaseTlsOptions(target);
+  const { timeout, statementTimeout } = withDefaultTimeouts(options);
   const errors = new DatabaseErrors('MongoDB', target);
   const client = new MongoClient(`mongodb://${host.includes(':') ? `[${host}]` : host}:${port}/`, {
     auth: { username: user, password: password.exposeText() },
@@ -42,7 +48,7 @@ export async function openMongodb(
     await client.connect();
   } catch (error) {
     await client.close();
-    throw understand(error, errors);
+    throw translateError(error, errors);
   }
   return {
     async query(command, [database = 'admin'] = []) {
@@ -56,7 +62,7 @@ export async function openMongodb(
           throw errors.late(statementTimeout);
         }
         if (codeOf(error) === UNAUTHORIZED) throw errors.notAllowed();
-        throw understand(error, errors);
+        throw translateError(error, errors);
       }
     },
     async close() {
@@ -65,13 +71,13 @@ export async function openMongodb(
   };
 }
 
-type Tls = NonNullable<Awaited<ReturnType<typeof tlsOptions>>>;
+type Tls = NonNullable<Awaited<ReturnType<typeof buildDatabaseTlsOptions>>>;
 
 /** The driver refuses options of Node's that it does not know. TLS 1.2 is the least that Node takes by itself. */
 function accepted({ ca, rejectUnauthorized, checkServerIdentity }: Tls): MongoClientOptions {
   return {
     ...(ca === undefined ? {} : { ca: String(ca) }),
-    ...defined({ rejectUnauthorized, checkServerIdentity }),
+    ...omitUndefined({ rejectUnauthorized, checkServerIdentity }),
   };
 }
 
@@ -84,11 +90,11 @@ function rootCause(error: unknown): unknown {
   return cause instanceof Error ? rootCause(cause) : error;
 }
 
-function understand(error: unknown, errors: DatabaseErrors): QuorateError {
+function translateError(error: unknown, errors: DatabaseErrors): QuorateError {
   const code = codeOf(error);
-  if (code === undefined || AWAY.has(code)) {
+  if (code === undefined || UNAVAILABLE_CODES.has(code)) {
     const cause = rootCause(error);
-    return errors.unreachable((cause as { readonly code?: unknown }).code, reachHint(cause));
+    return errors.unreachable((cause as { readonly code?: unknown }).code, connectionFailureHint(cause));
   }
   if (code === AUTHENTICATION_FAILED) {
     return errors.refused(

@@ -6,25 +6,25 @@ import {
   DatabaseErrors,
   type DatabaseSession,
   type DatabaseTarget,
-  FULL_HINT,
-  giveUpAfter,
-  type LoginOptions,
-  type Row,
-  limitsOf,
+  CONNECTION_LIMIT_HINT,
+  getClientTimeoutMs,
+  type DatabaseTimeouts,
+  type DatabaseRow,
+  withDefaultTimeouts,
 } from './database.ts';
-import { reachHint, tlsOptions } from './tls.ts';
+import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** Access denied by password, by plugin (MySQL, MariaDB), by a locked account (MySQL, MariaDB), by an expired password. */
 const DENIED: ReadonlySet<number> = new Set([1045, 1698, 3118, 4151, 1820, 1862]);
 /** Of a statement: on a database, a table, a column, a routine, or for want of a global privilege. */
 const NOT_ALLOWED: ReadonlySet<number> = new Set([1044, 1142, 1143, 1227, 1370]);
 /** Lock wait timeout; max_statement_time exceeded (MariaDB). */
-const LATE: ReadonlySet<number> = new Set([1205, 1969]);
+const TIMEOUT_CODES: ReadonlySet<number> = new Set([1205, 1969]);
 /** Too many connections; shutting down. */
-const AWAY: ReadonlySet<number> = new Set([1040, 1053, 1203]);
+const UNAVAILABLE_CODES: ReadonlySet<number> = new Set([1040, 1053, 1203]);
 
 /** Of the server, or of one account. */
-const FULL: ReadonlySet<number> = new Set([1040, 1203]);
+const CONNECTION_LIMIT_CODES: ReadonlySet<number> = new Set([1040, 1203]);
 /** By an option, a transaction, or as a replica. */
 const READ_ONLY: ReadonlySet<number> = new Set([1290, 1792, 1836]);
 
@@ -33,10 +33,10 @@ export async function openMysql(
   target: DatabaseTarget,
   user: string,
   password: Secret,
-  options?: LoginOptions,
+  options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
-  const tls = await tlsOptions(target);
-  const { timeout, statementTimeout } = limitsOf(options);
+  const tls = await buildDatabaseTlsOptions(target);
+  const { timeout, statementTimeout } = withDefaultTimeouts(options);
   const errors = new DatabaseErrors('MariaDB or MySQL', target);
   const connect = (ssl: typeof tls): Promise<mysql.Connection> =>
     mysql.createConnection({
@@ -59,7 +59,7 @@ export async function openMysql(
     connection.on('error', () => undefined);
     return session(connection, errors, statementTimeout);
   } catch (error) {
-    throw understand(error, errors);
+    throw translateError(error, errors);
   }
 }
 
@@ -86,7 +86,7 @@ function namedSocket({ host, port }: DatabaseTarget): Socket {
 
 function session(connection: mysql.Connection, errors: DatabaseErrors, limit: number): DatabaseSession {
   const ask = (sql: string, values: readonly unknown[] = []): Promise<[mysql.QueryResult, mysql.FieldPacket[]]> =>
-    connection.query({ sql, values: [...values], timeout: giveUpAfter(limit) });
+    connection.query({ sql, values: [...values], timeout: getClientTimeoutMs(limit) });
   let settled = false;
   return {
     async query(sql, values = []) {
@@ -94,14 +94,14 @@ function session(connection: mysql.Connection, errors: DatabaseErrors, limit: nu
         if (!settled) await ask(settings(limit));
         settled = true;
         const [rows] = await ask(sql, values);
-        return Array.isArray(rows) ? (rows as unknown as readonly Row[]) : [];
+        return Array.isArray(rows) ? (rows as unknown as readonly DatabaseRow[]) : [];
       } catch (error) {
         const { errno, code } = error as { readonly errno?: unknown; readonly code?: unknown };
         // What answers too late is nobody's.
         if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') connection.destroy();
-        if (code === 'PROTOCOL_SEQUENCE_TIMEOUT' || LATE.has(Number(errno))) throw errors.late(limit);
+        if (code === 'PROTOCOL_SEQUENCE_TIMEOUT' || TIMEOUT_CODES.has(Number(errno))) throw errors.late(limit);
         if (NOT_ALLOWED.has(Number(errno))) throw errors.notAllowed();
-        throw understand(error, errors);
+        throw translateError(error, errors);
       }
     },
     async close() {
@@ -119,11 +119,14 @@ function settings(limit: number): string {
   return `SET SESSION sql_mode = '', lock_wait_timeout = ${Math.ceil(seconds)} /*M! , max_statement_time = ${seconds} */`;
 }
 
-function understand(error: unknown, errors: DatabaseErrors): QuorateError {
+function translateError(error: unknown, errors: DatabaseErrors): QuorateError {
   const { errno, code, sqlState } = error as { errno?: unknown; code?: unknown; sqlState?: unknown };
   // Faults of the system have an `errno` too, but no SQLSTATE.
-  if (typeof errno !== 'number' || typeof sqlState !== 'string' || AWAY.has(errno)) {
-    return errors.unreachable(code, FULL.has(Number(errno)) ? FULL_HINT : reachHint(error));
+  if (typeof errno !== 'number' || typeof sqlState !== 'string' || UNAVAILABLE_CODES.has(errno)) {
+    return errors.unreachable(
+      code,
+      CONNECTION_LIMIT_CODES.has(Number(errno)) ? CONNECTION_LIMIT_HINT : connectionFailureHint(error),
+    );
   }
   if (DENIED.has(errno)) {
     const hint =

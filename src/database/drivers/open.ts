@@ -1,7 +1,7 @@
-import type { Databases } from './database.ts';
+import type { DatabaseConnector } from './database.ts';
 
 /** Loads the driver that a target needs when it is first opened. */
-export const databases: Databases = {
+export const databaseConnector: DatabaseConnector = {
   open: async (target, user, password, options) => {
     if (target.engine === 'postgresql') {
       return (await import('./postgresql.ts')).openPostgresql(target, user, password, options);
@@ -10,5 +10,5 @@ export const databases: Databases = {
     if (target.engine === 'mongodb') return (await import('./mongodb.ts')).openMongodb(target, user, password, options);
     return (await import('./mysql.ts')).openMysql(target, user, password, options);
   },
-  isTrusted: async (target) => (await import('./postgresql.ts')).isTrusted(target),
+  isTrusted: async (target) => (await import('./postgresql.ts')).isPostgresqlCertificateTrusted(target),
 };

@@ -6,19 +6,19 @@ import {
   DatabaseErrors,
   type DatabaseSession,
   type DatabaseTarget,
-  FULL_HINT,
-  giveUpAfter,
-  type LoginOptions,
-  type Row,
-  limitsOf,
+  CONNECTION_LIMIT_HINT,
+  getClientTimeoutMs,
+  type DatabaseTimeouts,
+  type DatabaseRow,
+  withDefaultTimeouts,
 } from './database.ts';
-import { isMisnamed, isUntrusted, reachHint, tlsOptions } from './tls.ts';
+import { isHostnameMismatchError, isUntrustedCaError, connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** https://www.postgresql.org/docs/current/errcodes-appendix.html: class 28 is "invalid authorization". */
 const DENIED = /^28/;
 /** Shutting down, crashed, or starting up; too many connections; all that a pooler says when it has no connection. */
-const AWAY = /^(?:57P0[123]|53300|08...)$/;
-const FULL = '53300';
+const UNAVAILABLE_STATES = /^(?:57P0[123]|53300|08...)$/;
+const TOO_MANY_CONNECTIONS = '53300';
 const READ_ONLY = '25006';
 /** PgBouncer has the same code for a refused login (observed on 1.18). */
 const POOLER_DENIES = /^(?:no such user|(?:SASL|password) authentication failed)/;
@@ -34,10 +34,10 @@ export async function openPostgresql(
   target: DatabaseTarget,
   user: string,
   password: Secret,
-  options?: LoginOptions,
+  options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
-  const tls = await tlsOptions(target);
-  const { timeout, statementTimeout } = limitsOf(options);
+  const tls = await buildDatabaseTlsOptions(target);
+  const { timeout, statementTimeout } = withDefaultTimeouts(options);
   const connect = async (ssl: pg.ClientConfig['ssl']): Promise<pg.Client> => {
     const client = new pg.Client({
       host: target.host,
@@ -47,7 +47,7 @@ export async function openPostgresql(
       password: password.exposeText(),
       ssl: ssl ?? false,
       connectionTimeoutMillis: timeout,
-      query_timeout: giveUpAfter(statementTimeout),
+      query_timeout: getClientTimeoutMs(statementTimeout),
       application_name: 'quorate',
     });
     // A connection that breaks while nobody waits for it is noticed at the next query.
@@ -67,7 +67,7 @@ export async function openPostgresql(
     });
     return session(client, target, statementTimeout);
   } catch (error) {
-    throw understand(error, target);
+    throw translateError(error, target);
   }
 }
 
@@ -79,7 +79,7 @@ function session(client: pg.Client, target: DatabaseTarget, limit: number): Data
         // Not at the login, of which poolers refuse parameters that they do not know.
         if (!limited) await client.query(`SET statement_timeout = ${limit}`);
         limited = true;
-        const { rows } = await client.query<Row>(sql, [...values]);
+        const { rows } = await client.query<DatabaseRow>(sql, [...values]);
         return rows;
       } catch (error) {
         if (isLate(error)) {
@@ -90,7 +90,7 @@ function session(client: pg.Client, target: DatabaseTarget, limit: number): Data
         const { code } = error as { readonly code?: unknown };
         if (code === CANCELLED) throw errorsOf(target).late(limit);
         if (code === NOT_ALLOWED) throw errorsOf(target).notAllowed();
-        throw understand(error, target);
+        throw translateError(error, target);
       }
     },
     async close() {
@@ -112,12 +112,15 @@ const ANY_NAME = 'Each job has a different user name, so pg_hba.conf needs clien
 
 const errorsOf = (target: DatabaseTarget): DatabaseErrors => new DatabaseErrors('PostgreSQL', target);
 
-function understand(error: unknown, target: DatabaseTarget): QuorateError {
+function translateError(error: unknown, target: DatabaseTarget): QuorateError {
   const errors = errorsOf(target);
   const code = (error as { readonly code?: unknown }).code;
   const isPoolers = code === '08P01' && error instanceof Error && POOLER_DENIES.test(error.message);
-  if (typeof code !== 'string' || !SQLSTATE.test(code) || (AWAY.test(code) && !isPoolers)) {
-    return errors.unreachable(code, code === FULL ? FULL_HINT : reachHint(error));
+  if (typeof code !== 'string' || !SQLSTATE.test(code) || (UNAVAILABLE_STATES.test(code) && !isPoolers)) {
+    return errors.unreachable(
+      code,
+      code === TOO_MANY_CONNECTIONS ? CONNECTION_LIMIT_HINT : connectionFailureHint(error),
+    );
   }
   if (!DENIED.test(code) && !isPoolers) return errors.failed(code, code === READ_ONLY);
   // The login itself was not checked. The server may use another language; then the general hint has to do.
@@ -135,7 +138,7 @@ function understand(error: unknown, target: DatabaseTarget): QuorateError {
   );
 }
 
-const HANDSHAKE_TIMEOUT = 5_000;
+const HANDSHAKE_TIMEOUT_MS = 5_000;
 /** The driver's own, of which its types tell less. */
 type Wire = pg.Connection & {
   connect(port: number, host: string): void;
@@ -148,16 +151,16 @@ type Wire = pg.Connection & {
  * cannot be told: no answer, no TLS; and for MySQL, which shuts out a machine that hangs up too often
  * (`max_connect_errors`).
  */
-export async function isTrusted(target: DatabaseTarget): Promise<boolean | undefined> {
+export async function isPostgresqlCertificateTrusted(target: DatabaseTarget): Promise<boolean | undefined> {
   if (target.engine !== 'postgresql') return undefined;
-  const ssl = await tlsOptions(target);
+  const ssl = await buildDatabaseTlsOptions(target);
   if (ssl === undefined) return undefined;
   const wire = new pg.Connection({ ssl }) as Wire;
-  const timer = setTimeout(() => wire.emit('end'), HANDSHAKE_TIMEOUT);
+  const timer = setTimeout(() => wire.emit('end'), HANDSHAKE_TIMEOUT_MS);
   try {
     return await new Promise((resolve) => {
       wire.on('error', (error) => {
-        resolve(isUntrusted(error) ? false : isMisnamed(error) ? true : undefined);
+        resolve(isUntrustedCaError(error) ? false : isHostnameMismatchError(error) ? true : undefined);
       });
       wire.on('end', () => {
         resolve(undefined);

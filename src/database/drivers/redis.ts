@@ -6,16 +6,16 @@ import {
   DatabaseErrors,
   type DatabaseSession,
   type DatabaseTarget,
-  type LoginOptions,
-  type Row,
-  limitsOf,
+  type DatabaseTimeouts,
+  type DatabaseRow,
+  withDefaultTimeouts,
 } from './database.ts';
-import { reachHint, tlsOptions } from './tls.ts';
+import { connectionFailureHint, buildDatabaseTlsOptions } from './tls.ts';
 
 /** Wrong name or password, or the user was switched off; a protected server that nobody may log in to from afar. */
 const DENIED: ReadonlySet<string> = new Set(['WRONGPASS', 'NOAUTH', 'DENIED']);
 /** Reading its data in; a replica without its master. */
-const AWAY: ReadonlySet<string> = new Set(['LOADING', 'MASTERDOWN', 'TRYAGAIN']);
+const UNAVAILABLE_CODES: ReadonlySet<string> = new Set(['LOADING', 'MASTERDOWN', 'TRYAGAIN']);
 
 /**
  * Throws as `Databases.open` says. A statement of the session is a command, whose words are parted by blanks, with the
@@ -25,10 +25,10 @@ export async function openRedis(
   target: DatabaseTarget,
   user: string,
   password: Secret,
-  options?: LoginOptions,
+  options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
-  const tls = await tlsOptions(target);
-  const { timeout, statementTimeout } = limitsOf(options);
+  const tls = await buildDatabaseTlsOptions(target);
+  const { timeout, statementTimeout } = withDefaultTimeouts(options);
   const errors = new DatabaseErrors('Redis or Valkey', target);
   const client = createClient({
     RESP: 2,
@@ -38,7 +38,7 @@ export async function openRedis(
       connectTimeout: timeout,
       // What breaks is for the caller to know.
       reconnectStrategy: false,
-      ...placeOf(target, tls),
+      ...buildSocketOptions(target, tls),
     },
     ...(target.database === '' ? {} : { database: Number(target.database) }),
     disableClientInfo: true,
@@ -51,13 +51,13 @@ export async function openRedis(
     await client.connect();
   } catch (error) {
     if (client.isOpen) client.destroy();
-    throw understand(error, errors);
+    throw translateError(error, errors);
   }
   return {
     async query(command, values = []) {
       try {
         const reply: unknown = await client.sendCommand([...command.split(' '), ...values.map(String)]);
-        return [{ reply }] satisfies readonly Row[];
+        return [{ reply }] satisfies readonly DatabaseRow[];
       } catch (error) {
         if (error instanceof TimeoutReadError) {
           // What answers too late is nobody's.
@@ -69,7 +69,7 @@ export async function openRedis(
           if (command === 'PING') return [];
           throw errors.notAllowed();
         }
-        throw understand(error, errors);
+        throw translateError(error, errors);
       }
     },
     close() {
@@ -79,10 +79,10 @@ export async function openRedis(
   };
 }
 
-type Tls = Awaited<ReturnType<typeof tlsOptions>>;
+type Tls = Awaited<ReturnType<typeof buildDatabaseTlsOptions>>;
 
 /** Node checks the name of a certificate against `servername`, or against an address where that is the host. */
-function placeOf(
+function buildSocketOptions(
   { host, port }: DatabaseTarget,
   tls: Tls,
 ): NonNullable<NonNullable<Parameters<typeof createClient>[0]>['socket']> {
@@ -100,10 +100,10 @@ function isNotAllowed(error: unknown): boolean {
   return codeOf(error) === 'NOPERM' && /\bto run\b/.test((error as Error).message);
 }
 
-function understand(error: unknown, errors: DatabaseErrors): QuorateError {
+function translateError(error: unknown, errors: DatabaseErrors): QuorateError {
   const code = codeOf(error);
-  if (code === undefined || AWAY.has(code)) {
-    return errors.unreachable(code ?? (error as { readonly code?: unknown }).code, reachHint(error));
+  if (code === undefined || UNAVAILABLE_CODES.has(code)) {
+    return errors.unreachable(code ?? (error as { readonly code?: unknown }).code, connectionFailureHint(error));
   }
   if (DENIED.has(code)) {
     const hint = 'Check that the credential is still valid. Unsaved users are lost when the database restarts.';

@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
-import { defaultAuthorities } from '../../core/authorities.ts';
+import { loadDefaultCaCertificates } from '../../core/authorities.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import type { DatabaseTarget } from './database.ts';
@@ -8,12 +8,12 @@ import type { DatabaseTarget } from './database.ts';
  * Node's TLS options for a target; undefined where it wants none. `prefer` is the caller's to fall back from.
  * @throws QuorateError `file-missing`, `file-invalid` for the authority's file.
  */
-export async function tlsOptions(target: DatabaseTarget): Promise<ConnectionOptions | undefined> {
+export async function buildDatabaseTlsOptions(target: DatabaseTarget): Promise<ConnectionOptions | undefined> {
   const { tls, caFile, authority, host, clientCertificate: own } = target;
   if (tls === 'disable' || host.startsWith('/')) return undefined;
   const shown = own === undefined ? {} : await clientOptions(own);
   if (tls === 'prefer' || tls === 'require') return { rejectUnauthorized: false, ...shown };
-  const ca = caFile === undefined ? (authority ?? [...defaultAuthorities()]) : await readCertificates(caFile);
+  const ca = caFile === undefined ? (authority ?? [...loadDefaultCaCertificates()]) : await readCertificates(caFile);
   return {
     rejectUnauthorized: true,
     minVersion: 'TLSv1.2',
@@ -42,18 +42,19 @@ const UNTRUSTED =
 /** The same in words: the driver for MySQL puts a code of its own in place of Node's. */
 const UNTRUSTED_TEXT = /self.signed certificate|unable to (?:get (?:local )?issuer|verify the first) certificate/i;
 
-export function isUntrusted(error: unknown): boolean {
+export function isUntrustedCaError(error: unknown): boolean {
   const { code, message } = (error ?? {}) as { readonly code?: unknown; readonly message?: unknown };
   return UNTRUSTED.test(String(code)) || (code === 'HANDSHAKE_SSL_ERROR' && UNTRUSTED_TEXT.test(String(message)));
 }
 
 /** The authority vouches for it, by another name. */
-export const isMisnamed = (error: unknown): boolean =>
+export const isHostnameMismatchError = (error: unknown): boolean =>
   (error as { readonly code?: unknown } | null)?.code === 'ERR_TLS_CERT_ALTNAME_INVALID';
 
-export function reachHint(error: unknown): string {
-  if (isUntrusted(error))
+export function connectionFailureHint(error: unknown): string {
+  if (isUntrustedCaError(error))
     return "Provide the database's CA certificate in PEM format: ca in the setup file, or --database-ca FILE for other commands.";
-  if (isMisnamed(error)) return "The database's certificate is for a different host name: use that name in --target.";
+  if (isHostnameMismatchError(error))
+    return "The database's certificate is for a different host name: use that name in --target.";
   return 'Check that the database is running, and that the address and TLS mode are correct.';
 }

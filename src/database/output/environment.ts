@@ -12,7 +12,7 @@ const MYSQL_PLACE = ['MYSQL_HOST', 'MYSQL_TCP_PORT', 'MYSQL_UNIX_PORT', 'MARIADB
  * login stays the same, and without it a check could be missing. https://www.postgresql.org/docs/current/libpq-envars.html,
  * https://dev.mysql.com/doc/refman/8.4/en/environment-variables.html
  */
-const RIVALS: readonly { readonly to: readonly string[]; readonly are: readonly string[] }[] = [
+const CONFLICTING_VARIABLES: readonly { readonly to: readonly string[]; readonly are: readonly string[] }[] = [
   { to: PG_LOGIN, are: PG_LOGIN },
   // A service says where, too.
   { to: ['PGHOST', 'PGSERVICE'], are: PG_PLACE },
@@ -23,19 +23,19 @@ const RIVALS: readonly { readonly to: readonly string[]; readonly are: readonly 
 ];
 
 /** libpq takes from these what a URL does not say, and an address wins over the host in it. */
-const URL_RIVALS = ['PGHOSTADDR', 'PGSERVICE', 'PGSERVICEFILE'];
+const URL_OVERRIDING_VARIABLES = ['PGHOSTADDR', 'PGSERVICE', 'PGSERVICEFILE'];
 
 /** Lists the caller's variables that would override a database credential's. */
-export function overridingVariables(own: ReadonlyMap<string, string>): readonly string[] {
+export function listOverridingVariables(own: ReadonlyMap<string, string>): readonly string[] {
   const hasUrl = [...own.values()].some((value) => value.startsWith('postgresql://'));
   return [
-    ...RIVALS.flatMap(({ to, are }) => (to.some((name) => own.has(name)) ? are : [])),
-    ...(hasUrl ? URL_RIVALS : []),
+    ...CONFLICTING_VARIABLES.flatMap(({ to, are }) => (to.some((name) => own.has(name)) ? are : [])),
+    ...(hasUrl ? URL_OVERRIDING_VARIABLES : []),
   ];
 }
 
 /** Options of MySQL's and MariaDB's clients that say who logs in, where, and whether the server is checked. */
-const DECISIVE = [
+const CONNECTION_OPTIONS = [
   ...['user', 'password', 'password1', 'password2', 'password3', 'default-auth'],
   ...['host', 'port', 'socket', 'protocol', 'pipe', 'ssl', 'ssl-mode', 'ssl-verify-server-cert'],
 ];
@@ -44,18 +44,21 @@ const DECISIVE = [
  * The clients read `~/.my.cnf` after the file of a job, and the last one wins (observed on MariaDB 10.11); no variable keeps them from it.
  * @throws QuorateError `environment-hostile` when it says who logs in or where, or cannot be read to see that.
  */
-export async function refuseHomeOptions(env: Readonly<Record<string, string | undefined>>, cwd: string): Promise<void> {
+export async function assertNoConflictingMyCnf(
+  env: Readonly<Record<string, string | undefined>>,
+  cwd: string,
+): Promise<void> {
   const home = env['HOME'];
   if (home === undefined || home === '') return;
   const text = await readFile(resolve(cwd, home, '.my.cnf'), 'utf8').catch((error: unknown) => {
     const { code } = error as { readonly code?: unknown };
     if (code === 'ENOENT' || code === 'ENOTDIR') return '';
-    throw rival('cannot be read to check for conflicts');
+    throw myCnfConflictError('cannot be read to check for conflicts');
   });
-  if (text.split('\n').some(decides)) throw rival('sets user, host or TLS options');
+  if (text.split('\n').some(decides)) throw myCnfConflictError('sets user, host or TLS options');
 }
 
-function rival(what: string): QuorateError {
+function myCnfConflictError(what: string): QuorateError {
   return new QuorateError('environment-hostile', `~/.my.cnf takes precedence over the job's option file, and ${what}`, {
     hint: 'Rename ~/.my.cnf, or run quorate with a different HOME.',
   });
@@ -72,5 +75,5 @@ function decides(line: string): boolean {
     .toLowerCase()
     .replaceAll('_', '-')
     .replace(/^(?:(?:loose|skip|disable|enable)-)+/, '');
-  return name !== '' && DECISIVE.some((option) => option.startsWith(name));
+  return name !== '' && CONNECTION_OPTIONS.some((option) => option.startsWith(name));
 }

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
-import { certificatesIn } from '../../core/certificates.ts';
+import { extractCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { DatabaseTarget, Engine } from '../drivers/database.ts';
-import { placesOf, portText } from '../target.ts';
-import type { Credential } from '../lease.ts';
+import type { DatabaseTarget, DatabaseEngine } from '../drivers/database.ts';
+import { listTargetHosts, formatPortList } from '../target.ts';
+import type { DatabaseCredential } from '../lease.ts';
 
 /** A credential and where it is good for, as texts: exists only while something is written. */
-export interface Fields {
+export interface CredentialFields {
   readonly username: string;
   readonly password: string;
   /** Undefined where no format wants it. */
@@ -15,8 +15,8 @@ export interface Fields {
   readonly lease?: string;
 }
 
-export type Source = (typeof SOURCES)[number];
-export const SOURCES = [
+export type CredentialFieldName = (typeof CREDENTIAL_FIELD_NAMES)[number];
+export const CREDENTIAL_FIELD_NAMES = [
   'username',
   'password',
   'host',
@@ -32,7 +32,7 @@ export const SOURCES = [
 ] as const;
 
 /** Variables by the names that programs look for. Those whose value is not known are left out. */
-export const PRESETS = {
+export const VARIABLE_PRESETS = {
   // libpq: psql, pg_dump, and nearly every driver.
   pg: {
     PGHOST: 'host',
@@ -81,41 +81,47 @@ export const PRESETS = {
   },
   flyway: { FLYWAY_URL: 'jdbc-url', FLYWAY_USER: 'username', FLYWAY_PASSWORD: 'password' },
   plain: { DB_USERNAME: 'username', DB_PASSWORD: 'password' },
-} as const satisfies Readonly<Record<string, Readonly<Record<string, Source>>>>;
+} as const satisfies Readonly<Record<string, Readonly<Record<string, CredentialFieldName>>>>;
 
-export type Preset = keyof typeof PRESETS;
-export const PRESET_NAMES = Object.keys(PRESETS) as readonly Preset[];
+export type VariablePresetName = keyof typeof VARIABLE_PRESETS;
+export const VARIABLE_PRESET_NAMES = Object.keys(VARIABLE_PRESETS) as readonly VariablePresetName[];
 
-export type Mapping = Readonly<Record<string, Source>>;
+export type VariableMapping = Readonly<Record<string, CredentialFieldName>>;
 
 /** Whether a mapping can be filled only when it is known where the database is. */
-export const needsTarget = (mapping: Mapping): boolean =>
+export const mappingNeedsTarget = (mapping: VariableMapping): boolean =>
   Object.values(mapping).some((source) => !['username', 'password', 'lease'].includes(source));
 
 /** The text of a credential; the caller drops it as soon as it is written. */
-export function fieldsOf({ username, password, lease }: Credential, target: DatabaseTarget | undefined): Fields {
+export function toCredentialFields(
+  { username, password, lease }: DatabaseCredential,
+  target: DatabaseTarget | undefined,
+): CredentialFields {
   return { username, password: password.exposeText(), target, lease: lease.id };
 }
 
 /** Every form of the password in which a program, or a log, may show it. */
-export const secretsOf = (fields: Fields): readonly string[] => [
-  ...[fields.password, encode(fields.password)],
-  ...(fields.target === undefined ? [] : [urlOf(fields, fields.target)]),
+export const listValuesToMask = (fields: CredentialFields): readonly string[] => [
+  ...[fields.password, percentEncode(fields.password)],
+  ...(fields.target === undefined ? [] : [buildDatabaseUrl(fields, fields.target)]),
 ];
 
 /** The variables of a mapping. @throws QuorateError `usage` for what a variable, or a JDBC URL, cannot hold. */
-export function variablesOf(fields: Fields, mapping: Mapping): ReadonlyMap<string, string> {
+export function buildCredentialVariables(
+  fields: CredentialFields,
+  mapping: VariableMapping,
+): ReadonlyMap<string, string> {
   const variables = new Map<string, string>();
   for (const [name, source] of Object.entries(mapping)) {
     const value = valueOf(fields, source);
     if (value === undefined) continue;
-    if (value.includes('\0')) throw cannotHold('a variable', 'a NUL');
+    if (value.includes('\0')) throw unrepresentableValueError('a variable', 'a NUL');
     variables.set(name, value);
   }
   return variables;
 }
 
-function valueOf(fields: Fields, source: Source): string | undefined {
+function valueOf(fields: CredentialFields, source: CredentialFieldName): string | undefined {
   const { username, password, target, lease } = fields;
   switch (source) {
     case 'username':
@@ -125,7 +131,7 @@ function valueOf(fields: Fields, source: Source): string | undefined {
     case 'host':
       return target?.host;
     case 'port':
-      return target === undefined ? undefined : portText(target);
+      return target === undefined ? undefined : formatPortList(target);
     case 'database':
       return target?.database;
     case 'sslmode':
@@ -135,7 +141,7 @@ function valueOf(fields: Fields, source: Source): string | undefined {
     case 'target_session_attrs':
       return target?.sessions;
     case 'url':
-      return target === undefined ? undefined : urlOf(fields, target);
+      return target === undefined ? undefined : buildDatabaseUrl(fields, target);
     case 'jdbc-url':
       return target === undefined ? undefined : jdbcUrl(target);
     case 'prisma-url':
@@ -151,33 +157,33 @@ function valueOf(fields: Fields, source: Source): string | undefined {
  * Redis `rediss://` with TLS, and nothing more: clients have no common words for whom to trust, and some refuse any that
  * they do not know.
  */
-export function urlOf(fields: Fields, target: DatabaseTarget): string {
+export function buildDatabaseUrl(fields: CredentialFields, target: DatabaseTarget): string {
   const { engine, tls, caFile } = target;
   if (engine === 'redis') {
     const { host, port, database } = target;
-    const login = `${encode(fields.username)}:${encode(fields.password)}`;
+    const login = `${percentEncode(fields.username)}:${percentEncode(fields.password)}`;
     return `${tls === 'disable' ? 'redis' : 'rediss'}://${login}@${urlHost(host)}:${port}/${database}`;
   }
   if (engine === 'mongodb') return `${urlStart(fields, target)}?${mongodbOptions(target)}`;
-  const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${encode(caFile)}`);
+  const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
   if (engine === 'mysql')
-    return `${urlStart(fields, target)}?ssl-mode=${mysqlMode(tls)}${authority('ssl-ca')}${mysql2Tls(target)}`;
-  const sessions = target.sessions === undefined ? '' : `&target_session_attrs=${encode(target.sessions)}`;
+    return `${urlStart(fields, target)}?ssl-mode=${toMysqlSslMode(tls)}${authority('ssl-ca')}${mysql2Tls(target)}`;
+  const sessions = target.sessions === undefined ? '' : `&target_session_attrs=${percentEncode(target.sessions)}`;
   return `${urlStart(fields, target)}?sslmode=${tls}${authority('sslrootcert')}${sessions}`;
 }
 
-function urlStart({ username, password }: Fields, target: DatabaseTarget): string {
-  const at = `${urlPlaces(target)}/${encode(target.database)}`;
-  return `${target.engine}://${encode(username)}:${encode(password)}@${at}`;
+function urlStart({ username, password }: CredentialFields, target: DatabaseTarget): string {
+  const at = `${urlPlaces(target)}/${percentEncode(target.database)}`;
+  return `${target.engine}://${percentEncode(username)}:${percentEncode(password)}@${at}`;
 }
 
 const urlPlaces = (target: DatabaseTarget): string =>
-  placesOf(target)
+  listTargetHosts(target)
     .map(({ host, port }) => `${urlHost(host)}:${port}`)
     .join(',');
 
 /** An authority's file that is longer than that has no room in a variable, which Linux ends at 128 KiB. */
-const LONGEST_AUTHORITY = 64 * 1024;
+const MAX_INLINE_CA_BYTES = 64 * 1024;
 
 /**
  * mysql2 for Node, and what builds on it, passes over MySQL's own words and then does not encrypt. It takes `ssl` as JSON,
@@ -187,13 +193,13 @@ function mysql2Tls({ tls, caFile }: DatabaseTarget): string {
   if (tls === 'disable' || tls === 'prefer') return '';
   const ssl = tls === 'require' ? { rejectUnauthorized: false } : { verifyIdentity: tls === 'verify-full' };
   const ca = tls === 'require' || caFile === undefined ? undefined : readAuthority(caFile);
-  return `&ssl=${encode(JSON.stringify({ ...ssl, ca }))}`;
+  return `&ssl=${percentEncode(JSON.stringify({ ...ssl, ca }))}`;
 }
 
 function readAuthority(file: string): string | undefined {
   try {
-    const text = certificatesIn(readFileSync(file)).join('\n');
-    return text === '' || text.length > LONGEST_AUTHORITY ? undefined : text;
+    const text = extractCertificates(readFileSync(file)).join('\n');
+    return text === '' || text.length > MAX_INLINE_CA_BYTES ? undefined : text;
   } catch {
     // It may lie where the credential is used, and not here.
     return undefined;
@@ -204,12 +210,12 @@ function readAuthority(file: string): string | undefined {
  * Prisma's own engine, which migrates, knows no `verify-full` and checks nothing without `sslaccept=strict`. Its client
  * connects by pg, which checks the server by `sslmode=require` too, or by MariaDB's driver, which wants `ssl=true`.
  */
-function prismaUrl(fields: Fields, target: DatabaseTarget): string {
+function prismaUrl(fields: CredentialFields, target: DatabaseTarget): string {
   const { engine, tls, caFile } = target;
   const accept = tls === 'require' ? 'accept_invalid_certs' : 'strict';
-  const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${encode(caFile)}`);
+  const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
   if (engine === 'redis' || engine === 'mongodb') throw noUrl('Prisma');
-  if (placesOf(target).length > 1) {
+  if (listTargetHosts(target).length > 1) {
     throw new QuorateError('usage', "Prisma supports only one host, but the database's address has several", {
       hint: 'Pass a single host with --target. The credential was revoked.',
     });
@@ -230,11 +236,11 @@ function prismaUrl(fields: Fields, target: DatabaseTarget): string {
 function jdbcUrl(target: DatabaseTarget): string {
   const { engine, host, database, tls, caFile, sessions = '' } = target;
   if (engine === 'redis' || engine === 'mongodb') throw noUrl('JDBC');
-  if (host.startsWith('/')) throw noWord('sockets');
+  if (host.startsWith('/')) throw unsupportedByJdbcError('sockets');
   if (engine === 'mysql') return mariadbUrl(target);
-  const authority = caFile === undefined ? '' : `&sslrootcert=${encode(caFile)}`;
+  const authority = caFile === undefined ? '' : `&sslrootcert=${percentEncode(caFile)}`;
   const type = Object.hasOwn(SERVER_TYPES, sessions) ? `&targetServerType=${SERVER_TYPES[sessions] ?? ''}` : '';
-  return `jdbc:postgresql://${urlPlaces(target)}/${encode(database)}?sslmode=${tls}${authority}${type}`;
+  return `jdbc:postgresql://${urlPlaces(target)}/${percentEncode(database)}?sslmode=${tls}${authority}${type}`;
 }
 
 /** Pgjdbc's words for libpq's. */
@@ -252,9 +258,9 @@ const SERVER_TYPES: Readonly<Record<string, string>> = {
  * https://mariadb.com/docs/connectors/mariadb-connector-j/using-tls-ssl-with-mariadb-java-connector.
  */
 function mariadbUrl({ host, port, database, tls, caFile }: DatabaseTarget): string {
-  if (tls === 'prefer') throw noWord('the TLS mode prefer');
-  if (database.includes('?')) throw noWord('a ? in a database name');
-  if (caFile?.includes('&') === true) throw noWord('an & in a file name');
+  if (tls === 'prefer') throw unsupportedByJdbcError('the TLS mode prefer');
+  if (database.includes('?')) throw unsupportedByJdbcError('a ? in a database name');
+  if (caFile?.includes('&') === true) throw unsupportedByJdbcError('an & in a file name');
   const authority = caFile === undefined ? '' : `&serverSslCert=${caFile}`;
   const mode = tls === 'require' ? 'trust' : tls;
   return `jdbc:mariadb://${urlHost(host)}:${port}/${database}?sslMode=${mode}${authority}`;
@@ -266,7 +272,7 @@ function noUrl(kind: string): QuorateError {
   });
 }
 
-function noWord(what: string): QuorateError {
+function unsupportedByJdbcError(what: string): QuorateError {
   return new QuorateError('usage', `this database's JDBC driver does not support ${what}`, {
     hint: 'Pass the address with --target, with sslmode=verify-full, require or disable, or choose another format. The credential was revoked.',
   });
@@ -274,10 +280,10 @@ function noWord(what: string): QuorateError {
 
 /** An IPv6 address stands in brackets; a socket's path is encoded. */
 function urlHost(host: string): string {
-  return /^[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*$/.test(host) ? `[${host}]` : encode(host);
+  return /^[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*$/.test(host) ? `[${host}]` : percentEncode(host);
 }
 
-export function mysqlMode(tls: DatabaseTarget['tls']): string {
+export function toMysqlSslMode(tls: DatabaseTarget['tls']): string {
   const words = {
     'disable': 'DISABLED',
     'prefer': 'PREFERRED',
@@ -289,7 +295,7 @@ export function mysqlMode(tls: DatabaseTarget['tls']): string {
 }
 
 /** Everything but RFC 3986's unreserved characters: libraries differ in what else they take as it is. */
-export function encode(text: string): string {
+export function percentEncode(text: string): string {
   return encodeURIComponent(text).replaceAll(
     /[!'()*]/g,
     (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
@@ -297,7 +303,7 @@ export function encode(text: string): string {
 }
 
 /** A format has no way to write something; quorate does not write something else. */
-export function cannotHold(what: string, character: string): QuorateError {
+export function unrepresentableValueError(what: string, character: string): QuorateError {
   return new QuorateError('usage', `the credential contains ${character}, which ${what} cannot represent`, {
     hint: 'Choose another format: json and yaml can represent any value. The credential was revoked.',
   });
@@ -320,11 +326,11 @@ function mongodbOptions({ tls, caFile, userDatabase = 'admin', replicaSet }: Dat
   return [...options].map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&');
 }
 
-const ALL = ['postgresql', 'mysql', 'redis', 'mongodb'] as const satisfies readonly Engine[];
+const ALL = ['postgresql', 'mysql', 'redis', 'mongodb'] as const satisfies readonly DatabaseEngine[];
 const SQL = ['postgresql', 'mysql'] as const;
 
 /** The databases whose programs read the variables of a preset. */
-const PRESET_ENGINES: Readonly<Record<Preset, readonly Engine[]>> = {
+const PRESET_ENGINES: Readonly<Record<VariablePresetName, readonly DatabaseEngine[]>> = {
   pg: ['postgresql'],
   mysql: ['mysql'],
   redis: ['redis'],
@@ -337,7 +343,7 @@ const PRESET_ENGINES: Readonly<Record<Preset, readonly Engine[]>> = {
 };
 
 /** The same of what `db exec` and `db creds` write. What is not here is for all. */
-const KIND_ENGINES: Readonly<Record<string, readonly Engine[]>> = {
+const KIND_ENGINES: Readonly<Record<string, readonly DatabaseEngine[]>> = {
   '--file pgpass': ['postgresql'],
   '--file pg-service': ['postgresql'],
   '--file my.cnf': ['mysql'],
@@ -349,14 +355,14 @@ const KIND_ENGINES: Readonly<Record<string, readonly Engine[]>> = {
   '--format json': ALL,
 };
 
-const ENGINE_NAMES: Readonly<Record<Engine, string>> = {
+const ENGINE_NAMES: Readonly<Record<DatabaseEngine, string>> = {
   postgresql: 'PostgreSQL',
   mysql: 'MariaDB or MySQL',
   redis: 'Redis or Valkey',
   mongodb: 'MongoDB',
 };
 
-export interface Asked {
+export interface RequestedOutputOptions {
   readonly presets: readonly string[];
   readonly hasNames: boolean;
   /** The option and its value, such as `--file pgpass`. */
@@ -367,7 +373,10 @@ export interface Asked {
  * Refuses what no program of the database reads. Of several presets one is enough: a script may serve several databases.
  * @throws QuorateError `usage`.
  */
-export function checkFit(engine: Engine, { presets, hasNames, kind }: Asked): void {
+export function assertOptionsMatchEngine(
+  engine: DatabaseEngine,
+  { presets, hasNames, kind }: RequestedOutputOptions,
+): void {
   if (kind !== undefined && KIND_ENGINES[kind]?.includes(engine) === false) {
     const [option = ''] = kind.split(' ');
     throw unfit(
@@ -382,10 +391,12 @@ export function checkFit(engine: Engine, { presets, hasNames, kind }: Asked): vo
   throw unfit(options(presets).join(' '), engine, options(fits));
 }
 
-const fitting = (table: Readonly<Record<string, readonly Engine[]>>, engine: Engine): readonly string[] =>
-  Object.keys(table).filter((one) => table[one]?.includes(engine) === true);
+const fitting = (
+  table: Readonly<Record<string, readonly DatabaseEngine[]>>,
+  engine: DatabaseEngine,
+): readonly string[] => Object.keys(table).filter((one) => table[one]?.includes(engine) === true);
 
-function unfit(what: string, engine: Engine, others: readonly string[]): QuorateError {
+function unfit(what: string, engine: DatabaseEngine, others: readonly string[]): QuorateError {
   return new QuorateError('usage', `${what} does not apply to this role's database, which is ${ENGINE_NAMES[engine]}`, {
     hint: `Omit the option, or use one of ${others.join(', ')}.`,
   });

@@ -1,26 +1,43 @@
 import { QuorateError } from '../../core/errors.ts';
-import { placesOf, portText } from '../target.ts';
-import { cannotHold, type Fields, type Mapping, mysqlMode, urlOf, variablesOf } from './fields.ts';
+import { listTargetHosts, formatPortList } from '../target.ts';
+import {
+  unrepresentableValueError,
+  type CredentialFields,
+  type VariableMapping,
+  toMysqlSslMode,
+  buildDatabaseUrl,
+  buildCredentialVariables,
+} from './fields.ts';
 
 /** How a credential can be written, besides JSON and YAML. */
-export type TextFormat = 'env' | 'url' | 'pgpass' | 'my.cnf' | 'github' | 'gitlab' | 'dotenv' | 'pg-service';
+export type CredentialTextFormat = 'env' | 'url' | 'pgpass' | 'my.cnf' | 'github' | 'gitlab' | 'dotenv' | 'pg-service';
 
 /**
  * The text of a credential in a format that a program reads, ending with a newline.
  * @throws QuorateError `usage` when the format cannot express it: nothing is left out, and nothing replaced.
  */
-export function render(format: TextFormat, fields: Fields, mapping: Mapping): string {
+export function renderCredentialText(
+  format: CredentialTextFormat,
+  fields: CredentialFields,
+  mapping: VariableMapping,
+): string {
   switch (format) {
     case 'env':
-      return lines([...variablesOf(fields, mapping)].map(([name, value]) => `export ${name}=${shellQuote(value)}`));
+      return lines(
+        [...buildCredentialVariables(fields, mapping)].map(([name, value]) => `export ${name}=${shellQuote(value)}`),
+      );
     case 'dotenv':
-      return lines([...variablesOf(fields, mapping)].map(([name, value]) => `${name}=${dotenvQuote(value)}`));
+      return lines(
+        [...buildCredentialVariables(fields, mapping)].map(([name, value]) => `${name}=${dotenvQuote(value)}`),
+      );
     case 'gitlab':
-      return lines([...variablesOf(fields, mapping)].map(([name, value]) => `${name}=${gitlabValue(value)}`));
+      return lines(
+        [...buildCredentialVariables(fields, mapping)].map(([name, value]) => `${name}=${gitlabValue(value)}`),
+      );
     case 'github':
-      return [...variablesOf(fields, mapping)].map(([name, value]) => githubBlock(name, value)).join('');
+      return [...buildCredentialVariables(fields, mapping)].map(([name, value]) => githubBlock(name, value)).join('');
     case 'url':
-      return lines([urlOf(fields, known(fields))]);
+      return lines([buildDatabaseUrl(fields, known(fields))]);
     case 'pgpass':
       return lines(pgpass(fields));
     case 'my.cnf':
@@ -32,7 +49,7 @@ export function render(format: TextFormat, fields: Fields, mapping: Mapping): st
 
 const lines = (all: readonly string[]): string => all.map((line) => `${line}\n`).join('');
 
-function known({ target }: Fields): NonNullable<Fields['target']> {
+function known({ target }: CredentialFields): NonNullable<CredentialFields['target']> {
   if (target !== undefined) return target;
   throw new QuorateError('database-target-unknown', "the database's address is unknown", {
     hint: 'Pass the address without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://...)',
@@ -49,26 +66,28 @@ function shellQuote(value: string): string {
  * escape is read alike by all. A backslash before a quote or another one is not.
  */
 function dotenvQuote(value: string): string {
-  if (/\r/.test(value)) throw cannotHold('a dotenv file', 'a carriage return');
-  if (/\\[\\']/.test(value) || value.endsWith('\\')) throw cannotHold('a dotenv file', 'an ambiguous backslash');
+  if (/\r/.test(value)) throw unrepresentableValueError('a dotenv file', 'a carriage return');
+  if (/\\[\\']/.test(value) || value.endsWith('\\'))
+    throw unrepresentableValueError('a dotenv file', 'an ambiguous backslash');
   if (!value.includes("'")) return `'${value}'`;
   // Between double quotes $ and \ mean something to most.
   if (!/["\\$`]/.test(value)) return `"${value}"`;
-  throw cannotHold('a dotenv file', 'a mix of single quotes and special characters');
+  throw unrepresentableValueError('a dotenv file', 'a mix of single quotes and special characters');
 }
 
 /** GitLab's dotenv reports: no quoting, blanks at the ends are cut, one line. */
 function gitlabValue(value: string): string {
-  if (/[\r\n]/.test(value)) throw cannotHold("GitLab's dotenv report", 'a newline');
-  if (value.trim() !== value) throw cannotHold("GitLab's dotenv report", 'trailing whitespace');
-  if (/^(["'])[\s\S]*\1$/.test(value)) throw cannotHold("GitLab's dotenv report", 'a value enclosed in quotes');
+  if (/[\r\n]/.test(value)) throw unrepresentableValueError("GitLab's dotenv report", 'a newline');
+  if (value.trim() !== value) throw unrepresentableValueError("GitLab's dotenv report", 'trailing whitespace');
+  if (/^(["'])[\s\S]*\1$/.test(value))
+    throw unrepresentableValueError("GitLab's dotenv report", 'a value enclosed in quotes');
   return value;
 }
 
 /** `NAME<<MARK`, the value, `MARK`: for the files that GITHUB_ENV and GITHUB_OUTPUT name. */
 function githubBlock(name: string, value: string): string {
   // The runner ends lines at a lone carriage return too.
-  if (value.includes('\r')) throw cannotHold("GitHub's environment file", 'a carriage return');
+  if (value.includes('\r')) throw unrepresentableValueError("GitHub's environment file", 'a carriage return');
   let mark = 'QUORATE';
   while (value.split('\n').includes(mark)) mark += '_';
   return `${name}<<${mark}\n${value}\n${mark}\n`;
@@ -78,26 +97,26 @@ function githubBlock(name: string, value: string): string {
  * https://www.postgresql.org/docs/current/libpq-pgpass.html. libpq looks up its own default socket folder, and which that
  * is depends on how it was built, as `localhost`.
  */
-function pgpass(fields: Fields): readonly string[] {
+function pgpass(fields: CredentialFields): readonly string[] {
   const target = known(fields);
   const { database } = target;
-  const places = placesOf(target).flatMap(({ host, port }) =>
+  const places = listTargetHosts(target).flatMap(({ host, port }) =>
     (host.startsWith('/') ? [host, 'localhost'] : [host]).map((name) => [name, port] as const),
   );
   return places.map(([name, port]) => {
     const parts = [name, port.toString(), database === '' ? '*' : database, fields.username, fields.password];
-    if (parts.some((part) => /[\r\n\0]/.test(part))) throw cannotHold('a pgpass file', 'a newline');
+    if (parts.some((part) => /[\r\n\0]/.test(part))) throw unrepresentableValueError('a pgpass file', 'a newline');
     return parts.map((part) => part.replaceAll(/[\\:]/g, '\\$&')).join(':');
   });
 }
 
 /** A section of a connection service file; libpq takes a line as it is, but for blanks at its end. */
-function pgService(fields: Fields): string {
+function pgService(fields: CredentialFields): string {
   const target = known(fields);
   const { username: user, password } = fields;
   const entries = {
     host: target.host,
-    port: portText(target),
+    port: formatPortList(target),
     dbname: target.database,
     user,
     password,
@@ -107,15 +126,16 @@ function pgService(fields: Fields): string {
   };
   const present = Object.entries(entries).filter(([, value]) => value !== undefined && value !== '');
   for (const [, value] of present) {
-    if (/[\r\n\0]/.test(value ?? '')) throw cannotHold('a service file', 'a newline');
-    if (/\s$/.test(value ?? '')) throw cannotHold('a service file', 'trailing whitespace');
-    if (Buffer.byteLength(value ?? '') > 900) throw cannotHold('a service file', 'a value over 900 bytes');
+    if (/[\r\n\0]/.test(value ?? '')) throw unrepresentableValueError('a service file', 'a newline');
+    if (/\s$/.test(value ?? '')) throw unrepresentableValueError('a service file', 'trailing whitespace');
+    if (Buffer.byteLength(value ?? '') > 900)
+      throw unrepresentableValueError('a service file', 'a value over 900 bytes');
   }
   return lines(['[quorate]', ...present.map(([key, value]) => `${key}=${value ?? ''}`)]);
 }
 
 /** An option file of MySQL's and MariaDB's clients, and of drivers that read such a file. */
-function myCnf(fields: Fields): string {
+function myCnf(fields: CredentialFields): string {
   const { target, username, password } = fields;
   const place: readonly string[] =
     target === undefined
@@ -135,7 +155,7 @@ function myCnf(fields: Fields): string {
  */
 function optionQuote(value: string): string {
   if (/^[A-Za-z0-9._-]+$/.test(value)) return value;
-  if (value.includes('\0')) throw cannotHold('an option file', 'a NUL');
+  if (value.includes('\0')) throw unrepresentableValueError('an option file', 'a NUL');
   const escapes: Readonly<Record<string, string>> = {
     '\n': '\\n',
     '\r': '\\r',
@@ -152,13 +172,13 @@ function optionQuote(value: string): string {
  * drivers read the file, passes over whatever begins so: what checks the server stands in a group that is MariaDB's alone.
  * Its clients check from 11.4 on unless they are told not to, and have no word for a check without the name.
  */
-function tlsOptions({ tls, caFile, host }: NonNullable<Fields['target']>): readonly string[] {
+function tlsOptions({ tls, caFile, host }: NonNullable<CredentialFields['target']>): readonly string[] {
   if (host.startsWith('/')) return [];
   if (tls === 'disable') return ['loose-skip-ssl'];
   const checks = tls === 'verify-full' || tls === 'verify-ca';
   return [
     ...(tls === 'prefer' ? [] : ['loose-ssl']),
-    ...(checks ? [`loose-ssl-mode=${mysqlMode(tls)}`] : []),
+    ...(checks ? [`loose-ssl-mode=${toMysqlSslMode(tls)}`] : []),
     ...(caFile === undefined || tls === 'prefer' ? [] : [`ssl-ca=${optionQuote(caFile)}`]),
     '[client-mariadb]',
     `ssl-verify-server-cert=${checks ? '1' : '0'}`,

@@ -1,32 +1,32 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { join } from 'node:path';
 import { replaceFile, writeExclusive } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
 import { PrivateFolder } from '../../credentials/private-folder.ts';
-import { type Fields, PRESETS, variablesOf } from './fields.ts';
-import { render } from './formats.ts';
+import { type CredentialFields, VARIABLE_PRESETS, buildCredentialVariables } from './fields.ts';
+import { renderCredentialText } from './formats.ts';
 
-export type FileKind = 'pgpass' | 'pg-service' | 'my.cnf' | 'json';
+export type CredentialFileKind = 'pgpass' | 'pg-service' | 'my.cnf' | 'json';
 
 /** A private folder for a job's files, which is removed also when quorate is killed. */
-export interface JobFolder {
+export interface CredentialFolder {
   /** Returns the variables by which programs find the credential's file. None holds the password. */
-  variables(kind: FileKind, fields: Fields): ReadonlyMap<string, string>;
+  variables(kind: CredentialFileKind, fields: CredentialFields): ReadonlyMap<string, string>;
   /** Writes the credential's file, and replaces an earlier one in one step. */
-  write(kind: FileKind, fields: Fields): Promise<void>;
+  write(kind: CredentialFileKind, fields: CredentialFields): Promise<void>;
   /** Writes the certificates of an authority, in PEM, and returns the file. */
   writeAuthority(pem: string): Promise<string>;
   remove(): Promise<void>;
 }
 
-export async function makeJobFolder(
+export async function createCredentialFolder(
   env: Readonly<Record<string, string | undefined>>,
   warn?: (message: string) => void,
-): Promise<JobFolder> {
+): Promise<CredentialFolder> {
   const place = await PrivateFolder.make(env, warn);
   const folder = place.path;
   // MySQL's and MariaDB's clients look for this very name in the folder that MYSQL_HOME names.
-  const pathFor = (kind: FileKind): string => join(folder, kind === 'my.cnf' ? 'my.cnf' : 'login');
+  const pathFor = (kind: CredentialFileKind): string => join(folder, kind === 'my.cnf' ? 'my.cnf' : 'login');
   return {
     variables(kind, fields) {
       if (kind === 'json') return new Map([['DATABASE_LOGIN_FILE', pathFor(kind)]]);
@@ -35,7 +35,9 @@ export async function makeJobFolder(
       );
     },
     async write(kind, fields) {
-      const text = Secret.fromText(kind === 'json' ? jsonOf(fields) : render(kind, fields, {}));
+      const text = Secret.fromText(
+        kind === 'json' ? renderCredentialJson(fields) : renderCredentialText(kind, fields, {}),
+      );
       try {
         await text.expose((bytes) => replaceFile(pathFor(kind), bytes));
       } finally {
@@ -52,20 +54,24 @@ export async function makeJobFolder(
 }
 
 /** For programs that read it themselves. */
-export const jsonOf = ({ username, password, target }: Fields): string =>
-  `${JSON.stringify({ username, password, ...defined({ target }) })}\n`;
+export const renderCredentialJson = ({ username, password, target }: CredentialFields): string =>
+  `${JSON.stringify({ username, password, ...omitUndefined({ target }) })}\n`;
 
 /**
  * MariaDB's clients look at MARIADB_HOME in place of MYSQL_HOME; MySQL's read `~/.mylogin.cnf` last, if no other is named.
  * Some of them refuse a file that names a database.
  */
-function mysqlVariables(folder: string, { target }: Fields): Readonly<Record<string, string>> {
+function mysqlVariables(folder: string, { target }: CredentialFields): Readonly<Record<string, string>> {
   const database = target === undefined ? {} : { MYSQL_DATABASE: target.database };
   return { MYSQL_HOME: folder, MARIADB_HOME: folder, MYSQL_TEST_LOGIN_FILE: join(folder, 'none'), ...database };
 }
 
-function pgVariables(kind: 'pgpass' | 'pg-service', file: string, fields: Fields): Readonly<Record<string, string>> {
+function pgVariables(
+  kind: 'pgpass' | 'pg-service',
+  file: string,
+  fields: CredentialFields,
+): Readonly<Record<string, string>> {
   if (kind === 'pg-service') return { PGSERVICEFILE: file, PGSERVICE: 'quorate' };
-  const { PGPASSWORD: _inFile, ...mapping } = PRESETS.pg;
-  return { PGPASSFILE: file, ...Object.fromEntries(variablesOf(fields, mapping)) };
+  const { PGPASSWORD: _inFile, ...mapping } = VARIABLE_PRESETS.pg;
+  return { PGPASSFILE: file, ...Object.fromEntries(buildCredentialVariables(fields, mapping)) };
 }

@@ -3,22 +3,22 @@ import { isIP } from 'node:net';
 import { apiCall } from '../../vault/api/commands.ts';
 import { isLoopbackHost } from '../../vault/address.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { CallOptions } from '../../vault/peer.ts';
-import type { Asker } from '../../vault/versioned.ts';
+import type { VaultRequestOptions } from '../../vault/peer.ts';
+import type { VaultRequester } from '../../vault/versioned.ts';
 import type { DatabaseTarget } from '../drivers/database.ts';
-import { keysIn, type Members, payloadOf } from '../../vault/responses.ts';
-import type { Connection } from '../connection.ts';
+import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses.ts';
+import type { DatabaseConnectionConfig } from '../connection.ts';
 import { parseConnectionUrl } from '../target.ts';
 
 /** Another connection that logs in with an account of the same name. */
-export interface Neighbour {
+export interface SameAccountConnection {
   /** `MOUNT/NAME`, or the setup file that describes it. */
   readonly name: string;
   readonly target: DatabaseTarget | undefined;
 }
 
 interface Neighbours {
-  readonly found: readonly Neighbour[];
+  readonly found: readonly SameAccountConnection[];
   /** Paths that this login may not see: what is there is not known. */
   readonly unseen: readonly string[];
 }
@@ -27,36 +27,38 @@ interface Neighbours {
  * Looks through every database engine that the login may see for connections with the same account's name.
  * @throws QuorateError as a request does.
  */
-export async function findNeighbours(
-  caller: Asker,
-  { mount, name, username }: Connection,
-  options: CallOptions,
+export async function findSameAccountConnections(
+  caller: VaultRequester,
+  { mount, name, username }: DatabaseConnectionConfig,
+  options: VaultRequestOptions,
 ): Promise<Neighbours> {
-  const found: Neighbour[] = [];
+  const found: SameAccountConnection[] = [];
   const unseen: string[] = [];
-  const read = async (method: 'GET' | 'LIST', path: string): Promise<Members | undefined> => {
+  const read = async (method: 'GET' | 'LIST', path: string): Promise<ResponseFields | undefined> => {
     const reply = await caller.request(method, path, undefined, options);
-    if (reply.status === 200) return payloadOf(reply);
+    if (reply.status === 200) return getResponseData(reply);
     if (reply.status !== 404) unseen.push(path);
     return undefined;
   };
   // The second way shows those mounts alone that the login has a part in: the others stay unseen.
   const mounts = (await read(...apiCall('mounts'))) ?? (await read(...apiCall('readVisibleMounts')))?.['secret'];
   const engines = Object.entries(mounts ?? {}).flatMap(([path, about]) =>
-    (about as Members | null)?.['type'] === 'database' ? [path.replace(/\/$/, '')] : [],
+    (about as ResponseFields | null)?.['type'] === 'database' ? [path.replace(/\/$/, '')] : [],
   );
   for (const engine of new Set([mount, ...engines])) {
     const names = (await read('LIST', `${engine}/config`))?.['keys'];
     for (const one of Array.isArray(names) ? names.map(String) : []) {
       if (engine === mount && one === name) continue;
-      const details = (await read('GET', `${engine}/config/${one}`))?.['connection_details'] as Members | undefined;
+      const details = (await read('GET', `${engine}/config/${one}`))?.['connection_details'] as
+        | ResponseFields
+        | undefined;
       const url = details?.['connection_url'];
       if (typeof url !== 'string' || accountOf(details?.['username'], url) !== username) continue;
       found.push({ name: `${engine}/${one}`, target: targetOf(url) });
     }
   }
   // Each has engines of its own, which a login of this one does not see.
-  const namespaces = keysIn(await caller.request(...apiCall('listNamespaces'), undefined, options));
+  const namespaces = getListKeys(await caller.request(...apiCall('listNamespaces'), undefined, options));
   unseen.push(...namespaces.map((one) => `the namespace ${one}`));
   return { found, unseen };
 }
@@ -81,14 +83,14 @@ function targetOf(url: string): DatabaseTarget | undefined {
  * @param elsewhere names of neighbours that are known to use another database server.
  * @throws QuorateError `database-account-unfit` for the first neighbour that uses the account at the same database, or may do so.
  */
-export async function refuseShared(
-  { mount, name, username, target }: Connection,
-  neighbours: readonly Neighbour[],
+export async function assertAccountNotShared(
+  { mount, name, username, target }: DatabaseConnectionConfig,
+  neighbours: readonly SameAccountConnection[],
   elsewhere: readonly string[],
 ): Promise<void> {
   for (const other of neighbours) {
     const known = target !== undefined && other.target !== undefined;
-    const sameness: Sameness = known ? await compareServers(target, other.target) : 'unknown';
+    const sameness: Sameness = known ? await compareDatabaseServers(target, other.target) : 'unknown';
     if (sameness === 'other' || (sameness === 'unknown' && elsewhere.includes(other.name))) continue;
     const own =
       'Give one connection a separate account: change admin in its setup file, run the SQL from --account-sql, then run quorate db setup FILE --new-password.';
@@ -120,7 +122,11 @@ const resolveHere: Resolve = async (host) =>
   (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address);
 
 /** Whether two addresses, as one machine uses them, lead to the same database server, however they are spelled. */
-export async function compareServers(one: Place, two: Place, resolve: Resolve = resolveHere): Promise<Sameness> {
+export async function compareDatabaseServers(
+  one: Place,
+  two: Place,
+  resolve: Resolve = resolveHere,
+): Promise<Sameness> {
   if (one.engine !== two.engine) return 'other';
   // A socket of MySQL has no port.
   const hasPorts = one.engine === 'postgresql' || !(one.host.startsWith('/') || two.host.startsWith('/'));

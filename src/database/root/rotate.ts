@@ -1,26 +1,32 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { Databases, DatabaseTarget } from '../drivers/database.ts';
-import { isQuorateError, isUnanswered, QuorateError } from '../../core/errors.ts';
-import { counted } from '../../core/layout.ts';
+import type { DatabaseConnector, DatabaseTarget } from '../drivers/database.ts';
+import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
+import { formatCount } from '../../core/layout.ts';
 import { Secret } from '../../core/secret.ts';
-import type { CallOptions } from '../../vault/peer.ts';
-import { type Caller, refusal } from '../caller.ts';
-import { type Connection, logInAfresh, readConnection, resetPath, type ServerLogin } from '../connection.ts';
-import { tryLogin } from '../verify-revoked.ts';
-import { issue, revoke } from '../lease.ts';
-import type { AccountSession, SecondAdmin } from './second-admin.ts';
+import type { VaultRequestOptions } from '../../vault/peer.ts';
+import { type VaultSession, databaseEngineError } from '../caller.ts';
+import {
+  type DatabaseConnectionConfig,
+  resetDatabaseConnection,
+  readDatabaseConnection,
+  connectionResetPath,
+  type ConnectionResetResult,
+} from '../connection.ts';
+import { testDatabaseLogin } from '../verify-revoked.ts';
+import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
+import type { DatabaseAccountSession, SecondDatabaseAdmin } from './second-admin.ts';
 
 interface RotateRequest {
-  readonly caller: Caller;
-  readonly connection: Connection;
+  readonly caller: VaultSession;
+  readonly connection: DatabaseConnectionConfig;
   /** Whose credential is made and revoked for the proof. */
   readonly role: string;
-  readonly second: SecondAdmin;
+  readonly second: SecondDatabaseAdmin;
   /** The password that is live before, where somebody knows it. */
   readonly old:
-    | { readonly databases: Databases; readonly target: DatabaseTarget; readonly password: Secret }
+    | { readonly databases: DatabaseConnector; readonly target: DatabaseTarget; readonly password: Secret }
     | undefined;
   /** Whether sessions that are not the server's are left to fail at their next login. */
   readonly acceptSessions: boolean;
@@ -35,7 +41,7 @@ interface RotateRequest {
 }
 
 /** What came of it, with what proves it. Nothing in it is secret. */
-export interface Rotated {
+export interface RootRotationResult {
   readonly connection: string;
   readonly account: string;
   /** `repaired`: the server had a password that the database does not take, and the second admin set another one. */
@@ -48,12 +54,12 @@ export interface Rotated {
   };
 }
 
-const BETWEEN = 500;
+const POLL_INTERVAL_MS = 500;
 /** How long the server may take to close the sessions that it had. */
-const CLOSING = 1_500;
-const REQUEST_TIMEOUT = 30_000;
+const SESSION_CLOSE_WAIT_MS = 1_500;
+const REQUEST_TIMEOUT_MS = 30_000;
 /** How long a standby may take to follow the leader. */
-const FOLLOWING = 3_000;
+const REPLICATION_WAIT_MS = 3_000;
 
 /**
  * Gives the connection's account a password that only the server knows, and proves it; where the server has lost it, at
@@ -63,7 +69,7 @@ const FOLLOWING = 3_000;
  *   `database-password-lost` when the repair is not agreed to; `outcome-unknown` when it could not be settled in time:
  *   run it again; as `issue`.
  */
-export async function rotateRoot(request: RotateRequest): Promise<Rotated> {
+export async function rotateDatabaseRootPassword(request: RotateRequest): Promise<RootRotationResult> {
   const { caller, connection, second, say, signal } = request;
   await second.check();
   const before = await second.sessions();
@@ -74,8 +80,8 @@ export async function rotateRoot(request: RotateRequest): Promise<Rotated> {
     return repair(request, 'refused-before');
   }
   // Each peer has sessions of its own (OpenBao 2.7.2).
-  await caller.atOthers('POST', resetPath(connection), {}, { signal, timeout: REQUEST_TIMEOUT });
-  await refuseOthers(request, before);
+  await caller.atOthers('POST', connectionResetPath(connection), {}, { signal, timeout: REQUEST_TIMEOUT_MS });
+  await assertNoOtherSessions(request, before);
   await proveServer(request);
   const oldBefore = await tryOld(request);
   if (oldBefore === 'unknown') {
@@ -90,22 +96,26 @@ export async function rotateRoot(request: RotateRequest): Promise<Rotated> {
 /** Undefined when the server said that it is done, else what went wrong: it may be done all the same. */
 async function askToRotate({ caller, connection, signal }: RotateRequest): Promise<QuorateError | undefined> {
   const path = `${connection.mount}/rotate-root/${connection.name}`;
-  const options = { signal, repeatable: false, timeout: REQUEST_TIMEOUT };
+  const options = { signal, repeatable: false, timeout: REQUEST_TIMEOUT_MS };
   try {
     const reply = await caller.request('POST', path, {}, options);
     if (reply.status < 300) return undefined;
-    if (reply.status < 500) throw refusal(`POST ${path}`, reply, NEEDS);
-    return refusal(`POST ${path}`, reply);
+    if (reply.status < 500) throw databaseEngineError(`POST ${path}`, reply, ADMIN_POLICY_HINT);
+    return databaseEngineError(`POST ${path}`, reply);
   } catch (error) {
-    if (isUnanswered(error)) return error as QuorateError;
+    if (isNoResponseError(error)) return error as QuorateError;
     throw error;
   }
 }
 
-const NEEDS = 'Use a token with the policy ending in -admin that quorate db setup creates.';
+const ADMIN_POLICY_HINT = 'Use a token with the policy ending in -admin that quorate db setup creates.';
 
 /** Finds out which password is live, whatever the server said or did not say. */
-async function settle(request: RotateRequest, fault: QuorateError | undefined, oldWasLive: boolean): Promise<Rotated> {
+async function settle(
+  request: RotateRequest,
+  fault: QuorateError | undefined,
+  oldWasLive: boolean,
+): Promise<RootRotationResult> {
   const { say } = request;
   if (fault !== undefined) say(`The rotation failed: ${fault.message}. Checking which password works ...`);
   if ((await waitForLogin(request)) === 'refused') {
@@ -128,7 +138,7 @@ async function settle(request: RotateRequest, fault: QuorateError | undefined, o
   return finish(request, 'rotated', oldWasLive);
 }
 
-async function repair(request: RotateRequest, old: 'refused' | 'refused-before'): Promise<Rotated> {
+async function repair(request: RotateRequest, old: 'refused' | 'refused-before'): Promise<RootRotationResult> {
   const { caller, connection, second, say, signal } = request;
   await request.agreeRepair();
   const password = freshPassword();
@@ -144,7 +154,7 @@ async function repair(request: RotateRequest, old: 'refused' | 'refused-before')
       hint: "Check that --target is the connection's database, then run the command again: it first checks which password works.",
     });
   }
-  const { settings } = await readConnection(caller, connection.mount, connection.name, { signal });
+  const { settings } = await readDatabaseConnection(caller, connection.mount, connection.name, { signal });
   if (!isDeepStrictEqual(settings, connection.settings)) {
     throw new QuorateError('server-response', "the connection's settings have changed, not only its password", {
       hint: 'Check for a concurrent change: quorate db setup FILE --check shows the differences.',
@@ -168,17 +178,25 @@ async function giveToServer({ caller, connection }: RotateRequest, password: Sec
   const path = `${connection.mount}/config/${connection.name}`;
   const body = { password, verify_connection: true };
   // Not to be cancelled: between the database and the server the password is nobody's.
-  const options = { timeout: REQUEST_TIMEOUT, repeatable: true };
+  const options = { timeout: REQUEST_TIMEOUT_MS, repeatable: true };
   const reply = await caller.request('POST', path, body, options).catch((error: unknown) => {
-    if (isUnanswered(error)) return undefined;
+    if (isNoResponseError(error)) return undefined;
     throw error;
   });
   if (reply !== undefined && reply.status >= 400 && reply.status < 500) {
-    throw refusal(`POST ${path}`, reply, `${NEEDS} Run the command again: it first checks which password works.`);
+    throw databaseEngineError(
+      `POST ${path}`,
+      reply,
+      `${ADMIN_POLICY_HINT} Run the command again: it first checks which password works.`,
+    );
   }
 }
 
-async function finish(request: RotateRequest, outcome: Rotated['outcome'], oldWasLive: boolean): Promise<Rotated> {
+async function finish(
+  request: RotateRequest,
+  outcome: RootRotationResult['outcome'],
+  oldWasLive: boolean,
+): Promise<RootRotationResult> {
   const { connection } = request;
   await proveServer(request);
   const old = await tryOld(request);
@@ -203,31 +221,31 @@ async function finish(request: RotateRequest, outcome: Rotated['outcome'], oldWa
 
 /** The server makes a credential and revokes it, each of which takes a login with the account. */
 async function proveServer({ caller, connection, role, signal }: RotateRequest): Promise<void> {
-  const credential = await issue(caller, connection.mount, role, { signal });
+  const credential = await issueDatabaseCredential(caller, connection.mount, role, { signal });
   credential.password.wipe();
-  await revoke(caller, credential.lease.id, { timeoutMs: REQUEST_TIMEOUT });
+  await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: REQUEST_TIMEOUT_MS });
 }
 
 async function tryOld({ old, connection }: RotateRequest): Promise<'accepted' | 'refused' | 'unknown' | undefined> {
   if (old === undefined) return undefined;
-  return (await tryLogin(() => old.databases.open(old.target, connection.username, old.password))).login;
+  return (await testDatabaseLogin(() => old.databases.open(old.target, connection.username, old.password))).login;
 }
 
 /** @throws QuorateError `preflight-failed`. */
-async function refuseOthers(request: RotateRequest, before: readonly AccountSession[]): Promise<void> {
+async function assertNoOtherSessions(request: RotateRequest, before: readonly DatabaseAccountSession[]): Promise<void> {
   const { second, acceptSessions, say, connection } = request;
-  const until = Date.now() + CLOSING;
-  let others: readonly AccountSession[];
+  const until = Date.now() + SESSION_CLOSE_WAIT_MS;
+  let others: readonly DatabaseAccountSession[];
   for (;;) {
     // The server's own were closed by its fresh login: what was there before it, and still is, is somebody else's.
     const now = new Set((await second.sessions()).map(({ id }) => id));
     others = before.filter(({ id }) => now.has(id));
     if (others.length === 0) return;
     if (Date.now() > until) break;
-    await pause(BETWEEN / 2);
+    await pause(POLL_INTERVAL_MS / 2);
   }
   const from = [...new Set(others.map((one) => one.from))].join(', ');
-  const what = `${counted(others.length, 'session is', 'sessions are')} open as ${connection.username}, besides the server's own (from ${from})`;
+  const what = `${formatCount(others.length, 'session is', 'sessions are')} open as ${connection.username}, besides the server's own (from ${from})`;
   if (acceptSessions) {
     say(`${what}: they stay open, but their clients cannot log in again.`);
     return;
@@ -241,25 +259,28 @@ async function refuseOthers(request: RotateRequest, before: readonly AccountSess
  * Has the server log in afresh. A standby that answers by itself has the old password for a moment after a rotation: a
  * refusal counts once it lasts.
  */
-async function logsIn({ caller, connection }: RotateRequest, options: CallOptions): Promise<ServerLogin> {
-  const until = Date.now() + FOLLOWING;
+async function logsIn(
+  { caller, connection }: RotateRequest,
+  options: VaultRequestOptions,
+): Promise<ConnectionResetResult> {
+  const until = Date.now() + REPLICATION_WAIT_MS;
   for (;;) {
-    const login = await logInAfresh(caller, connection, options);
+    const login = await resetDatabaseConnection(caller, connection, options);
     if (login === 'ok' || Date.now() > until) return login;
-    await pause(BETWEEN);
+    await pause(POLL_INTERVAL_MS);
   }
 }
 
 /** @throws QuorateError `outcome-unknown` when the database, or the server, does not come back in time. */
-async function waitForLogin(request: RotateRequest): Promise<ServerLogin> {
+async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResult> {
   const { patience, signal } = request;
   const until = Date.now() + patience;
   for (;;) {
     try {
-      return await logsIn(request, { timeout: REQUEST_TIMEOUT });
+      return await logsIn(request, { timeout: REQUEST_TIMEOUT_MS });
     } catch (error) {
       if (!isQuorateError(error)) throw error;
-      const away = isUnanswered(error) || error.code === 'database-unreachable' || error.code === 'sealed';
+      const away = isNoResponseError(error) || error.code === 'database-unreachable' || error.code === 'sealed';
       if (!away) throw error;
       if (Date.now() > until || signal.aborted) {
         throw new QuorateError('outcome-unknown', `it is not known which password works: ${error.message}`, {
@@ -267,6 +288,6 @@ async function waitForLogin(request: RotateRequest): Promise<ServerLogin> {
         });
       }
     }
-    await pause(BETWEEN);
+    await pause(POLL_INTERVAL_MS);
   }
 }

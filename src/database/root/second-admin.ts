@@ -1,26 +1,31 @@
 import { createHmac, createHash, pbkdf2Sync, randomBytes } from 'node:crypto';
-import { type Databases, type DatabaseSession, type DatabaseTarget, quoting } from '../drivers/database.ts';
+import {
+  type DatabaseConnector,
+  type DatabaseSession,
+  type DatabaseTarget,
+  createIdentifierQuoter,
+} from '../drivers/database.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { readGrants } from '../mysql-accounts.ts';
-import { listSessions, readPrivileges, superusers } from '../mongodb-accounts.ts';
+import { readMysqlGrants } from '../mysql-accounts.ts';
+import { listMongodbSessions, readMongodbPrivileges, listMongodbSuperusers } from '../mongodb-accounts.ts';
 
 /** Somebody's session on the database with the connection's account. */
-export interface AccountSession {
+export interface DatabaseAccountSession {
   readonly id: string;
   /** Where it comes from, as far as the database tells. */
   readonly from: string;
 }
 
 /** Another administrator of the database: who can give the connection's account a new password when the server lost its own. */
-export interface SecondAdmin {
+export interface SecondDatabaseAdmin {
   /**
    * That the account is there, that this administrator is somebody else and can alter it, and that the account is not
    * the only superuser. Changes nothing. @throws QuorateError `database-account-unfit`.
    */
   check(): Promise<void>;
   /** Who is logged in with the account right now. @throws as a query. */
-  sessions(): Promise<readonly AccountSession[]>;
+  sessions(): Promise<readonly DatabaseAccountSession[]>;
   /**
    * @throws QuorateError `database-failed`, `database-unreachable`, `database-timeout`: it is not known then whether it
    *   took effect.
@@ -37,10 +42,10 @@ interface SecondAdminRequest {
 }
 
 /** @throws QuorateError as `Databases.open`. */
-export async function openSecondAdmin(
-  databases: Databases,
+export async function connectAsSecondAdmin(
+  databases: DatabaseConnector,
   { target, user, password, account }: SecondAdminRequest,
-): Promise<SecondAdmin> {
+): Promise<SecondDatabaseAdmin> {
   if (user === account) throw unfit(`${user} is the connection's own account, not a second administrator`);
   const session = await databases.open(target, user, password).catch((error: unknown) => {
     if (!isQuorateError(error, 'database-denied')) throw error;
@@ -65,8 +70,8 @@ const onlySuperuser = (account: string): QuorateError =>
     'Create a dedicated account for the connection: quorate db setup FILE --account-sql prints the SQL.',
   );
 
-function postgresql(session: DatabaseSession, user: string, account: string): SecondAdmin {
-  const role = quoting('postgresql')(account);
+function postgresql(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
+  const role = createIdentifierQuoter('postgresql')(account);
   return {
     async check() {
       const [row] = await session.query(
@@ -96,7 +101,7 @@ function postgresql(session: DatabaseSession, user: string, account: string): Se
     },
     async setPassword(password) {
       // The database's statement log then never sees the password.
-      await session.query(`ALTER ROLE ${role} PASSWORD '${scramVerifier(password)}'`);
+      await session.query(`ALTER ROLE ${role} PASSWORD '${computeScramVerifier(password)}'`);
     },
     close: () => session.close(),
   };
@@ -106,7 +111,7 @@ function postgresql(session: DatabaseSession, user: string, account: string): Se
  * What PostgreSQL stores for a password, RFC 5803 section 3 in its own notation:
  * https://www.postgresql.org/docs/current/catalog-pg-authid.html. The password has to be plain ASCII.
  */
-export function scramVerifier(password: Secret, salt: Uint8Array = randomBytes(16), rounds = 4096): string {
+export function computeScramVerifier(password: Secret, salt: Uint8Array = randomBytes(16), rounds = 4096): string {
   const salted = password.expose((bytes) => pbkdf2Sync(bytes, salt, rounds, 32, 'sha256'));
   const keyed = (name: string): Buffer => createHmac('sha256', salted).update(name).digest();
   const client = keyed('Client Key');
@@ -117,7 +122,7 @@ export function scramVerifier(password: Secret, salt: Uint8Array = randomBytes(1
   return `SCRAM-SHA-256$${rounds}:${Buffer.from(salt).toString('base64')}$${stored}:${server}`;
 }
 
-function mysql(session: DatabaseSession, user: string, account: string): SecondAdmin {
+function mysql(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
   const hosts = async (): Promise<readonly string[]> =>
     (await session.query('SELECT host AS at FROM mysql.user WHERE user = ?', [account])).map((row) =>
       String(row['at']),
@@ -129,7 +134,7 @@ function mysql(session: DatabaseSession, user: string, account: string): SecondA
         throw unfit(`${user} may not read mysql.user, which is needed to check the account ${account}`);
       });
       if (there.length === 0) throw missing(account);
-      const { own, supers } = await readGrants(session);
+      const { own, supers } = await readMysqlGrants(session);
       if (!own.has('CREATE USER')) throw unfit(`${user} may not alter users (CREATE USER)`);
       if (!own.has('PROCESS')) throw unfit(`${user} may not see other users' sessions (PROCESS)`);
       if (supers.has(account) && supers.size === 1) {
@@ -151,22 +156,22 @@ function mysql(session: DatabaseSession, user: string, account: string): SecondA
 }
 
 /** For an account in the database `admin`. */
-function mongodb(session: DatabaseSession, user: string, account: string): SecondAdmin {
+function mongodb(session: DatabaseSession, user: string, account: string): SecondDatabaseAdmin {
   return {
     async check() {
-      const { may, hasCluster } = await readPrivileges(session);
+      const { may, hasCluster } = await readMongodbPrivileges(session);
       for (const action of ['changePassword', 'viewUser']) {
         if (!may(action, 'admin')) throw unfit(`${user} may not alter users (${action} on admin)`);
       }
       if (!hasCluster) throw unfit(`${user} may not see other users' sessions (inprog)`);
       const [row] = await session.query(JSON.stringify({ usersInfo: account }));
       if ((row?.['users'] as readonly unknown[] | undefined)?.length !== 1) throw missing(account);
-      const supers = await superusers(session);
+      const supers = await listMongodbSuperusers(session);
       if (supers.length === 1 && supers[0] === account) {
         throw onlySuperuser(account);
       }
     },
-    sessions: async () => (await listSessions(session)).filter((one) => one.user === account),
+    sessions: async () => (await listMongodbSessions(session)).filter((one) => one.user === account),
     async setPassword(password) {
       await session.query(JSON.stringify({ updateUser: account, pwd: password.exposeText() }));
     },

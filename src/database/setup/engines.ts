@@ -1,40 +1,40 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { type DatabaseTarget, PORTS } from '../drivers/database.ts';
-import type { SetupEngine } from './engine.ts';
-import { mongodb } from './engines/mongodb.ts';
-import { mysql } from './engines/mysql.ts';
-import { postgresql } from './engines/postgresql.ts';
-import { redis } from './engines/redis.ts';
-import type { Setup, SetupConnection } from './schema.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { type DatabaseTarget, DEFAULT_DATABASE_PORTS } from '../drivers/database.ts';
+import type { DatabaseSetupEngine } from './engine.ts';
+import { mongodbSetupEngine } from './engines/mongodb.ts';
+import { mysqlSetupEngine } from './engines/mysql.ts';
+import { postgresqlSetupEngine } from './engines/postgresql.ts';
+import { redisSetupEngine } from './engines/redis.ts';
+import type { DatabaseSetup, DatabaseSetupConnection } from './schema.ts';
 
-const ENGINES: Readonly<Record<SetupConnection['engine'], SetupEngine>> = {
-  postgresql,
-  mysql,
-  mariadb: mysql,
-  redis,
-  valkey: redis,
-  mongodb,
+const ENGINES: Readonly<Record<DatabaseSetupConnection['engine'], DatabaseSetupEngine>> = {
+  postgresql: postgresqlSetupEngine,
+  mysql: mysqlSetupEngine,
+  mariadb: mysqlSetupEngine,
+  redis: redisSetupEngine,
+  valkey: redisSetupEngine,
+  mongodb: mongodbSetupEngine,
 };
 
-export const engineOf = ({ engine }: SetupConnection): SetupEngine => ENGINES[engine];
+export const getSetupEngine = ({ engine }: DatabaseSetupConnection): DatabaseSetupEngine => ENGINES[engine];
 
 /** The setup's database as this machine logs in to it. `caFile` is absolute. */
-export function targetOf({ connection }: Setup, caFile: string | undefined): DatabaseTarget {
-  const { protocol } = engineOf(connection);
+export function buildSetupTarget({ connection }: DatabaseSetup, caFile: string | undefined): DatabaseTarget {
+  const { protocol } = getSetupEngine(connection);
   return {
     engine: protocol,
     host: connection.host,
-    port: connection.port ?? PORTS[protocol],
+    port: connection.port ?? DEFAULT_DATABASE_PORTS[protocol],
     database: connection.database,
     tls: connection.tls,
-    ...defined({ caFile, replicaSet: connection['replica-set'] }),
+    ...omitUndefined({ caFile, replicaSet: connection['replica-set'] }),
   };
 }
 
-const HINTS: Readonly<Partial<Record<SetupConnection['engine'], string>>> = {
+const HINTS: Readonly<Partial<Record<DatabaseSetupConnection['engine'], string>>> = {
   mongodb: 'HashiCorp Vault includes this plugin. For OpenBao, build it and register it in the plugin catalogue.',
   valkey: 'With HashiCorp Vault, set engine: redis, which also supports Valkey.',
 };
@@ -44,8 +44,12 @@ const HINTS: Readonly<Partial<Record<SetupConnection['engine'], string>>> = {
  * out when the connection is written.
  * @throws QuorateError `server-unsupported`, and as a request does.
  */
-export async function checkPlugin(session: Session, { connection }: Setup, signal: AbortSignal): Promise<void> {
-  const { plugin_name: name } = engineOf(connection).connectionData(connection, undefined);
+export async function assertDatabasePluginInstalled(
+  session: PeerSession,
+  { connection }: DatabaseSetup,
+  signal: AbortSignal,
+): Promise<void> {
+  const { plugin_name: name } = getSetupEngine(connection).connectionData(connection, undefined);
   const call = apiCall('readPlugin', { type: 'database', name: String(name) });
   const { status } = await session.request(...call, undefined, { signal });
   if (status !== 404) return;

@@ -1,11 +1,11 @@
 import { listPath, readPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Members } from '../../vault/responses.ts';
-import { type Leftover, loginsLeft } from '../../vault/setup/leftovers.ts';
-import { loginPath } from '../../vault/setup/logins.ts';
-import { tokenRoleFor } from '../token-role.ts';
-import { leasePolicy, loginPolicy, roleOfLogin } from './policies.ts';
-import type { Setup } from './schema.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { ResponseFields } from '../../vault/responses.ts';
+import { type StaleResource, findStaleAuthRoles } from '../../vault/setup/leftovers.ts';
+import { getAuthRolePath } from '../../vault/setup/logins.ts';
+import { databaseTokenRoleName } from '../token-role.ts';
+import { leasePolicyName, loginPolicyName, parseRoleFromPolicyName } from './policies.ts';
+import type { DatabaseSetup } from './schema.ts';
 
 /**
  * Roles are known by the policy that the setup made for whoever asks for them: its text names the mount, the connection
@@ -15,35 +15,39 @@ import type { Setup } from './schema.ts';
  * @returns in the order in which it is to be removed: what the others are known by is last.
  * @throws QuorateError `denied`, `server-error`, and as a request does.
  */
-export async function findLeftovers(session: Session, setup: Setup, signal: AbortSignal): Promise<readonly Leftover[]> {
+export async function findObsoleteDatabaseResources(
+  session: PeerSession,
+  setup: DatabaseSetup,
+  signal: AbortSignal,
+): Promise<readonly StaleResource[]> {
   const wanted = new Set(setup.roles.map(({ name }) => name));
   const made = await rolesMade(session, setup, signal);
   const gone = made.filter((role) => !wanted.has(role));
-  const own = new Set(made.map(loginPolicy));
-  const described = new Set(setup.login.map(loginPath));
-  const logins = await loginsLeft(session, (live) => isOurs(live, own), described, signal);
-  const roles: Leftover[] = [];
+  const own = new Set(made.map(loginPolicyName));
+  const described = new Set(setup.login.map(getAuthRolePath));
+  const logins = await findStaleAuthRoles(session, (live) => isOurs(live, own), described, signal);
+  const roles: StaleResource[] = [];
   for (const role of gone) {
     const { mount, connection } = setup;
-    const live = (await session.read(`${mount}/roles/${role}`, { signal })) as Members | null;
+    const live = (await session.read(`${mount}/roles/${role}`, { signal })) as ResponseFields | null;
     if (live?.['db_name'] === connection.name) {
       roles.push({ path: `${mount}/roles/${role}`, lines: [`- db_name: ${connection.name}`] });
     }
-    const tokenRole = readPath('getTokenRole', { role_name: tokenRoleFor(role) });
-    for (const path of [tokenRole, readPath('readAclPolicy', { name: leasePolicy(role) })]) {
+    const tokenRole = readPath('getTokenRole', { role_name: databaseTokenRoleName(role) });
+    for (const path of [tokenRole, readPath('readAclPolicy', { name: leasePolicyName(role) })]) {
       if ((await session.read(path, { signal })) !== null) roles.push({ path, lines: [] });
     }
-    roles.push({ path: `sys/policies/acl/${loginPolicy(role)}`, lines: [] });
+    roles.push({ path: `sys/policies/acl/${loginPolicyName(role)}`, lines: [] });
   }
   return [...logins, ...roles];
 }
 
-async function rolesMade(session: Session, setup: Setup, signal: AbortSignal): Promise<readonly string[]> {
+async function rolesMade(session: PeerSession, setup: DatabaseSetup, signal: AbortSignal): Promise<readonly string[]> {
   const made: string[] = [];
   for (const name of await session.list(listPath('listAclPolicies'), { signal })) {
-    const role = roleOfLogin(name);
+    const role = parseRoleFromPolicyName(name);
     if (role === undefined) continue;
-    const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as Members | null;
+    const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as ResponseFields | null;
     const text = String(live?.['policy']);
     const names = (path: string): boolean => text.includes(`path "${path}"`);
     if (names(`${setup.mount}/creds/${role}`) && names(`${setup.mount}/config/${setup.connection.name}`)) {
@@ -53,7 +57,7 @@ async function rolesMade(session: Session, setup: Setup, signal: AbortSignal): P
   return made;
 }
 
-function isOurs(login: Members, own: ReadonlySet<string>): boolean {
+function isOurs(login: ResponseFields, own: ReadonlySet<string>): boolean {
   const policies = login['token_policies'];
   return (
     Array.isArray(policies) &&

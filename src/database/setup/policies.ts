@@ -1,17 +1,17 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Change } from '../../vault/setup/changes.ts';
-import { type PolicyRule, policyText } from '../../vault/setup/resource.ts';
-import type { Session } from '../../vault/peer.ts';
-import { storeRules } from '../../credentials/idempotency-store.ts';
-import { tokenRoleFor } from '../token-role.ts';
-import type { Setup, SetupRole } from './schema.ts';
+import type { ResourceChange } from '../../vault/setup/changes.ts';
+import { type PolicyRule, renderPolicyHcl } from '../../vault/setup/resource.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { idempotencyStoreRules } from '../../credentials/idempotency-store.ts';
+import { databaseTokenRoleName } from '../token-role.ts';
+import type { DatabaseSetup, DatabaseSetupRole } from './schema.ts';
 
 /** The policy of the child token that a lease hangs on: to get it, keep it, end it, and see that it is gone. */
-export const leasePolicy = (role: string): string => `quorate-db-${role}`;
+export const leasePolicyName = (role: string): string => `quorate-db-${role}`;
 /** The policy of who may ask for the role's credentials. */
-export const loginPolicy = (role: string): string => `quorate-db-${role}-login`;
+export const loginPolicyName = (role: string): string => `quorate-db-${role}-login`;
 /** The role of such a policy; undefined for any other. */
-export const roleOfLogin = (policy: string): string | undefined =>
+export const parseRoleFromPolicyName = (policy: string): string | undefined =>
   /^quorate-db-([a-z0-9][a-z0-9_-]*)-login$/.exec(policy)?.[1];
 /** The policy of people who look after all leases of a mount. */
 const operatorPolicy = (mount: string): string => `quorate-db-${mount}-operator`;
@@ -28,7 +28,7 @@ const LEASES = [
 ] as const;
 
 /** By name, the policies that a setup needs. @throws QuorateError `document-invalid` where two have one name. */
-export function policiesOf(setup: Setup): Readonly<Record<string, string>> {
+export function buildDatabasePolicies(setup: DatabaseSetup): Readonly<Record<string, string>> {
   const policies: Record<string, string> = {};
   const add = (name: string, rules: readonly PolicyRule[]): void => {
     if (Object.hasOwn(policies, name)) {
@@ -36,11 +36,11 @@ export function policiesOf(setup: Setup): Readonly<Record<string, string>> {
         hint: 'Rename one of the roles: policy names are role names with -login, -operator or -admin appended.',
       });
     }
-    policies[name] = policyText(rules);
+    policies[name] = renderPolicyHcl(rules);
   };
   for (const role of setup.roles) {
-    add(leasePolicy(role.name), [[`${setup.mount}/creds/${role.name}`, 'read'], ...LEASES]);
-    add(loginPolicy(role.name), loginRules(setup, role));
+    add(leasePolicyName(role.name), [[`${setup.mount}/creds/${role.name}`, 'read'], ...LEASES]);
+    add(loginPolicyName(role.name), loginRules(setup, role));
   }
   add(operatorPolicy(setup.mount), [
     // Listing leases takes sudo.
@@ -68,15 +68,15 @@ export function policiesOf(setup: Setup): Readonly<Record<string, string>> {
   return policies;
 }
 
-function loginRules(setup: Setup, role: SetupRole): PolicyRule[] {
+function loginRules(setup: DatabaseSetup, role: DatabaseSetupRole): PolicyRule[] {
   return [
     [`${setup.mount}/creds/${role.name}`, 'read'],
     // Where the database is; the connection's password is never given back.
     [`${setup.mount}/roles/${role.name}`, 'read'],
     [`${setup.mount}/config/${setup.connection.name}`, 'read'],
     ...LEASES,
-    [`auth/token/create/${tokenRoleFor(role.name)}`, 'update'],
-    ...(setup.idempotency ? storeRules() : []),
+    [`auth/token/create/${databaseTokenRoleName(role.name)}`, 'update'],
+    ...(setup.idempotency ? idempotencyStoreRules() : []),
   ];
 }
 
@@ -90,10 +90,10 @@ const ROLE = /path "([a-z0-9_-]+)\/creds\/([a-z0-9_-]+)"/;
  * @param changes what the setup would write.
  * @throws QuorateError `preflight-failed`; as a request does.
  */
-export async function refuseForeignPolicies(
-  session: Session,
-  { mount }: Setup,
-  changes: readonly Change[],
+export async function assertNoPolicyNameConflict(
+  session: PeerSession,
+  { mount }: DatabaseSetup,
+  changes: readonly ResourceChange[],
   signal: AbortSignal,
 ): Promise<void> {
   for (const { resource, state } of changes) {
@@ -114,7 +114,7 @@ export async function refuseForeignPolicies(
 }
 
 /** What may not be looked at may be there. */
-async function isThere(session: Session, path: string, signal: AbortSignal): Promise<boolean> {
+async function isThere(session: PeerSession, path: string, signal: AbortSignal): Promise<boolean> {
   try {
     return (await session.read(path, { signal })) !== null;
   } catch (error) {

@@ -1,31 +1,33 @@
-import { defined } from '../../core/defined.ts';
-import { loginResources, type SetupLogin as Login } from '../../vault/setup/logins.ts';
-import { plain, type Resource } from '../../vault/setup/resource.ts';
-import { storeResources } from '../../credentials/idempotency-store.ts';
-import { tokenRoleFor } from '../token-role.ts';
-import { leasePolicy, loginPolicy, policiesOf } from './policies.ts';
-import type { LoadedSetup, Setup, SetupLogin } from './schema.ts';
-import { engineOf } from './engines.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { buildAuthResources, type AuthRoleSpec as Login } from '../../vault/setup/logins.ts';
+import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
+import { idempotencyStoreResources } from '../../credentials/idempotency-store.ts';
+import { databaseTokenRoleName } from '../token-role.ts';
+import { leasePolicyName, loginPolicyName, buildDatabasePolicies } from './policies.ts';
+import type { LoadedDatabaseSetup, DatabaseSetup, DatabaseAuthRole } from './schema.ts';
+import { getSetupEngine } from './engines.ts';
 
 /** Everything, in the order in which it is written. */
-export function resourcesOf({ setup, ca, files }: LoadedSetup): readonly Resource[] {
+export function buildDatabaseResources({ setup, ca, files }: LoadedDatabaseSetup): readonly VaultResource[] {
   const { mount, connection, roles, login, idempotency, network } = setup;
   return [
     { path: `sys/mounts/${mount}`, data: { type: 'database' }, kind: 'mount' },
-    ...(idempotency ? storeResources() : []),
+    ...(idempotency ? idempotencyStoreResources() : []),
     { path: `${mount}/config/${connection.name}`, data: connectionData(setup, ca?.text), kind: 'connection' },
     ...roles.map((role) =>
-      plain(`${mount}/roles/${role.name}`, {
+      createPlainResource(`${mount}/roles/${role.name}`, {
         db_name: connection.name,
         default_ttl: role.ttl,
         max_ttl: role['max-ttl'],
-        ...engineOf(connection).statementsOf(role, connection),
+        ...getSetupEngine(connection).statementsOf(role, connection),
       }),
     ),
-    ...Object.entries(policiesOf(setup)).map(([name, policy]) => plain(`sys/policies/acl/${name}`, { policy })),
+    ...Object.entries(buildDatabasePolicies(setup)).map(([name, policy]) =>
+      createPlainResource(`sys/policies/acl/${name}`, { policy }),
+    ),
     ...roles.map((role) =>
-      plain(`auth/token/roles/${tokenRoleFor(role.name)}`, {
-        allowed_policies: [leasePolicy(role.name)],
+      createPlainResource(`auth/token/roles/${databaseTokenRoleName(role.name)}`, {
+        allowed_policies: [leasePolicyName(role.name)],
         token_no_default_policy: true,
         orphan: false,
         renewable: true,
@@ -33,21 +35,26 @@ export function resourcesOf({ setup, ca, files }: LoadedSetup): readonly Resourc
         token_bound_cidrs: network,
       }),
     ),
-    ...loginResources(loginsOf(login, network), files),
+    ...buildAuthResources(buildDatabaseAuthRoles(login, network), files),
   ];
 }
 
-function connectionData({ connection, roles }: Setup, ca: string | undefined): Readonly<Record<string, unknown>> {
-  const engine = engineOf(connection);
+function connectionData(
+  { connection, roles }: DatabaseSetup,
+  ca: string | undefined,
+): Readonly<Record<string, unknown>> {
+  const engine = getSetupEngine(connection);
   const template = engine.usernameTemplate(connection);
   return {
     ...engine.connectionData(connection, ca),
     username: connection.admin,
-    ...defined({ username_template: template }),
+    ...omitUndefined({ username_template: template }),
     allowed_roles: roles.map(({ name }) => name),
   };
 }
 
 /** Whoever logs in may ask for the credentials of these roles. */
-export const loginsOf = (logins: readonly SetupLogin[], network: readonly string[]): readonly Login[] =>
-  logins.map((one) => ({ ...one, policies: one.roles.map(loginPolicy), network }));
+export const buildDatabaseAuthRoles = (
+  logins: readonly DatabaseAuthRole[],
+  network: readonly string[],
+): readonly Login[] => logins.map((one) => ({ ...one, policies: one.roles.map(loginPolicyName), network }));

@@ -1,22 +1,38 @@
 import { dirname, resolve } from 'node:path';
 import * as v from 'valibot';
-import { cidr } from '../../core/cidr.ts';
-import { parseDocument } from '../../core/documents/document.ts';
+import { cidrSchema } from '../../core/cidr.ts';
+import { parseYamlDocument } from '../../core/documents/document.ts';
 import { readCertificates } from '../../core/certificates.ts';
-import { readText } from '../../core/files/files.ts';
-import { agreeOnMounts, loginSchema, name, seconds, unique } from '../../vault/setup/login-schema.ts';
-import { readLoginFiles, type SetupFiles } from '../../vault/setup/logins.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import {
+  hasConsistentAuthMounts,
+  createAuthRoleSchema,
+  resourceNameSchema,
+  durationSecondsSchema,
+  hasUniqueNames,
+} from '../../vault/setup/login-schema.ts';
+import { readAuthPemFiles, type PemFileContents } from '../../vault/setup/logins.ts';
 
-const login = loginSchema(
-  { name, roles: v.pipe(v.array(name), v.minLength(1)), ttl: v.optional(seconds, '1h') },
+const login = createAuthRoleSchema(
+  {
+    name: resourceNameSchema,
+    roles: v.pipe(v.array(resourceNameSchema), v.minLength(1)),
+    ttl: v.optional(durationSecondsSchema, '1h'),
+  },
   '24h',
 );
-export type SetupLogin = v.InferOutput<typeof login>;
+export type DatabaseAuthRole = v.InferOutput<typeof login>;
 
-export const setupLogins = v.pipe(
+export const databaseAuthRolesSchema = v.pipe(
   v.array(login),
-  v.check((logins) => unique(logins.map((one) => `${one.mount}/${one.name}`)), 'two auth roles have the same name'),
-  v.check((logins) => agreeOnMounts(logins), 'two auth roles on the same mount have different methods or issuers'),
+  v.check(
+    (logins) => hasUniqueNames(logins.map((one) => `${one.mount}/${one.name}`)),
+    'two auth roles have the same name',
+  ),
+  v.check(
+    (logins) => hasConsistentAuthMounts(logins),
+    'two auth roles on the same mount have different methods or issuers',
+  ),
   v.check(
     (logins) => logins.every((one) => one.method !== 'cert' || one.certificate !== undefined),
     'an auth role with method cert needs certificate, a PEM file',
@@ -50,7 +66,7 @@ const hasKeys = ({ engine }: { readonly engine: (typeof ENGINES)[number] }): boo
 
 const connection = v.pipe(
   v.strictObject({
-    name,
+    'name': resourceNameSchema,
     'engine': v.picklist(
       ENGINES,
       `${ENGINES.slice(0, -1).join(', ')} or ${ENGINES.at(-1) ?? ''}; for other databases, create the roles yourself and use --preset plain`,
@@ -110,29 +126,29 @@ const patterns = v.optional(
 
 const role = v.pipe(
   v.strictObject({
-    name,
+    'name': resourceNameSchema,
     'template': v.picklist(['read-only', 'read-write', 'migration'], 'read-only, read-write or migration'),
     'group': v.optional(v.pipe(quotedName, v.minLength(1), v.check(isShort, 'PostgreSQL allows at most 63 bytes'))),
     'keys': patterns,
     'channels': patterns,
-    'ttl': v.optional(seconds, '15m'),
-    'max-ttl': v.optional(seconds, '1h'),
+    'ttl': v.optional(durationSecondsSchema, '15m'),
+    'max-ttl': v.optional(durationSecondsSchema, '1h'),
   }),
   v.check((one) => one.ttl <= one['max-ttl'], 'ttl is longer than max-ttl'),
 );
 
 /** What `quorate db setup` makes true on the server. */
-export const setupSchema = v.pipe(
+export const databaseSetupSchema = v.pipe(
   v.strictObject({
-    mount: v.optional(name, 'database'),
+    mount: v.optional(resourceNameSchema, 'database'),
     connection,
-    network: v.optional(v.array(cidr), []),
+    network: v.optional(v.array(cidrSchema), []),
     roles: v.pipe(
       v.array(role),
       v.minLength(1),
-      v.check((roles) => unique(roles.map((one) => one.name)), 'two roles have the same name'),
+      v.check((roles) => hasUniqueNames(roles.map((one) => one.name)), 'two roles have the same name'),
     ),
-    login: v.optional(setupLogins, []),
+    login: v.optional(databaseAuthRolesSchema, []),
     idempotency: v.optional(v.boolean(), true),
   }),
   v.check(
@@ -159,33 +175,33 @@ export const setupSchema = v.pipe(
   ),
 );
 
-export type Setup = v.InferOutput<typeof setupSchema>;
-export type SetupConnection = Setup['connection'];
-export type SetupRole = Setup['roles'][number];
+export type DatabaseSetup = v.InferOutput<typeof databaseSetupSchema>;
+export type DatabaseSetupConnection = DatabaseSetup['connection'];
+export type DatabaseSetupRole = DatabaseSetup['roles'][number];
 
 /** A reviewed setup, with its files found and read. */
-export interface LoadedSetup {
-  readonly setup: Setup;
+export interface LoadedDatabaseSetup {
+  readonly setup: DatabaseSetup;
   /** Absolute; read only when the connection is written. */
   readonly passwordFile: string;
   /** Absolute, and its text. */
   readonly ca: { readonly file: string; readonly text: string } | undefined;
   /** What its logins name. */
-  readonly files: SetupFiles;
+  readonly files: PemFileContents;
 }
 
 /**
  * Relative paths in it start from its own folder.
  * @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`.
  */
-export async function loadSetup(file: string): Promise<LoadedSetup> {
-  const setup = parseDocument(await readText(file), setupSchema, { file });
+export async function loadDatabaseSetup(file: string): Promise<LoadedDatabaseSetup> {
+  const setup = parseYamlDocument(await readTextFile(file), databaseSetupSchema, { file });
   const folder = dirname(resolve(file));
   const { ca } = setup.connection;
   const caFile = ca === undefined ? undefined : resolve(folder, ca);
   return {
     setup,
-    files: await readLoginFiles(file, setup.login),
+    files: await readAuthPemFiles(file, setup.login),
     passwordFile: resolve(folder, setup.connection['admin-password-file']),
     ca: caFile === undefined ? undefined : { file: caFile, text: await readCertificates(caFile) },
   };

@@ -1,28 +1,33 @@
-import { assertFault } from '../../core/errors.ts';
-import { fault, type Finding, ok } from '../../core/finding.ts';
-import { describeGaps, type LogInput, readLogs, UNREADABLE_LOG_HINT } from '../../vault/audit/read.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
+import {
+  describeAuditLogGaps,
+  type AuditLogInput,
+  readAuditLogs,
+  UNREADABLE_LOG_HINT,
+} from '../../vault/audit/read.ts';
 
 const AUDIT_LOG_CHECK = { code: 'audit-log', subject: 'audit log' };
 
 /** Compares this machine's address with the one that the servers logged for `path`, which only this check has used. */
 export async function checkLoggedAddress(
-  logs: readonly LogInput[],
+  logs: readonly AuditLogInput[],
   path: string,
   ownAddress: string,
 ): Promise<Finding> {
   const seen = new Set<string>();
   try {
-    const summaries = await readLogs(logs, ({ entry: { request } }) => {
+    const summaries = await readAuditLogs(logs, ({ entry: { request } }) => {
       if (request.path === path) seen.add(request.remote_address ?? 'none');
     });
-    const gaps = summaries.flatMap(describeGaps);
-    if (gaps.length > 0) return fault(AUDIT_LOG_CHECK, gaps.join('. '), UNREADABLE_LOG_HINT);
+    const gaps = summaries.flatMap(describeAuditLogGaps);
+    if (gaps.length > 0) return errorFinding(AUDIT_LOG_CHECK, gaps.join('. '), UNREADABLE_LOG_HINT);
   } catch (error) {
-    assertFault(error);
-    return fault(AUDIT_LOG_CHECK, error.message, error.hint ?? UNREADABLE_LOG_HINT);
+    rethrowUnexpected(error);
+    return errorFinding(AUDIT_LOG_CHECK, error.message, error.hint ?? UNREADABLE_LOG_HINT);
   }
   if (seen.size === 0) {
-    return fault(
+    return errorFinding(
       AUDIT_LOG_CHECK,
       'has no entry for this check',
       "Pass the active node's current audit log to --audit-log.",
@@ -30,8 +35,8 @@ export async function checkLoggedAddress(
   }
   const [first = ''] = seen;
   if (seen.size === 1 && first === ownAddress)
-    return ok(AUDIT_LOG_CHECK, `records ${ownAddress} as the client address`);
-  return fault(
+    return okFinding(AUDIT_LOG_CHECK, `records ${ownAddress} as the client address`);
+  return errorFinding(
     AUDIT_LOG_CHECK,
     `records ${[...seen].join(', ')} as the client address, but this machine's address is ${ownAddress}`,
     "Check send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs.",

@@ -1,17 +1,17 @@
-import { fault, type Finding } from '../../core/finding.ts';
+import { errorFinding, type Finding } from '../../core/finding.ts';
 import { checkBoundTokens } from './bound-tokens.ts';
 import { checkClientsFrontend } from './clients-frontend.ts';
 import { FrontendClient } from './frontend-client.ts';
-import type { CheckContext, CheckInput } from './input.ts';
+import type { EdgeCheckContext, EdgeCheckInput } from './input.ts';
 import { checkBlocklist, checkFirewall } from './network-access.ts';
 import { checkQuotas } from './quotas.ts';
-import type { Report, Untested } from './report.ts';
+import type { EdgeCheckReport, UntestedAspect } from './report.ts';
 import { checkLeaderFrontend, checkPeerFrontends } from './tcp-frontends.ts';
-import { listUntestable } from './untested.ts';
+import { listUntestableAspects } from './untested.ts';
 
 interface CheckResult {
   readonly findings: readonly Finding[];
-  readonly untested: readonly Untested[];
+  readonly untested: readonly UntestedAspect[];
   readonly requests: number;
 }
 
@@ -19,11 +19,11 @@ interface CheckResult {
  * Tests an edge from outside, as a client. A test that should have run and could not is a fault. A test that needs
  * another machine or more input, or that would disturb the cluster, is listed as untested.
  */
-export async function checkEdge(input: CheckInput): Promise<CheckResult> {
+export async function checkEdge(input: EdgeCheckInput): Promise<CheckResult> {
   const { edge, session, signal } = input;
   const clients: FrontendClient[] = [];
   let sessionRequests = 0;
-  const context: CheckContext = {
+  const context: EdgeCheckContext = {
     ...input,
     send(method, path, body) {
       sessionRequests += 1;
@@ -43,7 +43,7 @@ export async function checkEdge(input: CheckInput): Promise<CheckResult> {
     ];
     return {
       findings: reports.flatMap(({ findings }) => findings),
-      untested: [...reports.flatMap(({ untested = [] }) => untested), ...listUntestable(input)],
+      untested: [...reports.flatMap(({ untested = [] }) => untested), ...listUntestableAspects(input)],
       requests: clients.reduce((sum, { requests }) => sum + requests, sessionRequests),
     };
   } finally {
@@ -51,7 +51,7 @@ export async function checkEdge(input: CheckInput): Promise<CheckResult> {
   }
 }
 
-async function checkFrontends(context: CheckContext): Promise<readonly Report[]> {
+async function checkFrontends(context: EdgeCheckContext): Promise<readonly EdgeCheckReport[]> {
   const peers = await checkPeerFrontends(context);
   const reports = [
     peers,
@@ -62,10 +62,10 @@ async function checkFrontends(context: CheckContext): Promise<readonly Report[]>
   return [...reports, await checkBoundTokens(context, routes), await checkBlocklist(context)];
 }
 
-const UNADDRESSED: Report = {
+const UNADDRESSED: EdgeCheckReport = {
   findings: [
     {
-      ...fault(
+      ...errorFinding(
         'frontends',
         "cannot be tested: quorate.yaml lists the servers' direct addresses, so no request passes through a proxy",
         "Set the peers' addresses to those of their frontends, and list the servers under edge: servers.",

@@ -1,19 +1,19 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { fault, type Finding, ok } from '../../core/finding.ts';
-import { counted } from '../../core/layout.ts';
+import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
+import { formatCount } from '../../core/layout.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import { EDGE_ERRORS } from '../../vault/edge-refusal.ts';
-import type { Peer, Reply } from '../../vault/peer.ts';
-import { cliVariable } from '../../vault/server-cli.ts';
-import { type Allowlist, buildAllowlist, isListed, trimStar } from '../allowlist.ts';
-import { endpoint } from '../edge.ts';
-import { greets } from '../reach.ts';
-import { describeReply, type FrontendClient, hasStatus } from './frontend-client.ts';
-import type { CheckContext } from './input.ts';
-import { REGENERATE_HINT, type Untested } from './report.ts';
-import { findProxyHost, findRoutingProblem, type RouteReport } from './tcp-frontends.ts';
-import { createUntrustedIdentity } from './untrusted-certificate.ts';
+import { EDGE_ERROR_TEXTS } from '../../vault/edge-refusal.ts';
+import type { Peer, VaultResponse } from '../../vault/peer.ts';
+import { getVaultVariableName } from '../../vault/server-cli.ts';
+import { type EdgePathAllowlist, buildAllowlist, matchesPathPatterns, trimTrailingWildcard } from '../allowlist.ts';
+import { formatHostPort } from '../edge.ts';
+import { probeTlsHandshake } from '../reach.ts';
+import { describeReply, type FrontendClient, hasHttpStatus } from './frontend-client.ts';
+import type { EdgeCheckContext } from './input.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type UntestedAspect } from './report.ts';
+import { findProxyHost, findRoutingProblem, type FrontendRouteReport } from './tcp-frontends.ts';
+import { createSelfSignedClientCertificate } from './untrusted-certificate.ts';
 
 const CLIENTS_FRONTEND_CHECK = { code: 'clients-frontend', subject: 'clients frontend' };
 const ALLOWED_PATHS_CHECK = { code: 'allowed-paths', subject: 'allowed paths' };
@@ -32,11 +32,11 @@ const UNLISTED_PATHS = [`${PROBE_NAME}/unlisted`, 'sys/unseal', 'sys/raw/core', 
 const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((end) => `sys/internal/ui/mounts/${end}`);
 
 /** Checks the layer-7 frontend: without a client certificate, and with one if there is any. */
-export async function checkClientsFrontend(context: CheckContext, active: Peer): Promise<RouteReport> {
+export async function checkClientsFrontend(context: EdgeCheckContext, active: Peer): Promise<FrontendRouteReport> {
   const { edge, certificate, connect } = context;
   if (edge.clients === undefined) return { findings: [], routes: [] };
   const [host, { port }] = [findProxyHost(edge, active), edge.clients];
-  const anonymous = await checkStrangers(host, port);
+  const anonymous = await checkUntrustedClients(host, port);
   if (certificate === undefined) {
     return { findings: [anonymous], untested: [skipFrontend('no client certificate was given')], routes: [] };
   }
@@ -45,8 +45,8 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
   const { isFromLogin, ...files } = certificate;
   const client = connect({
     name: 'the clients frontend',
-    address: `https://${endpoint(host, port)}`,
-    ...defined({ ca, authorities, namespace }),
+    address: `https://${formatHostPort(host, port)}`,
+    ...omitUndefined({ ca, authorities, namespace }),
     ...files,
   });
   const first = await client.send(readPath('health'));
@@ -58,20 +58,20 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
     }
     const hint =
       anonymous.severity === 'error'
-        ? REGENERATE_HINT
-        : `Check that clients.authority issued the client certificate, that clients.certificate is for ${host}, and that the cluster's ca file includes its CA. ${REGENERATE_HINT}`;
-    return { findings: [anonymous, fault(CLIENTS_FRONTEND_CHECK, first.message, hint)], routes: [] };
+        ? HAPROXY_CONFIG_DRIFT_HINT
+        : `Check that clients.authority issued the client certificate, that clients.certificate is for ${host}, and that the cluster's ca file includes its CA. ${HAPROXY_CONFIG_DRIFT_HINT}`;
+    return { findings: [anonymous, errorFinding(CLIENTS_FRONTEND_CHECK, first.message, hint)], routes: [] };
   }
   const problem = await findRoutingProblem(context, () => client.identify());
   if (problem !== undefined) {
-    const hint = `If the other frontends work, check clients.proxy-certificate against proxies-authority, and servers-authority. ${REGENERATE_HINT}`;
-    return { findings: [anonymous, fault(CLIENTS_FRONTEND_CHECK, problem, hint)], routes: [] };
+    const hint = `If the other frontends work, check clients.proxy-certificate against proxies-authority, and servers-authority. ${HAPROXY_CONFIG_DRIFT_HINT}`;
+    return { findings: [anonymous, errorFinding(CLIENTS_FRONTEND_CHECK, problem, hint)], routes: [] };
   }
   const allowlist = buildAllowlist(edge);
   return {
     findings: [
       anonymous,
-      ok(CLIENTS_FRONTEND_CHECK, `reaches the active node with a client certificate, on port ${port}`),
+      okFinding(CLIENTS_FRONTEND_CHECK, `reaches the active node with a client certificate, on port ${port}`),
       await checkAllowedPaths(client, allowlist),
       await checkRefusedPaths(client, allowlist, edge.clients.paths),
       await checkCertificateHeader(client),
@@ -80,31 +80,32 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
   };
 }
 
-const skipFrontend = (reason: string): Untested => ({
+const skipFrontend = (reason: string): UntestedAspect => ({
   code: 'clients-frontend',
   text: `requests through the clients frontend, its allowlist and its headers: ${reason}`,
-  hint: `Set ${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')} to a certificate that clients.authority issued.`,
+  hint: `Set ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')} to a certificate that clients.authority issued.`,
 });
 
-async function checkStrangers(host: string, port: number): Promise<Finding> {
+async function checkUntrustedClients(host: string, port: number): Promise<Finding> {
   const about = CLIENT_CERTIFICATE_CHECK;
-  const greeting = await greets(host, port, { asks: true });
+  const greeting = await probeTlsHandshake(host, port, { asks: true });
   if (greeting !== 'closes') {
     const text =
       greeting === 'greets' ? 'a client without a certificate gets a response' : `port ${port} is not responding`;
-    return fault(about, text, REGENERATE_HINT);
+    return errorFinding(about, text, HAPROXY_CONFIG_DRIFT_HINT);
   }
-  return (await greets(host, port, { asks: true, identity: await createUntrustedIdentity() })) === 'closes'
-    ? ok(about, 'the clients frontend refuses a client with no certificate or a self-signed one')
-    : fault(about, 'a client with a self-signed certificate is not refused', REGENERATE_HINT);
+  return (await probeTlsHandshake(host, port, { asks: true, identity: await createSelfSignedClientCertificate() })) ===
+    'closes'
+    ? okFinding(about, 'the clients frontend refuses a client with no certificate or a self-signed one')
+    : errorFinding(about, 'a client with a self-signed certificate is not refused', HAPROXY_CONFIG_DRIFT_HINT);
 }
 
 const samplePath = (pattern: string): string => pattern.replace(/\*$/, PROBE_NAME);
 
-const isRefusedWith = (reply: Reply | QuorateError, text: string): boolean =>
+const isRefusedWith = (reply: VaultResponse | QuorateError, text: string): boolean =>
   !(reply instanceof QuorateError) && reply.errors.includes(text);
 
-async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }: Allowlist): Promise<Finding> {
+async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }: EdgePathAllowlist): Promise<Finding> {
   const patterns = [...anyMethod, ...getOnly];
   const blocked: string[] = [];
   for (const pattern of patterns) {
@@ -113,29 +114,36 @@ async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }:
     const passed =
       !(reply instanceof QuorateError) &&
       reply.status < 500 &&
-      ![EDGE_ERRORS.unlistedPath, EDGE_ERRORS.ambiguousPath].some((text) => isRefusedWith(reply, text));
+      ![EDGE_ERROR_TEXTS.unlistedPath, EDGE_ERROR_TEXTS.ambiguousPath].some((text) => isRefusedWith(reply, text));
     if (!passed) blocked.push(pattern);
   }
   return blocked.length === 0
-    ? ok(ALLOWED_PATHS_CHECK, `the clients frontend forwards all ${counted(patterns.length, 'path', 'paths')}`)
-    : fault(ALLOWED_PATHS_CHECK, `the clients frontend does not forward ${blocked.join(', ')}`, REGENERATE_HINT);
+    ? okFinding(
+        ALLOWED_PATHS_CHECK,
+        `the clients frontend forwards all ${formatCount(patterns.length, 'path', 'paths')}`,
+      )
+    : errorFinding(
+        ALLOWED_PATHS_CHECK,
+        `the clients frontend does not forward ${blocked.join(', ')}`,
+        HAPROXY_CONFIG_DRIFT_HINT,
+      );
 }
 
 async function checkRefusedPaths(
   client: FrontendClient,
-  { anyMethod, getOnly }: Allowlist,
+  { anyMethod, getOnly }: EdgePathAllowlist,
   configured: readonly string[],
 ): Promise<Finding> {
   // A deployed list that is one level wider than the configured one forwards these.
-  const neighbours = configured.map((path) => trimStar(path).replace(/[^/]*$/, PROBE_NAME));
+  const neighbours = configured.map((path) => trimTrailingWildcard(path).replace(/[^/]*$/, PROBE_NAME));
   const unlisted = [...new Set([...UNLISTED_PATHS, ...neighbours])].filter(
-    (path) => !isListed([...anyMethod, ...getOnly], path),
+    (path) => !matchesPathPatterns([...anyMethod, ...getOnly], path),
   );
   const probes = [
-    ...unlisted.map((path) => ({ method: 'GET', path, text: EDGE_ERRORS.unlistedPath })),
+    ...unlisted.map((path) => ({ method: 'GET', path, text: EDGE_ERROR_TEXTS.unlistedPath })),
     // The servers do not implement TRACE, so this request has no effect if it passes.
-    ...getOnly.map((path) => ({ method: 'TRACE', path: samplePath(path), text: EDGE_ERRORS.unlistedPath })),
-    ...AMBIGUOUS_PATHS.map((path) => ({ method: 'GET', path, text: EDGE_ERRORS.ambiguousPath })),
+    ...getOnly.map((path) => ({ method: 'TRACE', path: samplePath(path), text: EDGE_ERROR_TEXTS.unlistedPath })),
+    ...AMBIGUOUS_PATHS.map((path) => ({ method: 'GET', path, text: EDGE_ERROR_TEXTS.ambiguousPath })),
   ];
   const passed: string[] = [];
   for (const { method, path, text } of probes) {
@@ -143,22 +151,26 @@ async function checkRefusedPaths(
     if (!isRefusedWith(reply, text)) passed.push(`${method} ${path}`);
   }
   return passed.length === 0
-    ? ok(
+    ? okFinding(
         REFUSED_PATHS_CHECK,
         `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`,
       )
-    : fault(REFUSED_PATHS_CHECK, `the clients frontend does not refuse ${passed.join(', ')}`, REGENERATE_HINT);
+    : errorFinding(
+        REFUSED_PATHS_CHECK,
+        `the clients frontend does not refuse ${passed.join(', ')}`,
+        HAPROXY_CONFIG_DRIFT_HINT,
+      );
 }
 
 /** A server rejects a header that it cannot decode, so this request succeeds only if the header does not reach it. */
 async function checkCertificateHeader(client: FrontendClient): Promise<Finding> {
   const about = CERTIFICATE_HEADER_CHECK;
   const reply = await client.send(readPath('leader'), { headers: { 'Client-Cert': ':!:' } });
-  return hasStatus(reply, 200)
-    ? ok(about, 'the servers ignore a Client-Cert header that the client sets')
-    : fault(
+  return hasHttpStatus(reply, 200)
+    ? okFinding(about, 'the servers ignore a Client-Cert header that the client sets')
+    : errorFinding(
         about,
         `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeReply(reply)}`,
-        REGENERATE_HINT,
+        HAPROXY_CONFIG_DRIFT_HINT,
       );
 }

@@ -1,13 +1,13 @@
-import { assertFault, QuorateError } from '../../core/errors.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { readPath } from '../../vault/api/commands.ts';
 import { isRecord } from '../../vault/fields.ts';
-import type { Reply } from '../../vault/peer.ts';
-import { readLeader } from '../../vault/responses.ts';
+import type { VaultResponse } from '../../vault/peer.ts';
+import { parseLeaderStatus } from '../../vault/responses.ts';
 import type { PeerSettings } from '../../vault/settings.ts';
-import { Transport } from '../../vault/transport.ts';
-import { cleanLines, cleanText } from '../../vault/wording.ts';
-import { PEER_HEADER } from '../listeners.ts';
+import { HttpTransport } from '../../vault/transport.ts';
+import { sanitiseServerLines, sanitiseServerText } from '../../vault/wording.ts';
+import { PEER_NAME_HEADER } from '../listeners.ts';
 
 /** Longer than HAProxy's connect timeout with its three retries. */
 const TIMEOUT_MS = 15_000;
@@ -19,13 +19,13 @@ interface Probe {
   readonly body?: string;
 }
 
-interface ProbeReply extends Reply {
+interface ProbeReply extends VaultResponse {
   /** The peer whose listener answered; undefined for HAProxy's own reply, or a listener without the header. */
   readonly peer: string | undefined;
 }
 
 /** The server that a frontend reached. */
-export interface Responder {
+export interface RespondingPeer {
   readonly peer: string | undefined;
   readonly isActive: boolean;
 }
@@ -38,13 +38,13 @@ export class FrontendClient {
   readonly name: string;
   /** The number of requests so far. */
   requests = 0;
-  readonly #transport: Transport;
+  readonly #transport: HttpTransport;
   readonly #namespace: string | undefined;
   readonly #signal: AbortSignal;
 
   constructor(settings: PeerSettings, signal: AbortSignal) {
     this.name = settings.name;
-    this.#transport = new Transport(settings);
+    this.#transport = new HttpTransport(settings);
     this.#namespace = settings.namespace;
     this.#signal = signal;
   }
@@ -63,27 +63,27 @@ export class FrontendClient {
         signal: this.#signal,
       });
       const parsed = parseBody(reply.body);
-      const peer = reply.headers[PEER_HEADER.toLowerCase()];
+      const peer = reply.headers[PEER_NAME_HEADER.toLowerCase()];
       return {
         status: reply.status,
         body: parsed,
-        errors: cleanLines(isRecord(parsed) ? parsed['errors'] : undefined),
+        errors: sanitiseServerLines(isRecord(parsed) ? parsed['errors'] : undefined),
         peer: typeof peer === 'string' ? cleanName(peer) : undefined,
       };
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       return error;
     }
   }
 
   /** Asks `sys/leader`, which a standby answers without forwarding. @returns the reason if no server answered. */
-  async identify(): Promise<Responder | string> {
+  async identify(): Promise<RespondingPeer | string> {
     const reply = await this.send(readPath('leader'));
     if (reply instanceof QuorateError || reply.status !== 200) return describeReply(reply);
     try {
-      return { peer: reply.peer, isActive: readLeader(this.name, reply.body).isSelf };
+      return { peer: reply.peer, isActive: parseLeaderStatus(this.name, reply.body).isSelf };
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       return error.message;
     }
   }
@@ -100,16 +100,16 @@ export class FrontendClient {
   }
 }
 
-export function describeReply(reply: Reply | QuorateError): string {
+export function describeReply(reply: VaultResponse | QuorateError): string {
   if (reply instanceof QuorateError) return reply.message;
   return `status ${reply.status}${reply.errors.length === 0 ? '' : ` (${reply.errors.join('; ')})`}`;
 }
 
-export const hasStatus = (reply: Reply | QuorateError, status: number): boolean =>
+export const hasHttpStatus = (reply: VaultResponse | QuorateError, status: number): boolean =>
   !(reply instanceof QuorateError) && reply.status === status;
 
-/** `cleanText` alone would strike out a long name that has digits. */
-const cleanName = (text: string): string => (/^[\w.-]{1,64}$/.test(text) ? text : cleanText(text));
+/** `sanitiseServerText` alone would strike out a long name that has digits. */
+const cleanName = (text: string): string => (/^[\w.-]{1,64}$/.test(text) ? text : sanitiseServerText(text));
 
 /** Wipes the bytes: the reply to a token look-up contains the token. HAProxy's error pages are not JSON. */
 function parseBody(bytes: Uint8Array): unknown {

@@ -1,7 +1,7 @@
-import type { Method, Peer, Reply, Session } from '../../vault/peer.ts';
-import type { LogInput } from '../../vault/audit/read.ts';
+import type { HttpMethod, Peer, VaultResponse, PeerSession } from '../../vault/peer.ts';
+import type { AuditLogInput } from '../../vault/audit/read.ts';
 import type { PeerSettings } from '../../vault/settings.ts';
-import type { Edge } from '../edge.ts';
+import type { EdgeTopology } from '../edge.ts';
 import type { FrontendClient } from './frontend-client.ts';
 
 /** The client certificate for the `clients` frontend. */
@@ -10,31 +10,31 @@ export interface ClientCertificate extends Pick<PeerSettings, 'clientCertificate
   readonly isFromLogin: boolean;
 }
 
-export interface CheckInput {
-  readonly edge: Edge;
+export interface EdgeCheckInput {
+  readonly edge: EdgeTopology;
   /** The peers, at the addresses of their frontends. */
   readonly peers: readonly Peer[];
   /** An administrator's session at the active node. Its token is never sent through the `clients` frontend. */
-  readonly session: Session;
+  readonly session: PeerSession;
   /** This machine's address, as the proxies see it. */
   readonly ownAddress: string;
   readonly certificate: ClientCertificate | undefined;
-  readonly auditLogs: readonly LogInput[];
+  readonly auditLogs: readonly AuditLogInput[];
   readonly signal: AbortSignal;
 }
 
-export interface CheckContext extends CheckInput {
+export interface EdgeCheckContext extends EdgeCheckInput {
   /** Sends one request with the administrator's token. */
-  readonly send: (method: Method, path: string, body?: unknown) => Promise<Reply>;
+  readonly send: (method: HttpMethod, path: string, body?: unknown) => Promise<VaultResponse>;
   /** Returns a client that is closed when the check ends. */
   readonly connect: (settings: PeerSettings) => FrontendClient;
 }
 
 /** A frontend through which a server answered. */
-export interface Route {
+export interface FrontendRoute {
   readonly client: FrontendClient;
   readonly reachesActive: boolean;
   readonly terminatesTls: boolean;
 }
 
-export const isOnProxy = ({ edge, ownAddress }: CheckInput): boolean => edge.proxies.includes(ownAddress);
+export const isRunningOnProxy = ({ edge, ownAddress }: EdgeCheckInput): boolean => edge.proxies.includes(ownAddress);

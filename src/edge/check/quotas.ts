@@ -1,13 +1,13 @@
-import { sameField } from '../../core/documents/difference.ts';
-import { fault, type Finding, ok, warning, type CheckId } from '../../core/finding.ts';
+import { matchesServerField } from '../../core/documents/difference.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, type CheckId } from '../../core/finding.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
-import { keysIn, type Members, payloadOf } from '../../vault/responses.ts';
-import { cleanText } from '../../vault/wording.ts';
-import { trimStar } from '../allowlist.ts';
-import { EXEMPT_PATHS, quotaWrites } from '../quotas.ts';
-import { CAPABILITIES_HINT } from './bound-tokens.ts';
-import type { CheckContext } from './input.ts';
-import type { Report } from './report.ts';
+import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses.ts';
+import { sanitiseServerText } from '../../vault/wording.ts';
+import { trimTrailingWildcard } from '../allowlist.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../quotas.ts';
+import { EDGE_CHECK_CAPABILITIES_HINT } from './bound-tokens.ts';
+import type { EdgeCheckContext } from './input.ts';
+import type { EdgeCheckReport } from './report.ts';
 
 const OTHER_QUOTAS_CHECK = { code: 'other-quotas', subject: 'other quotas' };
 const RATE_LIMIT_CHECK = { code: 'rate-limit', subject: 'rate limit' };
@@ -17,32 +17,34 @@ const QUOTAS_PATH = endpointPath('listRateLimitQuotas');
 const PLAN_HINT = 'Apply the quotas.yaml that quorate deploy haproxy generates.';
 
 /** Checks that the servers have the quotas of `quorate deploy haproxy`, and do not count health checks. */
-export async function checkQuotas({ edge, send }: CheckContext): Promise<Report> {
+export async function checkQuotas({ edge, send }: EdgeCheckContext): Promise<EdgeCheckReport> {
   const findings: Finding[] = [];
-  const writes = quotaWrites(edge);
-  const limited = edge.classes.flatMap(({ paths }) => paths.map(trimStar));
+  const writes = buildQuotaWrites(edge);
+  const limited = edge.classes.flatMap(({ paths }) => paths.map(trimTrailingWildcard));
   for (const { path, data } of writes) {
     const reply = await send('GET', path);
     const isConfig = path === 'sys/quotas/config';
     const about = isConfig
       ? HEALTH_CHECKS_CHECK
       : { code: 'rate-limit', subject: `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"` };
-    if (reply.status === 404) findings.push(fault(about, 'does not exist', PLAN_HINT));
+    if (reply.status === 404) findings.push(errorFinding(about, 'does not exist', PLAN_HINT));
     else if (reply.status !== 200) {
-      findings.push(fault(about, `cannot be read (status ${reply.status})`, CAPABILITIES_HINT));
+      findings.push(errorFinding(about, `cannot be read (status ${reply.status})`, EDGE_CHECK_CAPABILITIES_HINT));
     } else
       findings.push(
-        isConfig ? checkExemptions(about, payloadOf(reply), limited) : checkQuota(about, data, payloadOf(reply)),
+        isConfig
+          ? checkExemptions(about, getResponseData(reply), limited)
+          : checkQuota(about, data, getResponseData(reply)),
       );
   }
   const list = await send(...apiCall('listRateLimitQuotas'));
-  const others = keysIn(list).filter((name) => !writes.some(({ path }) => path === `${QUOTAS_PATH}/${name}`));
+  const others = getListKeys(list).filter((name) => !writes.some(({ path }) => path === `${QUOTAS_PATH}/${name}`));
   if (others.length > 0) {
     const hint = 'Compare their rates with quotas.yaml, or delete them.';
     findings.push(
-      warning(
+      warningFinding(
         OTHER_QUOTAS_CHECK,
-        `${cleanText(others.join(', '))}: each replaces the generated limit on its path`,
+        `${sanitiseServerText(others.join(', '))}: each replaces the generated limit on its path`,
         hint,
       ),
     );
@@ -59,39 +61,40 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
 
 function checkExemptions(
   about: CheckId,
-  { rate_limit_exempt_paths: listed }: Members,
+  { rate_limit_exempt_paths: listed }: ResponseFields,
   limited: readonly string[],
 ): Finding {
   const exempt = Array.isArray(listed) ? listed.map(String) : [];
-  const counted = EXEMPT_PATHS.filter((path) => !exempt.includes(path));
+  const counted = RATE_LIMIT_EXEMPT_PATHS.filter((path) => !exempt.includes(path));
   if (counted.length > 0) {
-    return fault(
+    return errorFinding(
       about,
       `rate limits apply to ${counted.join(', ')}, so a busy server would fail its health checks`,
       PLAN_HINT,
     );
   }
-  const others = exempt.filter((path) => !EXEMPT_PATHS.includes(path));
+  const others = exempt.filter((path) => !RATE_LIMIT_EXEMPT_PATHS.includes(path));
   const unlimited = others.filter((path) =>
-    limited.some((one) => path.startsWith(one) || (path.endsWith('*') && one.startsWith(trimStar(path)))),
+    limited.some((one) => path.startsWith(one) || (path.endsWith('*') && one.startsWith(trimTrailingWildcard(path)))),
   );
   if (unlimited.length > 0)
-    return fault(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
-  if (others.length > 0) return warning(about, `rate limits also exempt ${others.join(', ')}`, PLAN_HINT);
-  return ok(about, 'are exempt from rate limits');
+    return errorFinding(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
+  if (others.length > 0) return warningFinding(about, `rate limits also exempt ${others.join(', ')}`, PLAN_HINT);
+  return okFinding(about, 'are exempt from rate limits');
 }
 
-function checkQuota(about: CheckId, expected: Members, actual: Members): Finding {
-  const describe = ({ rate, interval }: Members): string =>
+function checkQuota(about: CheckId, expected: ResponseFields, actual: ResponseFields): Finding {
+  const describe = ({ rate, interval }: ResponseFields): string =>
     `${String(rate)} requests in ${Number.parseInt(String(interval), 10)} s`;
-  const perSecond = ({ rate, interval }: Members): number => Number(rate) / Number.parseInt(String(interval), 10);
-  if (!sameField('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
-    return fault(about, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
+  const perSecond = ({ rate, interval }: ResponseFields): number =>
+    Number(rate) / Number.parseInt(String(interval), 10);
+  if (!matchesServerField('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
+    return errorFinding(about, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
   }
-  if (['rate', 'interval'].every((key) => sameField(key, expected[key], actual))) {
-    return ok(about, `${describe(actual)}, for each address in any network`);
+  if (['rate', 'interval'].every((key) => matchesServerField(key, expected[key], actual))) {
+    return okFinding(about, `${describe(actual)}, for each address in any network`);
   }
   const text = `allows ${describe(actual)}, but quorate.yaml specifies ${describe(expected)}`;
   // A lower rate still protects the servers.
-  return (perSecond(actual) <= perSecond(expected) ? warning : fault)(about, text, PLAN_HINT);
+  return (perSecond(actual) <= perSecond(expected) ? warningFinding : errorFinding)(about, text, PLAN_HINT);
 }

@@ -1,17 +1,17 @@
 import type { Finding } from '../../core/finding.ts';
 
 /** An aspect of the edge that this run did not test. It has neither passed nor failed. */
-export interface Untested {
+export interface UntestedAspect {
   readonly code: string;
   readonly text: string;
   /** The way to test it, if the check can. */
   readonly hint?: string;
 }
 
-export interface Report {
+export interface EdgeCheckReport {
   readonly findings: readonly Finding[];
-  readonly untested?: readonly Untested[];
+  readonly untested?: readonly UntestedAspect[];
 }
 
-export const REGENERATE_HINT =
+export const HAPROXY_CONFIG_DRIFT_HINT =
   'Compare the running haproxy.cfg and the listeners with the output of quorate deploy haproxy.';

@@ -1,32 +1,34 @@
-import { assertFault, QuorateError } from '../../core/errors.ts';
-import { fault, type Finding, ok, namedCheck } from '../../core/finding.ts';
-import { parseAddress } from '../../vault/address.ts';
-import type { Peer, Reply } from '../../vault/peer.ts';
-import { type Edge, endpoint } from '../edge.ts';
-import { describeReply, type FrontendClient, type Responder } from './frontend-client.ts';
-import type { CheckContext, Route } from './input.ts';
-import { REGENERATE_HINT, type Report } from './report.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { errorFinding, type Finding, okFinding, namedCheck } from '../../core/finding.ts';
+import { parseServerAddress } from '../../vault/address.ts';
+import type { Peer, VaultResponse } from '../../vault/peer.ts';
+import { type EdgeTopology, formatHostPort } from '../edge.ts';
+import { describeReply, type FrontendClient, type RespondingPeer } from './frontend-client.ts';
+import type { EdgeCheckContext, FrontendRoute } from './input.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 
 const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };
 
 /** A backend that also has standbys in rotation gives one of them to at least one of these requests. */
 const MAX_ACTIVE_SAMPLES = 3;
 
-export interface RouteReport extends Report {
-  readonly routes: readonly Route[];
+export interface FrontendRouteReport extends EdgeCheckReport {
+  readonly routes: readonly FrontendRoute[];
 }
 
 /** Checks that each peer's frontend reaches that peer, and passes the requests of ceremonies. */
-export async function checkPeerFrontends(context: CheckContext): Promise<RouteReport & { readonly active: Peer }> {
+export async function checkPeerFrontends(
+  context: EdgeCheckContext,
+): Promise<FrontendRouteReport & { readonly active: Peer }> {
   const { peers, session, connect } = context;
   const findings: Finding[] = [];
-  const reached: (Responder & { readonly expected: Peer; readonly client: FrontendClient })[] = [];
+  const reached: (RespondingPeer & { readonly expected: Peer; readonly client: FrontendClient })[] = [];
   for (const peer of peers) {
     const about = namedCheck('frontend', peer.name);
     const client = connect({ ...peer.settings, name: `the frontend of ${peer.name}` });
     const responder = await client.identify();
     if (typeof responder === 'string') {
-      findings.push(fault(about, `does not reach an unsealed peer: ${responder}`, UNREACHED_HINT));
+      findings.push(errorFinding(about, `does not reach an unsealed peer: ${responder}`, UNREACHED_HINT));
       continue;
     }
     reached.push({ ...responder, expected: peer, client });
@@ -37,14 +39,23 @@ export async function checkPeerFrontends(context: CheckContext): Promise<RouteRe
       (name) => name !== undefined && name !== peer.name,
     );
     if (other !== undefined) {
-      findings.push(fault(about, `reaches ${other}: shares would go to the wrong peer`, REGENERATE_HINT));
+      findings.push(
+        errorFinding(about, `reaches ${other}: shares would go to the wrong peer`, HAPROXY_CONFIG_DRIFT_HINT),
+      );
       continue;
     }
     const role = responder.isActive ? 'the active node' : 'a standby';
     findings.push(
       isServerRefusal(reply)
-        ? ok(about, `reaches ${responder.peer === undefined ? role : `${peer.name} (${role})`}; unseal requests pass`)
-        : fault(about, `an unseal request does not reach the server: ${describeReply(reply)}`, REGENERATE_HINT),
+        ? okFinding(
+            about,
+            `reaches ${responder.peer === undefined ? role : `${peer.name} (${role})`}; unseal requests pass`,
+          )
+        : errorFinding(
+            about,
+            `an unseal request does not reach the server: ${describeReply(reply)}`,
+            HAPROXY_CONFIG_DRIFT_HINT,
+          ),
     );
   }
   const actives = reached.filter(({ isActive }) => isActive);
@@ -71,55 +82,61 @@ export async function checkPeerFrontends(context: CheckContext): Promise<RouteRe
   };
 }
 
-const UNREACHED_HINT = `Run quorate status. ${REGENERATE_HINT}`;
+const UNREACHED_HINT = `Run quorate status. ${HAPROXY_CONFIG_DRIFT_HINT}`;
 
 /** Without a share the server refuses the request in any state, and nothing changes. A proxy sends no error lines. */
-const isServerRefusal = (reply: Reply | QuorateError): boolean =>
+const isServerRefusal = (reply: VaultResponse | QuorateError): boolean =>
   !(reply instanceof QuorateError) && reply.status >= 400 && reply.status !== 429 && reply.errors.length > 0;
 
 function checkOneActive(names: readonly string[]): readonly Finding[] {
   if (names.length === 1) return [];
-  if (names.length === 0) return [fault('frontends', "no peer's frontend reaches the active node", UNREACHED_HINT)];
+  if (names.length === 0)
+    return [errorFinding('frontends', "no peer's frontend reaches the active node", UNREACHED_HINT)];
   const text = `the frontends of ${names.join(' and ')} all reach the active node: shares would go to the wrong peer`;
-  return [fault('frontends', text, REGENERATE_HINT)];
+  return [errorFinding('frontends', text, HAPROXY_CONFIG_DRIFT_HINT)];
 }
 
-async function checkDrill({ session, send }: CheckContext): Promise<Finding> {
+async function checkDrill({ session, send }: EdgeCheckContext): Promise<Finding> {
   try {
     const reply = await send('POST', `${await session.peer.endpoint('rotate-root-key')}/update`, {});
-    if (isServerRefusal(reply)) return ok('drill', 'drill requests reach the server');
-    return fault('drill', `a drill request does not reach the server: ${describeReply(reply)}`, REGENERATE_HINT);
+    if (isServerRefusal(reply)) return okFinding('drill', 'drill requests reach the server');
+    return errorFinding(
+      'drill',
+      `a drill request does not reach the server: ${describeReply(reply)}`,
+      HAPROXY_CONFIG_DRIFT_HINT,
+    );
   } catch (error) {
-    assertFault(error);
-    return fault('drill', error.message, error.hint ?? REGENERATE_HINT);
+    rethrowUnexpected(error);
+    return errorFinding('drill', error.message, error.hint ?? HAPROXY_CONFIG_DRIFT_HINT);
   }
 }
 
 /** Checks that new connections to the leader frontend reach the active node. TLS ends there, with its certificate. */
-export async function checkLeaderFrontend(context: CheckContext, active: Peer): Promise<RouteReport> {
+export async function checkLeaderFrontend(context: EdgeCheckContext, active: Peer): Promise<FrontendRouteReport> {
   const { edge, connect } = context;
   if (edge.leaderPort === undefined) return { findings: [], routes: [] };
   const client = connect({
     ...active.settings,
     name: 'the leader frontend',
-    address: `https://${endpoint(findProxyHost(edge, active), edge.leaderPort)}`,
-    serverName: active.settings.serverName ?? parseAddress(active.address).host,
+    address: `https://${formatHostPort(findProxyHost(edge, active), edge.leaderPort)}`,
+    serverName: active.settings.serverName ?? parseServerAddress(active.address).host,
   });
   const problem = await findRoutingProblem(context, () => {
     client.close();
     return client.identify();
   });
-  if (problem !== undefined) return { findings: [fault(LEADER_FRONTEND_CHECK, problem, REGENERATE_HINT)], routes: [] };
+  if (problem !== undefined)
+    return { findings: [errorFinding(LEADER_FRONTEND_CHECK, problem, HAPROXY_CONFIG_DRIFT_HINT)], routes: [] };
   return {
-    findings: [ok(LEADER_FRONTEND_CHECK, `reaches the active node, on port ${edge.leaderPort}`)],
+    findings: [okFinding(LEADER_FRONTEND_CHECK, `reaches the active node, on port ${edge.leaderPort}`)],
     routes: [{ client, reachesActive: true, terminatesTls: false }],
   };
 }
 
 /** Samples a frontend that must reach the active node only. @returns the problem, if there is one. */
 export async function findRoutingProblem(
-  { peers }: CheckContext,
-  identify: () => Promise<Responder | string>,
+  { peers }: EdgeCheckContext,
+  identify: () => Promise<RespondingPeer | string>,
 ): Promise<string | undefined> {
   for (let sample = 0; sample < Math.min(peers.length, MAX_ACTIVE_SAMPLES); sample += 1) {
     const responder = await identify();
@@ -130,10 +147,10 @@ export async function findRoutingProblem(
 }
 
 /** Returns the host of the frontends that are not a single peer's. */
-export function findProxyHost({ listen, frontends }: Edge, peer: Peer): string {
-  const { host, port } = parseAddress(peer.address);
+export function findProxyHost({ listen, frontends }: EdgeTopology, peer: Peer): string {
+  const { host, port } = parseServerAddress(peer.address);
   // Where each peer's frontend has a separate address, the other frontends are not bound to it.
   const isShared =
-    listen === '' || frontends.every(({ bind }) => !bind.endsWith(`:${port}`) || bind === endpoint(listen, port));
+    listen === '' || frontends.every(({ bind }) => !bind.endsWith(`:${port}`) || bind === formatHostPort(listen, port));
   return isShared ? host : listen;
 }

@@ -1,10 +1,10 @@
-import type { CheckInput } from './input.ts';
-import type { Untested } from './report.ts';
+import type { EdgeCheckInput } from './input.ts';
+import type { UntestedAspect } from './report.ts';
 
 /** Lists the aspects that a client cannot observe, or could test only by disturbing the cluster. */
-export function listUntestable({ edge, peers, auditLogs }: CheckInput): readonly Untested[] {
+export function listUntestableAspects({ edge, peers, auditLogs }: EdgeCheckInput): readonly UntestedAspect[] {
   const hasClients = edge.clients !== undefined;
-  const aspects: readonly (readonly [applies: boolean, aspect: Untested])[] = [
+  const aspects: readonly (readonly [applies: boolean, aspect: UntestedAspect])[] = [
     [
       auditLogs.length === 0,
       { code: 'audit-log', text: 'the client address in the audit log', hint: 'Pass the audit log to --audit-log.' },

@@ -1,24 +1,24 @@
 import { access, constants } from 'node:fs/promises';
 import { isIP } from 'node:net';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { findingLines } from '../../cli/finding-lines.ts';
-import type { Paint } from '../../cli/terminal/terminal.ts';
+import { renderFindings } from '../../cli/finding-lines.ts';
+import type { TextColours } from '../../cli/terminal/terminal.ts';
 import type { ClusterConfig } from '../../config/config.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { type Finding, hasFault, toFindingJson } from '../../core/finding.ts';
-import { counted, hangingLines, wrapLines } from '../../core/layout.ts';
-import { parseAddress } from '../../vault/address.ts';
-import { openNamedLogs, STANDARD_INPUT } from '../../vault/audit/read.ts';
-import { type Environment, readPathVariable } from '../../vault/environment.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding.ts';
+import { formatCount, wrapWithHangingIndent, wrapLines } from '../../core/layout.ts';
+import { parseServerAddress } from '../../vault/address.ts';
+import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
+import { type Environment, readVaultPathVariable } from '../../vault/environment.ts';
 import type { PeerSettings } from '../../vault/settings.ts';
 import { checkEdge } from '../check/check-edge.ts';
 import type { ClientCertificate } from '../check/input.ts';
-import type { Untested } from '../check/report.ts';
-import { describeEdge } from '../edge.ts';
-import { reach } from '../reach.ts';
+import type { UntestedAspect } from '../check/report.ts';
+import { resolveEdgeTopology } from '../edge.ts';
+import { probeTcpPort } from '../reach.ts';
 
 /** `quorate edge check`: tests a cluster's edge from this machine, and lists the aspects it could not test. */
 export const command = defineCommand({
@@ -45,7 +45,7 @@ export const command = defineCommand({
   async run(context, values) {
     const config = await context.config();
     // Through a forward proxy, the servers would see that proxy's address in place of this machine's.
-    const choice = defined({ cluster: values.cluster, login: values.login, isDirect: true });
+    const choice = omitUndefined({ cluster: values.cluster, login: values.login, isDirect: true });
     const { name, config: described, peers, auth } = await context.cluster(choice);
     if (config?.edge[name] === undefined || described === undefined) {
       throw new QuorateError('cluster-unknown', `quorate.yaml has no edge section for cluster ${name}`, {
@@ -54,17 +54,17 @@ export const command = defineCommand({
     }
     if (values.from !== undefined && isIP(values.from) === 0)
       throw new QuorateError('usage', '--from must be an IP address');
-    const edge = describeEdge(config, name, described);
-    const auditLogs = openNamedLogs(values['audit-log'] ?? [], context);
+    const edge = resolveEdgeTopology(config, name, described);
+    const auditLogs = openAuditLogArguments(values['audit-log'] ?? [], context);
     for (const { name: file } of auditLogs) {
-      if (file === STANDARD_INPUT) continue;
+      if (file === STDIN_LOG_NAME) continue;
       await access(file, constants.R_OK).catch((error: unknown) => {
-        throw fileError(file, error);
+        throw toFileError(file, error);
       });
     }
     const { session } = await context.atLeader(peers, (peer) => context.login(peer, auth));
-    const { host, port } = parseAddress(session.peer.address);
-    const frontend = await reach(host, port);
+    const { host, port } = parseServerAddress(session.peer.address);
+    const frontend = await probeTcpPort(host, port);
     const ownAddress = values.from ?? (frontend.taken ? frontend.from : undefined);
     if (ownAddress === undefined)
       throw new QuorateError('server-unreachable', `${session.peer.name} became unreachable`);
@@ -83,7 +83,7 @@ export const command = defineCommand({
     context.output.result({ cluster: name, findings: findings.map(toFindingJson), untested, requests }, () =>
       reportLines(name, findings, untested, paint),
     );
-    return hasFault(findings) ? EXIT.unverified : EXIT.done;
+    return hasErrorFinding(findings) ? EXIT.unverified : EXIT.done;
   },
 });
 
@@ -94,21 +94,24 @@ function chooseCertificate(
   login: PeerSettings,
 ): ClientCertificate | undefined {
   const sources = [
-    { clientCertificate: readPathVariable(env, 'CLIENT_CERT'), clientKey: readPathVariable(env, 'CLIENT_KEY') },
+    {
+      clientCertificate: readVaultPathVariable(env, 'CLIENT_CERT'),
+      clientKey: readVaultPathVariable(env, 'CLIENT_KEY'),
+    },
     { clientCertificate: cluster['client-certificate'], clientKey: cluster['client-key'] },
     login,
   ];
   const source = sources.find(({ clientCertificate, clientKey }) => (clientCertificate ?? clientKey) !== undefined);
   if (source === undefined) return undefined;
   const { clientCertificate, clientKey } = source;
-  return { ...defined({ clientCertificate, clientKey }), isFromLogin: source === login };
+  return { ...omitUndefined({ clientCertificate, clientKey }), isFromLogin: source === login };
 }
 
 function reportLines(
   cluster: string,
   findings: readonly Finding[],
-  untested: readonly Untested[],
-  paint: Paint,
+  untested: readonly UntestedAspect[],
+  paint: TextColours,
 ): readonly string[] {
   // The JSON keeps the released warnings about skipped tests. Here they would appear twice.
   const shown = findings.filter(
@@ -116,19 +119,21 @@ function reportLines(
   );
   const count = (severity: Finding['severity']): number =>
     shown.filter((finding) => finding.severity === severity).length;
-  const isBad = hasFault(findings);
+  const isBad = hasErrorFinding(findings);
   const counts = [
     `${count('ok')} passed`,
     `${count('error')} failed`,
-    ...(count('warning') === 0 ? [] : [counted(count('warning'), 'warning', 'warnings')]),
+    ...(count('warning') === 0 ? [] : [formatCount(count('warning'), 'warning', 'warnings')]),
     `${untested.length} untested`,
   ];
   const verdict = isBad ? `The edge of ${cluster} failed the check` : `No problem found in the edge of ${cluster}`;
   return [
-    ...findingLines(shown, paint),
+    ...renderFindings(shown, paint),
     '',
     'Not tested:',
-    ...untested.flatMap(({ text, hint }) => hangingLines('  - ', hint === undefined ? text : `${text}. ${hint}`)),
+    ...untested.flatMap(({ text, hint }) =>
+      wrapWithHangingIndent('  - ', hint === undefined ? text : `${text}. ${hint}`),
+    ),
     '',
     ...wrapLines(`${verdict}: ${counts.join(', ')}.`).map((line) => (isBad ? paint.bad(line) : paint.good(line))),
   ];

@@ -3,13 +3,13 @@ import { defineCommand } from '../../cli/command.ts';
 import { chooseCluster } from '../../config/config.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
-import { makeFolder } from '../../core/files/make-folder.ts';
-import { describeEdge, type Edge, endpoint } from '../edge.ts';
-import { haproxyConfig } from '../haproxy.ts';
-import { listenerStanza } from '../listeners.ts';
-import { serverPolicy } from '../network-policy.ts';
-import { quotaWrites } from '../quotas.ts';
-import { refusedText, TRIAL, TRIAL_ADDRESS } from '../refused.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import { resolveEdgeTopology, type EdgeTopology, formatHostPort } from '../edge.ts';
+import { renderHaproxyConfig } from '../haproxy.ts';
+import { renderListenerStanza } from '../listeners.ts';
+import { buildServerNetworkPolicy } from '../network-policy.ts';
+import { buildQuotaWrites } from '../quotas.ts';
+import { renderBlocklistMap, BLOCKLIST_TEST_NAME, BLOCKLIST_TEST_ADDRESS } from '../refused.ts';
 
 /** `quorate deploy haproxy`: all that a cluster's edge is set up with, to be read before it is put in its place. */
 export const command = defineCommand({
@@ -34,14 +34,14 @@ export const command = defineCommand({
       });
     }
     const { name, cluster } = chooseCluster(config, values.cluster);
-    const edge = describeEdge(config, name, cluster);
-    const files = { ...(await filesOf(edge)), ...(values.crowdsec === true ? await crowdsecFiles() : {}) };
+    const edge = resolveEdgeTopology(config, name, cluster);
+    const files = { ...(await renderEdgeFiles(edge)), ...(values.crowdsec === true ? await crowdsecFiles() : {}) };
     if (edge.proxies.length === 0) {
       output.warn(
         `no proxy is authorised yet: add the proxies' addresses, as the servers see them, to quorate.yaml (edge: ${name}: proxies)`,
       );
     }
-    const listeners = new Set(edge.frontends.map(({ host, port }) => endpoint(host, port)));
+    const listeners = new Set(edge.frontends.map(({ host, port }) => formatHostPort(host, port)));
     if (listeners.size < edge.frontends.length) {
       output.warn(
         `several peers have the same backend address and port: give each peer a different one (edge: ${name}: servers)`,
@@ -54,7 +54,7 @@ export const command = defineCommand({
       return undefined;
     }
     const folder = resolve(cwd, values.output);
-    await makeFolder(folder);
+    await ensurePrivateFolder(folder);
     for (const [file, text] of Object.entries(files)) await writeExclusive(join(folder, file), text);
     output.result({ folder, files: Object.keys(files) }, () =>
       Object.keys(files).map((file) => `${output.paint.good('ok')}    ${join(folder, file)}`),
@@ -63,17 +63,19 @@ export const command = defineCommand({
   },
 });
 
-async function filesOf(edge: Edge): Promise<Readonly<Record<string, string>>> {
+async function renderEdgeFiles(edge: EdgeTopology): Promise<Readonly<Record<string, string>>> {
   const { renderYaml } = await import('../../core/documents/document.ts');
-  const plan = quotaWrites(edge).map((write) => ({ action: 'write', ...write }));
-  const policy = serverPolicy(edge);
+  const plan = buildQuotaWrites(edge).map((write) => ({ action: 'write', ...write }));
+  const policy = buildServerNetworkPolicy(edge);
   const comment =
     'For quorate root-token --plan. Each peer counts each client address separately.\nEvery address gets the rate of the network with the most nodes.';
   return {
-    'haproxy.cfg': haproxyConfig(edge),
-    ...(edge.refuses ? { 'refused.map': refusedText(new Map([[TRIAL, [TRIAL_ADDRESS]]])) } : {}),
+    'haproxy.cfg': renderHaproxyConfig(edge),
+    ...(edge.refuses
+      ? { 'refused.map': renderBlocklistMap(new Map([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]])) }
+      : {}),
     ...Object.fromEntries(
-      edge.frontends.map((frontend) => [`listener-${frontend.peer}.hcl`, listenerStanza(frontend, edge)]),
+      edge.frontends.map((frontend) => [`listener-${frontend.peer}.hcl`, renderListenerStanza(frontend, edge)]),
     ),
     'quotas.yaml': renderYaml(plan, { comment }),
     ...(policy === undefined ? {} : { 'network-policy.yaml': renderYaml(policy) }),

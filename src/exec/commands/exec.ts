@@ -1,14 +1,14 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runProgram } from '../../cli/run-program.ts';
-import { buildReceipt } from '../../credentials/receipt.ts';
-import { options } from './options.ts';
-import { loadProviders } from './providers.ts';
-import { readSpec } from './spec.ts';
+import { buildExecReceipt } from '../../credentials/receipt.ts';
+import { execOptions } from './options.ts';
+import { loadCredentialProviders } from './providers.ts';
+import { parseExecSpec } from './spec.ts';
 
 /** `quorate exec --db ROLE --kv PATH -- CMD...`: credentials for a program, for as long as it runs. */
 export const command = defineCommand({
   arguments: [{ name: 'CMD', variadic: true, description: 'the program and its arguments, after --' }],
-  options,
+  options: execOptions,
   examples: [
     {
       command: "quorate exec --kv 'secret/app#password=DB_PASSWORD' -- ./server",
@@ -48,8 +48,8 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, words) {
-    const spec = await readSpec(context, values);
-    const providers = await loadProviders(context, spec, values.watch === true);
+    const spec = await parseExecSpec(context, values);
+    const providers = await loadCredentialProviders(context, spec, values.watch === true);
     const { onExpiry, reloadSignal, plain } = spec;
     return runProgram(context, values, {
       command: words,
@@ -57,7 +57,7 @@ export const command = defineCommand({
       plain,
       onExpiry,
       reloadSignal,
-      receipt: buildReceipt,
+      receipt: buildExecReceipt,
     });
   },
 });

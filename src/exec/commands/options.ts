@@ -1,9 +1,9 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { programOptions } from '../../cli/program-options.ts';
-import { jobOptions, variableOptions } from '../../database/commands/options.ts';
+import { childProgramOptions } from '../../cli/program-options.ts';
+import { databaseJobOptions, databaseVariableOptions } from '../../database/commands/options.ts';
 
-export const options = {
+export const execOptions = {
   'db': {
     value: 'ROLE,...',
     repeat: true,
@@ -75,17 +75,23 @@ export const options = {
     value: 'KEY',
     description: 'return the same credentials to a job that is retried with the same key',
   },
-  ...programOptions,
+  ...childProgramOptions,
   'pristine': { description: 'pass no inherited variables to the program except PATH' },
-  'preset': { ...variableOptions.preset, description: 'with --db: use these variable names, as quorate db exec does' },
-  'env': { ...variableOptions.env, description: 'with --db: set a custom variable, such as DB_USER=username' },
-  'target': { ...variableOptions.target, description: "with --db: the database's address, without credentials" },
-  'database-ca': { ...variableOptions['database-ca'], description: "with --db: the database's CA certificate" },
-  'file': { ...jobOptions.file, description: `with --db: ${jobOptions.file.description}` },
-  'prove': { description: `with --db: ${jobOptions.prove.description}` },
-  'prove-at': jobOptions['prove-at'],
+  'preset': {
+    ...databaseVariableOptions.preset,
+    description: 'with --db: use these variable names, as quorate db exec does',
+  },
+  'env': { ...databaseVariableOptions.env, description: 'with --db: set a custom variable, such as DB_USER=username' },
+  'target': {
+    ...databaseVariableOptions.target,
+    description: "with --db: the database's address, without credentials",
+  },
+  'database-ca': { ...databaseVariableOptions['database-ca'], description: "with --db: the database's CA certificate" },
+  'file': { ...databaseJobOptions.file, description: `with --db: ${databaseJobOptions.file.description}` },
+  'prove': { description: `with --db: ${databaseJobOptions.prove.description}` },
+  'prove-at': databaseJobOptions['prove-at'],
   ...clusterOptions,
   ...loginOption,
 } as const;
 
-export type Values = OptionValues<typeof options>;
+export type ExecOptionValues = OptionValues<typeof execOptions>;

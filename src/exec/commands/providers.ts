@@ -1,68 +1,73 @@
 import { resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
-import type { ProgramContext } from '../../cli/run-program.ts';
-import type { Provider } from '../../credentials/credential.ts';
-import type { PrivateAgent } from '../../credentials/providers/ssh-agent.ts';
-import { readSetting } from '../../credentials/role-request.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import type { ExecProviderContext } from '../../cli/run-program.ts';
+import type { CredentialProvider } from '../../credentials/credential.ts';
+import type { PrivateSshAgent } from '../../credentials/providers/ssh-agent.ts';
+import { readRoleSetting } from '../../credentials/role-request.ts';
 import type { ExecSpec } from './spec.ts';
 
-type ProviderFactory = (run: ProgramContext) => Provider;
+type ProviderFactory = (run: ExecProviderContext) => CredentialProvider;
 
 /** Loads only the providers that are requested. Their order is that of the receipt. @throws QuorateError `usage`. */
-export async function loadProviders(
-  context: Context,
+export async function loadCredentialProviders(
+  context: CommandContext,
   spec: ExecSpec,
   isWatched: boolean,
 ): Promise<readonly ProviderFactory[]> {
   const { kv, certificates, ssh, transit, kubernetes, databases, reads, writes } = spec;
   const factories: ProviderFactory[] = [];
   if (kv !== undefined) {
-    const { kvProvider } = await import('../../credentials/providers/kv.ts');
-    factories.push((run) => kvProvider(kv, run));
+    const { createKvProvider } = await import('../../credentials/providers/kv.ts');
+    factories.push((run) => createKvProvider(kv, run));
   }
   for (const role of certificates) {
-    const { pkiProvider } = await import('../../credentials/providers/pki.ts');
-    factories.push((run) => pkiProvider(role, run));
+    const { createPkiProvider } = await import('../../credentials/providers/pki.ts');
+    factories.push((run) => createPkiProvider(role, run));
   }
   if (ssh.length > 0) factories.push(await loadSsh(context, spec));
   for (const role of transit) {
-    const { transitProvider } = await import('../../credentials/providers/transit.ts');
-    factories.push((run) => transitProvider(role, run));
+    const { createTransitProvider } = await import('../../credentials/providers/transit.ts');
+    factories.push((run) => createTransitProvider(role, run));
   }
   for (const role of kubernetes) {
-    const { kubernetesProvider } = await import('../../credentials/providers/kubernetes.ts');
-    const ca = readSetting(role, 'ca');
-    factories.push((run) => kubernetesProvider(role, ca === undefined ? undefined : resolve(context.cwd, ca), run));
+    const { createKubernetesProvider } = await import('../../credentials/providers/kubernetes.ts');
+    const ca = readRoleSetting(role, 'ca');
+    factories.push((run) =>
+      createKubernetesProvider(role, ca === undefined ? undefined : resolve(context.cwd, ca), run),
+    );
   }
   for (const database of databases) {
-    const { prepareDatabase } = await import('../../database/commands/provider.ts');
-    factories.push(await prepareDatabase(context, database, database.options));
+    const { prepareDatabaseProvider } = await import('../../database/commands/provider.ts');
+    factories.push(await prepareDatabaseProvider(context, database, database.options));
   }
   if (reads.length + writes.length > 0) {
-    const { groupSelectors, pathProvider } = await import('../../credentials/providers/path.ts');
-    for (const path of [...groupSelectors('read', reads, isWatched), ...groupSelectors('write', writes, isWatched)]) {
-      factories.push((run) => pathProvider(path, run));
+    const { groupSelectorsByPath, createPathProvider } = await import('../../credentials/providers/path.ts');
+    for (const path of [
+      ...groupSelectorsByPath('read', reads, isWatched),
+      ...groupSelectorsByPath('write', writes, isWatched),
+    ]) {
+      factories.push((run) => createPathProvider(path, run));
     }
   }
   return factories;
 }
 
-async function loadSsh(context: Context, { ssh }: ExecSpec): Promise<ProviderFactory> {
-  const [{ sshProvider }, agents, { run: runTool }] = await Promise.all([
+async function loadSsh(context: CommandContext, { ssh }: ExecSpec): Promise<ProviderFactory> {
+  const [{ createSshProvider }, agents, { run: runTool }] = await Promise.all([
     import('../../credentials/providers/ssh.ts'),
     import('../../credentials/providers/ssh-agent.ts'),
     context.programs(),
   ]);
   return (run) => {
-    let starting: Promise<PrivateAgent> | undefined;
-    const agent = (): Promise<PrivateAgent> =>
+    let starting: Promise<PrivateSshAgent> | undefined;
+    const agent = (): Promise<PrivateSshAgent> =>
       (starting ??= run
         .folder()
-        .then(({ path }) => agents.PrivateAgent.start(path, runTool, context.env['PATH'] ?? '')));
+        .then(({ path }) => agents.PrivateSshAgent.start(path, runTool, context.env['PATH'] ?? '')));
     // The agent runs even if no certificate was issued.
     run.atEnd(async () => {
       await (await starting?.catch(() => undefined))?.stop();
     });
-    return sshProvider(ssh, { run: runTool, agent }, run);
+    return createSshProvider(ssh, { run: runTool, agent }, run);
   };
 }

@@ -1,31 +1,36 @@
 import { resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
-import { signalOf } from '../../cli/reload-signal.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { KvSpec } from '../../credentials/providers/kv.ts';
-import { parseRole, readSetting, readVariableSetting, type RoleRequest } from '../../credentials/role-request.ts';
+import type { KvProviderSpec } from '../../credentials/providers/kv.ts';
 import {
-  expandPath,
-  parseSelector,
-  parseTemplate,
-  type Selector,
-  type Template,
-  withoutQuery,
+  parseRoleOption,
+  readRoleSetting,
+  readVariableNameSetting,
+  type EngineRoleRequest,
+} from '../../credentials/role-request.ts';
+import {
+  expandPathVariables,
+  parseSecretSelector,
+  parseVariableTemplate,
+  type SecretSelector,
+  type VariableTemplate,
+  stripQueryString,
 } from '../../credentials/selector.ts';
-import type { ReplacementPolicy } from '../../credentials/slot.ts';
-import type { DatabaseOptions } from '../../database/commands/provider.ts';
-import { options, type Values } from './options.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/slot.ts';
+import type { DatabaseProviderOptions } from '../../database/commands/provider.ts';
+import { execOptions, type ExecOptionValues } from './options.ts';
 
 /** The credentials that a command line asks for, checked before the login. */
-export interface ExecSpec extends Pick<ReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
-  readonly kv: KvSpec | undefined;
-  readonly certificates: readonly RoleRequest[];
-  readonly ssh: readonly RoleRequest[];
-  readonly transit: readonly RoleRequest[];
-  readonly kubernetes: readonly RoleRequest[];
-  readonly databases: readonly (RoleRequest & { readonly options: DatabaseOptions })[];
-  readonly reads: readonly Selector[];
-  readonly writes: readonly Selector[];
+export interface ExecSpec extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
+  readonly kv: KvProviderSpec | undefined;
+  readonly certificates: readonly EngineRoleRequest[];
+  readonly ssh: readonly EngineRoleRequest[];
+  readonly transit: readonly EngineRoleRequest[];
+  readonly kubernetes: readonly EngineRoleRequest[];
+  readonly databases: readonly (EngineRoleRequest & { readonly options: DatabaseProviderOptions })[];
+  readonly reads: readonly SecretSelector[];
+  readonly writes: readonly SecretSelector[];
   /** The variables of env files that refer to no secret. */
   readonly plain: ReadonlyMap<string, string>;
 }
@@ -58,18 +63,18 @@ const ROLE_OPTIONS = {
 } as const;
 
 /** @throws QuorateError `usage`, `document-invalid`, `file-missing`. */
-export async function readSpec(context: Context, values: Values): Promise<ExecSpec> {
+export async function parseExecSpec(context: CommandContext, values: ExecOptionValues): Promise<ExecSpec> {
   const { warn } = context.output;
-  const roles = (name: keyof typeof ROLE_OPTIONS): readonly RoleRequest[] =>
-    (values[name] ?? []).map((text) => parseRole(text, { option: `--${name}`, ...ROLE_OPTIONS[name] }, warn));
+  const roles = (name: keyof typeof ROLE_OPTIONS): readonly EngineRoleRequest[] =>
+    (values[name] ?? []).map((text) => parseRoleOption(text, { option: `--${name}`, ...ROLE_OPTIONS[name] }, warn));
   const { plain, templates, expand } = await readVariables(context, values['env-file'] ?? []);
-  const selectors = (name: 'kv' | 'kv-file' | 'read' | 'write'): readonly Selector[] =>
-    (values[name] ?? []).map((text) => expand(parseSelector(text, `--${name}`)));
+  const selectors = (name: 'kv' | 'kv-file' | 'read' | 'write'): readonly SecretSelector[] =>
+    (values[name] ?? []).map((text) => expand(parseSecretSelector(text, `--${name}`)));
 
   const isWatched = values.watch === true;
   const kvSelectors = [...selectors('kv'), ...selectors('kv-file').map((one) => ({ ...one, isFile: true as const }))];
-  const reloadSignal = values.reload === undefined ? undefined : signalOf(values.reload);
-  const onExpiry = options['on-expiry'].choices.find((choice) => choice === values['on-expiry']);
+  const reloadSignal = values.reload === undefined ? undefined : parseReloadSignal(values.reload);
+  const onExpiry = execOptions['on-expiry'].choices.find((choice) => choice === values['on-expiry']);
   const spec: ExecSpec = {
     kv: kvSelectors.length + templates.size === 0 ? undefined : { selectors: kvSelectors, templates, isWatched },
     certificates: roles('cert'),
@@ -89,19 +94,21 @@ export async function readSpec(context: Context, values: Values): Promise<ExecSp
 }
 
 /** A database's settings win over the options, which apply to every database. */
-function readDatabaseOptions(role: RoleRequest, values: Values): DatabaseOptions {
+function readDatabaseOptions(role: EngineRoleRequest, values: ExecOptionValues): DatabaseProviderOptions {
   const settings: Record<string, string | readonly string[]> = {};
   for (const [name, given] of role.settings) {
-    const { choices } = (name === 'preset' || name === 'file' ? options[name] : {}) as { choices?: readonly string[] };
+    const { choices } = (name === 'preset' || name === 'file' ? execOptions[name] : {}) as {
+      choices?: readonly string[];
+    };
     if (choices !== undefined && !given.every((value) => choices.includes(value))) {
       throw new QuorateError('usage', `the setting ${name} of --db must be one of ${choices.join(', ')}`);
     }
-    settings[name] = name === 'preset' || name === 'env' ? given : (readSetting(role, name) ?? '');
+    settings[name] = name === 'preset' || name === 'env' ? given : (readRoleSetting(role, name) ?? '');
   }
-  return { ...values, ...settings, prefix: readVariableSetting(role, 'prefix') ?? '' };
+  return { ...values, ...settings, prefix: readVariableNameSetting(role, 'prefix') ?? '' };
 }
 
-function assertConsistent(spec: ExecSpec, values: Values): void {
+function assertConsistent(spec: ExecSpec, values: ExecOptionValues): void {
   const { kv, certificates, ssh, transit, kubernetes, databases, reads, writes, plain } = spec;
   const roles = [certificates, ssh, transit, kubernetes, databases, reads, writes].flat();
   if (values.watch === true && kv === undefined && reads.length === 0) {
@@ -131,7 +138,7 @@ function assertConsistent(spec: ExecSpec, values: Values): void {
   }
 }
 
-function listIneffectiveOptions(spec: ExecSpec, values: Values): readonly string[] {
+function listIneffectiveOptions(spec: ExecSpec, values: ExecOptionValues): readonly string[] {
   const { certificates, ssh, transit, kubernetes, databases, reads, writes } = spec;
   const tokens = [transit, kubernetes, databases, reads, writes].flat();
   const requirements = [
@@ -147,13 +154,13 @@ function listIneffectiveOptions(spec: ExecSpec, values: Values): readonly string
   );
 }
 
-interface Variables extends Pick<ExecSpec, 'plain'>, Pick<KvSpec, 'templates'> {
+interface Variables extends Pick<ExecSpec, 'plain'>, Pick<KvProviderSpec, 'templates'> {
   /** Replaces variables in a path. */
-  readonly expand: <S extends Selector>(selector: S) => S;
+  readonly expand: <S extends SecretSelector>(selector: S) => S;
 }
 
 /** Reads the environment and env files; a later file wins. @throws QuorateError `document-invalid`, `file-missing`. */
-async function readVariables(context: Context, files: readonly string[]): Promise<Variables> {
+async function readVariables(context: CommandContext, files: readonly string[]): Promise<Variables> {
   const { warn } = context.output;
   const fromFiles = new Map<string, string>();
   for (const file of files) {
@@ -163,14 +170,15 @@ async function readVariables(context: Context, files: readonly string[]): Promis
   const all = new Map([...Object.entries(await context.programEnvironment()), ...fromFiles]);
   const reported = new Set<string>();
   const expand: Variables['expand'] = (selector) =>
-    expandPath(selector, all, (name) => {
-      if (!reported.has(name)) warn(`${name} is not set, so the path ${withoutQuery(selector.path)} is used literally`);
+    expandPathVariables(selector, all, (name) => {
+      if (!reported.has(name))
+        warn(`${name} is not set, so the path ${stripQueryString(selector.path)} is used literally`);
       reported.add(name);
     });
-  const templates = new Map<string, Template>();
+  const templates = new Map<string, VariableTemplate>();
   for (const [name, value] of all) {
     // Only files have references within a text.
-    const template = fromFiles.has(name) || value.startsWith('kv://') ? parseTemplate(name, value) : undefined;
+    const template = fromFiles.has(name) || value.startsWith('kv://') ? parseVariableTemplate(name, value) : undefined;
     if (template !== undefined)
       templates.set(
         name,

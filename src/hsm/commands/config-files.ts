@@ -1,22 +1,22 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
+import { readTextFile } from '../../core/files/files.ts';
 import type { ServerUser } from '../access.ts';
-import type { SealTools } from '../seal-token.ts';
-import { readServerConfig, type ServerConfig } from '../server-config.ts';
+import type { SealTokenAccess } from '../seal-token.ts';
+import { parseServerConfig, type ServerConfig } from '../server-config.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 
 /** A server's logins, and what changes how Node runs, are no business of a plugin or a library that is tried. */
-const KEPT_BACK = /^(?:VAULT|BAO)_(?!HSM_).*(?:TOKEN|SECRET|PASSWORD)|^NODE_/;
+const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_(?!HSM_).*(?:TOKEN|SECRET|PASSWORD)|^NODE_/;
 
 /**
  * Reads a server's configuration: a file, or a folder with its .hcl and .json files, as `bao server -config` takes them.
  * @throws QuorateError `file-missing`, `file-invalid`, `document-invalid`.
  */
-export async function readServerFiles(context: Context, path: string): Promise<ServerConfig> {
+export async function loadServerConfig(context: CommandContext, path: string): Promise<ServerConfig> {
   const root = resolve(context.cwd, path);
   const isFolder = await stat(root).then(
     (info) => info.isDirectory(),
@@ -32,26 +32,26 @@ export async function readServerFiles(context: Context, path: string): Promise<S
   const files = await Promise.all(
     names.map(async (name) => ({
       name: isFolder ? name : path,
-      text: await readText(name, undefined, { exactly: true }),
+      text: await readTextFile(name, undefined, { exactly: true }),
     })),
   );
-  return readServerConfig(files);
+  return parseServerConfig(files);
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** A server's environment of which nothing is known, not even the folder that its systemd credentials are in. */
-export const NO_ENVIRONMENT: Environment = { CREDENTIALS_DIRECTORY: '/run/credentials/server' };
+export const UNKNOWN_SERVER_ENVIRONMENT: Environment = { CREDENTIALS_DIRECTORY: '/run/credentials/server' };
 
 /**
  * A server's environment as far as it is known: that of whoever runs this, without logins.
  * @param credentials the folder with the server's systemd credentials, as the option names it.
  */
-export function serverEnvironment({ cwd, env }: Context, credentials: string | undefined): Environment {
+export function buildServerEnvironment({ cwd, env }: CommandContext, credentials: string | undefined): Environment {
   const folder = credentials ?? env['CREDENTIALS_DIRECTORY'] ?? '';
   return {
-    ...Object.fromEntries(Object.entries(env).filter(([name]) => !KEPT_BACK.test(name))),
-    ...(folder === '' ? NO_ENVIRONMENT : { CREDENTIALS_DIRECTORY: resolve(cwd, folder) }),
+    ...Object.fromEntries(Object.entries(env).filter(([name]) => !WITHHELD_VARIABLES.test(name))),
+    ...(folder === '' ? UNKNOWN_SERVER_ENVIRONMENT : { CREDENTIALS_DIRECTORY: resolve(cwd, folder) }),
   };
 }
 
@@ -59,7 +59,11 @@ export function serverEnvironment({ cwd, env }: Context, credentials: string | u
  * Has libraries meet the environment that the plugin has.
  * @param user whom they run as, where whoever runs this is root.
  */
-export const sealTools = (context: Context, env: Environment, user?: ServerUser): SealTools => ({
+export const createSealTokenAccess = (
+  context: CommandContext,
+  env: Environment,
+  user?: ServerUser,
+): SealTokenAccess => ({
   env,
-  open: (path, options) => createPkcs11Opener(context)(path, { env, ...defined({ user }), ...options }),
+  open: (path, options) => createPkcs11Opener(context)(path, { env, ...omitUndefined({ user }), ...options }),
 });

@@ -1,31 +1,37 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { createHash } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
-import { EXIT, type Exit, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { readBounded, writeExclusive } from '../../core/files/files.ts';
-import { checkConfig } from '../check-config.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { readFileWithLimit, writeExclusive } from '../../core/files/files.ts';
+import { checkSealConfig } from '../check-config.ts';
 import { parseKeyId } from '../seal-keys.ts';
-import { hasFault, toFindingJson } from '../../core/finding.ts';
-import { type PinPlace, type SealToken, sealStanza, type Server, SERVERS } from '../stanza.ts';
-import { PLUGIN_FILE, pluginStanza } from '../kms/install.ts';
-import type { TokenChoice } from '../pkcs11/token.ts';
+import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
+import {
+  type PinLocation,
+  type SealTokenSpec,
+  renderSealStanza,
+  type ServerVariant,
+  SERVER_VARIANTS,
+} from '../stanza.ts';
+import { PLUGIN_FILE_NAME, renderPluginStanza } from '../kms/install.ts';
+import type { HsmTokenSelector } from '../pkcs11/token.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { findingLines } from '../../cli/finding-lines.ts';
-import { NO_ENVIRONMENT, readServerFiles } from './config-files.ts';
-import { moduleOptions, openModule, readPin } from './opening.ts';
+import { renderFindings } from '../../cli/finding-lines.ts';
+import { UNKNOWN_SERVER_ENVIRONMENT, loadServerConfig } from './config-files.ts';
+import { pkcs11ModuleOptions, openPkcs11Module, readPinFromOptions } from './opening.ts';
 import { OAEP_HASHES } from '../pkcs11/mechanisms.ts';
 
-const PLUGIN_LIMIT = 64 << 20;
+const MAX_PLUGIN_BYTES = 64 << 20;
 
 const options = {
-  ...moduleOptions,
+  ...pkcs11ModuleOptions,
   'check': { value: 'FILE', description: "check a server's configuration file or folder" },
   'server': {
     value: 'SERVER',
-    choices: SERVERS,
+    choices: SERVER_VARIANTS,
     description: 'openbao (2.7 and later, default), openbao-2.6 (and before), or vault (Enterprise)',
   },
   'token': {
@@ -59,7 +65,7 @@ const options = {
 type Values = OptionValues<typeof options>;
 
 /** What has to be done with a stanza depends on what the seal was before. */
-const IN_PLACE = [
+const NEXT_STEPS = [
   'A new server: add this to its configuration, start it, and initialise it:',
   'quorate ceremony new init',
   'A server with a quorate-kms seal, if enough of its tokens remain to unseal it:',
@@ -90,32 +96,34 @@ export const command = defineCommand({
     values.check === undefined ? write(context, values) : check(context, values, values.check),
 });
 
-function serverOf(values: Values): Server {
-  return SERVERS.find((server) => server === values.server) ?? 'openbao';
+function parseServerOption(values: Values): ServerVariant {
+  return SERVER_VARIANTS.find((server) => server === values.server) ?? 'openbao';
 }
 
-async function check(context: Context, values: Values, path: string): Promise<Exit> {
-  const server = serverOf(values);
-  const config = await readServerFiles(context, path);
-  const { findings } = checkConfig(config, server, NO_ENVIRONMENT, { isEnvironmentKnown: false });
-  context.output.result({ findings: findings.map(toFindingJson) }, () => findingLines(findings, context.output.paint));
-  return hasFault(findings) ? EXIT.unverified : EXIT.done;
+async function check(context: CommandContext, values: Values, path: string): Promise<ExitStatus> {
+  const server = parseServerOption(values);
+  const config = await loadServerConfig(context, path);
+  const { findings } = checkSealConfig(config, server, UNKNOWN_SERVER_ENVIRONMENT, { isEnvironmentKnown: false });
+  context.output.result({ findings: findings.map(toFindingJson) }, () =>
+    renderFindings(findings, context.output.paint),
+  );
+  return hasErrorFinding(findings) ? EXIT.unverified : EXIT.done;
 }
 
-async function write(context: Context, values: Values): Promise<undefined> {
-  const server = serverOf(values);
+async function write(context: CommandContext, values: Values): Promise<undefined> {
+  const server = parseServerOption(values);
   const choices = tokenChoices(values);
   if (choices.length === 0) throw new QuorateError('usage', '--token LABEL is required');
   if (values.key === undefined) throw new QuorateError('usage', '--key LABEL is required');
-  const threshold = thresholdOf(values.threshold, choices.length);
+  const threshold = parseThreshold(values.threshold, choices.length);
   if (values['with-pin'] === true && values.output === undefined) {
     throw new QuorateError('usage', '--with-pin requires --output FILE');
   }
   const keyId = values['key-id'] === undefined ? undefined : parseKeyId(values['key-id']);
   const rsa = values.type === 'rsa';
   const plugin = server === 'openbao' ? await installedPlugin(context, values['plugin-dir']) : [];
-  const library = await openModule(context, values);
-  const tokens: SealToken[] = [];
+  const library = await openPkcs11Module(context, values);
+  const tokens: SealTokenSpec[] = [];
   for (const [index, choice] of choices.entries()) {
     // By serial too: another token under the same label is then no seal.
     const { label, serial, slot } = await library.findToken(choice);
@@ -126,15 +134,15 @@ async function write(context: Context, values: Values): Promise<undefined> {
       // These servers know no serials.
       ...(server !== 'openbao' && choice.serial !== undefined ? { slot } : {}),
       keyLabel: values.key,
-      ...defined({ keyId }),
+      ...omitUndefined({ keyId }),
       mechanism: rsa ? 'rsa-oaep' : 'aes-gcm',
       ...(rsa ? { oaepHash: values['oaep-hash'] ?? 'sha256' } : {}),
-      pin: await pinPlace(context, values, index, choices.length),
+      pin: await choosePinLocation(context, values, index, choices.length),
     });
   }
   library.close();
-  const lines = [...plugin, ...(plugin.length === 0 ? [] : ['']), ...sealStanza({ server, tokens, threshold })];
-  if (server === 'openbao') for (const line of IN_PLACE) context.output.say(line);
+  const lines = [...plugin, ...(plugin.length === 0 ? [] : ['']), ...renderSealStanza({ server, tokens, threshold })];
+  if (server === 'openbao') for (const line of NEXT_STEPS) context.output.say(line);
   if (values.output !== undefined) {
     const path = resolve(context.cwd, values.output);
     await writeExclusive(path, `${lines.join('\n')}\n`);
@@ -150,15 +158,15 @@ async function write(context: Context, values: Values): Promise<undefined> {
   return undefined;
 }
 
-function tokenChoices({ token = [], serial = [] }: Values): TokenChoice[] {
+function tokenChoices({ token = [], serial = [] }: Values): HsmTokenSelector[] {
   if (token.length > 0 && serial.length > 0 && (token.length > 1 || serial.length > 1)) {
     throw new QuorateError('usage', 'select several tokens either by --token or by --serial, not both');
   }
   if (serial.length === 0) return token.map((label) => ({ label }));
-  return serial.map((one) => ({ serial: one, ...defined({ label: token[0] }) }));
+  return serial.map((one) => ({ serial: one, ...omitUndefined({ label: token[0] }) }));
 }
 
-function thresholdOf(text: string | undefined, count: number): number {
+function parseThreshold(text: string | undefined, count: number): number {
   if (count === 1 && text === undefined) return 1;
   if (text === undefined)
     throw new QuorateError('usage', '--threshold K is required with several tokens: the number needed to unseal');
@@ -167,7 +175,12 @@ function thresholdOf(text: string | undefined, count: number): number {
   throw new QuorateError('usage', `--threshold must be a number from 1 to ${count}`);
 }
 
-async function pinPlace(context: Context, values: Values, index: number, count: number): Promise<PinPlace> {
+async function choosePinLocation(
+  context: CommandContext,
+  values: Values,
+  index: number,
+  count: number,
+): Promise<PinLocation> {
   const { 'pin-file': files = [], 'pin-credential': credentials = [], 'pin-env': env, 'with-pin': inside } = values;
   const kinds = [files.length > 0, credentials.length > 0, env === true, inside === true].filter(Boolean).length;
   if (kinds !== 1) {
@@ -176,7 +189,7 @@ async function pinPlace(context: Context, values: Values, index: number, count: 
     });
   }
   if (inside === true) {
-    const pin = await readPin(
+    const pin = await readPinFromOptions(
       context,
       { 'pin-fd': values['pin-fd'] },
       'PIN of the token, to write into the configuration',
@@ -203,20 +216,20 @@ async function pinPlace(context: Context, values: Values, index: number, count: 
   return { kind: 'file', path };
 }
 
-async function installedPlugin(context: Context, folder: string | undefined): Promise<readonly string[]> {
+async function installedPlugin(context: CommandContext, folder: string | undefined): Promise<readonly string[]> {
   if (folder === undefined) {
     throw new QuorateError('usage', '--plugin-dir DIR is required', {
       hint: 'OpenBao 2.7 and later needs a plugin for PKCS#11. Install it with quorate hsm plugin install --dir DIR.',
     });
   }
-  const path = join(resolve(context.cwd, folder), PLUGIN_FILE);
-  const bytes = await readBounded(path, PLUGIN_LIMIT).catch((error: unknown) => {
-    const failure = fileError(path, error);
+  const path = join(resolve(context.cwd, folder), PLUGIN_FILE_NAME);
+  const bytes = await readFileWithLimit(path, MAX_PLUGIN_BYTES).catch((error: unknown) => {
+    const failure = toFileError(path, error);
     throw failure.code === 'file-missing'
       ? new QuorateError('file-missing', `${path} does not exist`, {
           hint: `quorate hsm plugin install --dir ${folder}`,
         })
       : failure;
   });
-  return pluginStanza({ path, sha256: createHash('sha256').update(bytes).digest('hex') });
+  return renderPluginStanza({ path, sha256: createHash('sha256').update(bytes).digest('hex') });
 }

@@ -1,17 +1,17 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import type { Secret } from '../../core/secret.ts';
 import { defineCommand } from '../../cli/command.ts';
-import type { RemoteLibrary } from '../pkcs11/remote.ts';
-import type { Token, TokenChoice } from '../pkcs11/token.ts';
-import { askPin, openModule, readPinFile, tokenChoice, tokenOptions } from './opening.ts';
-import { printable, shownSlot } from './words.ts';
+import type { IsolatedPkcs11Library } from '../pkcs11/remote.ts';
+import type { HsmToken, HsmTokenSelector } from '../pkcs11/token.ts';
+import { promptForPin, openPkcs11Module, readPinFile, parseTokenSelector, hsmTokenOptions } from './opening.ts';
+import { replaceControlCharacters, formatSlotId } from './words.ts';
 import { quoteShellWord } from '../../core/shell-word.ts';
 
 /** `quorate hsm init`: gives a token its label and its PINs; what was on it is lost. */
 export const command = defineCommand({
   options: {
-    ...tokenOptions,
+    ...hsmTokenOptions,
     'token': { value: 'LABEL', description: 'label of a token that is already initialised' },
     'label': { value: 'LABEL', description: 'new label for the token' },
     'so-pin-file': { value: 'FILE', description: "the security officer's PIN in a file of mode 0600" },
@@ -36,12 +36,12 @@ export const command = defineCommand({
     const { erase = false } = values;
     const { label } = values;
     if (label === undefined) throw new QuorateError('usage', '--label LABEL is required: the new label for the token');
-    const choice = tokenChoice(values);
-    const library = await openModule(context, values);
+    const choice = parseTokenSelector(values);
+    const library = await openPkcs11Module(context, values);
     const { token, objects } = await prepareToken(library, choice, { label, erase });
     if (token.flags.initialised) {
       context.output.warn(
-        `token "${printable(token.label)}" is in use (${objects}); everything on it, including its keys, will be destroyed`,
+        `token "${replaceControlCharacters(token.label)}" is in use (${objects}); everything on it, including its keys, will be destroyed`,
       );
       await context.prompts.typed(
         'A server that is sealed with one of these keys can never be unsealed again.',
@@ -56,7 +56,7 @@ export const command = defineCommand({
         library.initialiseToken(token, label, { so, user: user ?? so }),
       );
       context.output.result({ label: made.label, serial: made.serial, slot: made.slot.toString() }, () => [
-        `${context.output.paint.good('ok')}    token "${made.label}"   serial ${printable(made.serial)}   slot ${shownSlot(made.slot)}`,
+        `${context.output.paint.good('ok')}    token "${made.label}"   serial ${replaceControlCharacters(made.serial)}   slot ${formatSlotId(made.slot)}`,
         'Keep both PINs, in different places.',
         "Only the security officer's PIN can unlock the user's.",
         `Next: quorate hsm keygen --token ${quoteShellWord(made.label)} --label NAME`,
@@ -71,7 +71,7 @@ export const command = defineCommand({
 
 /** A PIN that is to be set: from a file, or typed twice. */
 async function newPin(
-  context: Context,
+  context: CommandContext,
   file: string | undefined,
   question: string,
   option: string,
@@ -84,7 +84,7 @@ async function newPin(
   const isSet = flags.initialised && option === '--so-pin-file';
   const pin =
     file === undefined
-      ? await askPin(context, isSet ? `${question}, the current one` : question, `${option} FILE`)
+      ? await promptForPin(context, isSet ? `${question}, the current one` : question, `${option} FILE`)
       : await readPinFile(context, file);
   try {
     const { length } = pin;
@@ -93,7 +93,7 @@ async function newPin(
       throw new QuorateError('pin-unusable', `the token needs PINs of ${bounds} characters`);
     }
     if (file !== undefined || isSet) return pin;
-    const again = await askPin(context, `${question}, again`);
+    const again = await promptForPin(context, `${question}, again`);
     try {
       if (!pin.equals(again))
         throw new QuorateError('pin-unusable', 'the two PINs differ', {
@@ -122,10 +122,10 @@ interface InitOrder {
  *   label; `hsm-token-missing`, `hsm-token-ambiguous`.
  */
 async function prepareToken(
-  library: RemoteLibrary,
-  choice: TokenChoice,
+  library: IsolatedPkcs11Library,
+  choice: HsmTokenSelector,
   { label, erase }: InitOrder,
-): Promise<{ readonly token: Token; readonly objects: string }> {
+): Promise<{ readonly token: HsmToken; readonly objects: string }> {
   const tokens = await library.tokens();
   const token =
     Object.keys(choice).length > 0 ? await library.findToken(choice) : tokens.find(({ flags }) => !flags.initialised);

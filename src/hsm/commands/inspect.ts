@@ -1,16 +1,16 @@
 import { EXIT } from '../../core/errors.ts';
-import { type JudgedKey, keysOf, withOffer } from '../seal-keys.ts';
-import { tableLines } from '../../core/layout.ts';
-import type { Token } from '../pkcs11/token.ts';
-import type { Paint } from '../../cli/terminal/terminal.ts';
+import { type EvaluatedHsmKey, listHsmKeys, restrictToSupportedMechanisms } from '../seal-keys.ts';
+import { formatTable } from '../../core/layout.ts';
+import type { HsmToken } from '../pkcs11/token.ts';
+import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { tokenOptions, withLogin } from './opening.ts';
-import { loginOptions } from './pin-options.ts';
-import { keyJson, printable, shownSlot } from './words.ts';
+import { hsmTokenOptions, withHsmSession } from './opening.ts';
+import { hsmLoginOptions } from './pin-options.ts';
+import { hsmKeyToJson, replaceControlCharacters, formatSlotId } from './words.ts';
 
 /** `quorate hsm inspect`: the keys on a token, what each is fit for, and what is wrong with it; 5 when one is unfit. */
 export const command = defineCommand({
-  options: { ...tokenOptions, ...loginOptions },
+  options: { ...hsmTokenOptions, ...hsmLoginOptions },
   examples: [
     { command: 'quorate hsm inspect --token prod-seal', text: 'list the keys; asks for the PIN' },
     {
@@ -19,24 +19,24 @@ export const command = defineCommand({
     },
   ],
   run: (context, values) =>
-    withLogin(context, values, {}, async (session, library, token) => {
+    withHsmSession(context, values, {}, async (session, library, token) => {
       const offered = new Set(await library.mechanisms(token));
-      const keys = (await keysOf(session)).map((key) => withOffer(key, offered));
+      const keys = (await listHsmKeys(session)).map((key) => restrictToSupportedMechanisms(key, offered));
       const objects = await session.countObjects();
       const { label, serial, model, slot } = token;
       context.output.result(
-        { token: { label, serial, model, slot: slot.toString() }, objects, keys: keys.map(keyJson) },
+        { token: { label, serial, model, slot: slot.toString() }, objects, keys: keys.map(hsmKeyToJson) },
         () => [head(token), '', ...keyLines(keys, context.output.paint)],
       );
       return keys.every((key) => key.mechanisms.length > 0) ? EXIT.done : EXIT.unverified;
     }),
 });
 
-function head({ label, model, serial, slot }: Token): string {
-  return `${printable(label)}   ${printable(model)}   serial ${printable(serial)}   slot ${shownSlot(slot)}   PIN ok`;
+function head({ label, model, serial, slot }: HsmToken): string {
+  return `${replaceControlCharacters(label)}   ${replaceControlCharacters(model)}   serial ${replaceControlCharacters(serial)}   slot ${formatSlotId(slot)}   PIN ok`;
 }
 
-function keyLines(keys: readonly JudgedKey[], paint: Paint): string[] {
+function keyLines(keys: readonly EvaluatedHsmKey[], paint: TextColours): string[] {
   if (keys.length === 0) return ['The token has no keys. Create one with quorate hsm keygen.'];
   const answer = (is: boolean | undefined, good: boolean): string => {
     const word = is === undefined ? 'unknown' : is ? 'yes' : 'no';
@@ -50,16 +50,24 @@ function keyLines(keys: readonly JudgedKey[], paint: Paint): string[] {
         : mechanisms.join(', ');
     const { sensitive, extractable, local } = key.flags;
     return key.class === 'public'
-      ? [printable(label), id, type, '', '', '', fit]
-      : [printable(label), id, type, answer(sensitive, true), answer(extractable, false), answer(local, true), fit];
+      ? [replaceControlCharacters(label), id, type, '', '', '', fit]
+      : [
+          replaceControlCharacters(label),
+          id,
+          type,
+          answer(sensitive, true),
+          answer(extractable, false),
+          answer(local, true),
+          fit,
+        ];
   });
   const notes = keys.flatMap(({ label, faults, mechanisms }) =>
     faults
       .filter(({ severity }, index) => severity === 'warning' || (mechanisms.length === 0 && index > 0))
-      .map(({ text }) => `${paint.warn('note')}  ${printable(label)}: ${text}`),
+      .map(({ text }) => `${paint.warn('note')}  ${replaceControlCharacters(label)}: ${text}`),
   );
   return [
-    ...tableLines(rows, ['label', 'id', 'type', 'sensitive', 'extractable', 'local', 'usable for']),
+    ...formatTable(rows, ['label', 'id', 'type', 'sensitive', 'extractable', 'local', 'usable for']),
     ...(notes.length === 0 ? [] : ['', ...notes]),
   ];
 }

@@ -1,11 +1,11 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { parseKeyId } from '../seal-keys.ts';
-import { generateTriedKey } from '../keygen.ts';
+import { generateAndTestSealKey } from '../keygen.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { tokenOptions, withLogin } from './opening.ts';
-import { loginOptions } from './pin-options.ts';
-import { keyJson } from './words.ts';
+import { hsmTokenOptions, withHsmSession } from './opening.ts';
+import { hsmLoginOptions } from './pin-options.ts';
+import { hsmKeyToJson } from './words.ts';
 import { quoteShellWord } from '../../core/shell-word.ts';
 
 const DEFAULT_BITS = { aes: '256', rsa: '3072' } as const;
@@ -14,8 +14,8 @@ const BITS = { aes: ['128', '192', '256'], rsa: ['2048', '3072', '4096'] } as co
 /** `quorate hsm keygen`: a key for a seal, made on the token and never to leave it. */
 export const command = defineCommand({
   options: {
-    ...tokenOptions,
-    ...loginOptions,
+    ...hsmTokenOptions,
+    ...hsmLoginOptions,
     label: { value: 'LABEL', description: 'label for the key, by which the server finds it' },
     id: { value: 'HEX', description: 'id for the key, CKA_ID (default: random)' },
     type: { value: 'TYPE', choices: ['aes', 'rsa'], description: 'AES for AES-GCM (default), or RSA for OAEP' },
@@ -37,18 +37,18 @@ export const command = defineCommand({
       throw new QuorateError('usage', `--bits must be one of ${BITS[type].join(', ')} for ${type.toUpperCase()}`);
     }
     const id = values.id === undefined ? undefined : parseKeyId(values.id);
-    await withLogin(context, values, { write: true }, async (session, library, token) => {
+    await withHsmSession(context, values, { write: true }, async (session, library, token) => {
       const { key, oaepHash } = await context.output.progress('generating the key', () =>
-        generateTriedKey(library, session, token, {
+        generateAndTestSealKey(library, session, token, {
           type,
           bits: Number(bits),
           label,
-          ...defined({ id }),
+          ...omitUndefined({ id }),
         }),
       );
       const { paint } = context.output;
       const hash = oaepHash === undefined || oaepHash === 'sha256' ? '' : ` --oaep-hash ${oaepHash}`;
-      context.output.result({ token: token.label, key: keyJson(key), ...defined({ oaepHash }) }, () => [
+      context.output.result({ token: token.label, key: hsmKeyToJson(key), ...omitUndefined({ oaepHash }) }, () => [
         `${paint.good('ok')}    key "${key.label}"   id ${key.id}   ${key.type}   on token "${token.label}"`,
         '      It encrypts and decrypts, and cannot be extracted from the token.',
         ...(hash === '' ? [] : [`      ${paint.warn('note')}  this token only supports RSA-OAEP with SHA-1`]),

@@ -1,27 +1,27 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { join, resolve } from 'node:path';
 import { stat } from 'node:fs/promises';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readBounded, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
+import { readFileWithLimit, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { loginOnce, pinWarning } from '../login.ts';
-import { librariesHere } from '../places.ts';
-import { asPin, PIN_LIMIT } from '../kms/pin.ts';
-import type { RemoteLibrary } from '../pkcs11/remote.ts';
-import { parseSlot, type Token, type TokenChoice } from '../pkcs11/token.ts';
-import type { RemoteSession } from '../pkcs11/wire.ts';
-import type { PinValues } from './pin-options.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { logInToHsmOnce, checkPinLockout } from '../login.ts';
+import { findInstalledPkcs11Libraries } from '../places.ts';
+import { validateHsmPin, MAX_PIN_BYTES } from '../kms/pin.ts';
+import type { IsolatedPkcs11Library } from '../pkcs11/remote.ts';
+import { parseSlot, type HsmToken, type HsmTokenSelector } from '../pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from '../pkcs11/wire.ts';
+import type { PinOptionValues } from './pin-options.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 
-export const moduleOptions = {
+export const pkcs11ModuleOptions = {
   module: { value: 'FILE', description: 'the PKCS#11 library of the HSM (default: QUORATE_PKCS11_MODULE)' },
   timeout: { value: 'SECONDS', description: 'how long to wait for the library (default: 60)' },
 } as const;
 
-export const tokenOptions = {
-  ...moduleOptions,
+export const hsmTokenOptions = {
+  ...pkcs11ModuleOptions,
   token: { value: 'LABEL', description: 'label of the token; not needed if there is only one' },
   serial: { value: 'SERIAL', description: 'serial number of the token' },
   slot: { value: 'N', description: 'slot number of the token: 5 or 0x5' },
@@ -38,11 +38,11 @@ interface TokenValues extends ModuleValues {
   readonly slot?: string;
 }
 
-/** Opens the library that the options or the environment name. @throws QuorateError `usage`, and as `openRemote`. */
-export async function openModule(context: Context, values: ModuleValues): Promise<RemoteLibrary> {
+/** Opens the library that the options or the environment name. @throws QuorateError `usage`, and as `openIsolatedPkcs11Library`. */
+export async function openPkcs11Module(context: CommandContext, values: ModuleValues): Promise<IsolatedPkcs11Library> {
   const named = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
   if (named === '') {
-    const [found] = librariesHere();
+    const [found] = findInstalledPkcs11Libraries();
     throw new QuorateError('usage', 'no PKCS#11 library specified', {
       hint:
         found === undefined
@@ -57,19 +57,23 @@ export async function openModule(context: Context, values: ModuleValues): Promis
 }
 
 /** The token that the options name. @throws QuorateError `usage`. */
-export function tokenChoice({ token: label, serial, slot: text }: TokenValues): TokenChoice {
+export function parseTokenSelector({ token: label, serial, slot: text }: TokenValues): HsmTokenSelector {
   const slot = text === undefined ? undefined : parseSlot(text);
   if (slot === undefined && text !== undefined) {
     throw new QuorateError('usage', '--slot must be a number, such as 5 or 0x5');
   }
-  return defined({ label, serial, slot });
+  return omitUndefined({ label, serial, slot });
 }
 
 /**
  * The user's PIN: from the one source that the options name, else asked for. The caller wipes it.
- * @throws QuorateError `usage`, `terminal-needed`, as the files of secrets are read, and as `asPin`.
+ * @throws QuorateError `usage`, `terminal-needed`, as the files of secrets are read, and as `validateHsmPin`.
  */
-export async function readPin(context: Context, values: PinValues, question: string): Promise<Secret> {
+export async function readPinFromOptions(
+  context: CommandContext,
+  values: PinOptionValues,
+  question: string,
+): Promise<Secret> {
   const { 'pin-file': file, 'pin-fd': descriptor, 'pin-credential': credential } = values;
   const none = values['without-pin'] === true ? true : undefined;
   if ([file, descriptor, credential, none].filter((one) => one !== undefined).length > 1) {
@@ -78,52 +82,52 @@ export async function readPin(context: Context, values: PinValues, question: str
   if (none !== undefined) return new Secret(new Uint8Array());
   if (file !== undefined) return readPinFile(context, file);
   if (credential !== undefined) {
-    return asPin(await readCredential(context.env, credential), `the credential ${credential}`);
+    return validateHsmPin(await readCredential(context.env, credential), `the credential ${credential}`);
   }
-  if (descriptor === undefined) return askPin(context, question, '--pin-file FILE');
+  if (descriptor === undefined) return promptForPin(context, question, '--pin-file FILE');
   if (!/^\d{1,4}$/.test(descriptor)) throw new QuorateError('usage', '--pin-fd must be a file descriptor number');
-  const held = await readSecretDescriptor(Number(descriptor), { form: 'bytes', limit: PIN_LIMIT });
-  return asPin(held, `descriptor ${descriptor}`);
+  const held = await readSecretDescriptor(Number(descriptor), { form: 'bytes', limit: MAX_PIN_BYTES });
+  return validateHsmPin(held, `descriptor ${descriptor}`);
 }
 
-/** A PIN from a file that only its owner can read. @throws QuorateError as `readSecretFile` and `asPin`. */
-export async function readPinFile(context: Context, file: string): Promise<Secret> {
-  const held = await readSecretFile(resolve(context.cwd, file), { form: 'bytes', limit: PIN_LIMIT });
+/** A PIN from a file that only its owner can read. @throws QuorateError as `readSecretFile` and `validateHsmPin`. */
+export async function readPinFile(context: CommandContext, file: string): Promise<Secret> {
+  const held = await readSecretFile(resolve(context.cwd, file), { form: 'bytes', limit: MAX_PIN_BYTES });
   if (held.expose(([first, second, third]) => first === 0xef && second === 0xbb && third === 0xbf)) {
     held.wipe();
     throw new QuorateError('pin-unusable', `${file} begins with a byte order mark, which is not part of a PIN`, {
       hint: 'Nothing was sent to the token. Recreate the file without the mark: printf %s PIN > FILE',
     });
   }
-  return asPin(held, file);
+  return validateHsmPin(held, file);
 }
 
-/** A PIN that is typed. @throws QuorateError `terminal-needed`, and as `asPin`. */
-export async function askPin(context: Context, question: string, instead?: string): Promise<Secret> {
-  const held = await context.prompts.secret(question, defined({ instead }));
-  return asPin(held, 'your input');
+/** A PIN that is typed. @throws QuorateError `terminal-needed`, and as `validateHsmPin`. */
+export async function promptForPin(context: CommandContext, question: string, instead?: string): Promise<Secret> {
+  const held = await context.prompts.secret(question, omitUndefined({ instead }));
+  return validateHsmPin(held, 'your input');
 }
 
 /**
  * Opens a session, logged in, for `use`. The token's flags are looked at, with a loud warning, before a PIN is asked for.
- * @throws QuorateError as `pinWarning`, `readPin` and `loginOnce`.
+ * @throws QuorateError as `checkPinLockout`, `readPinFromOptions` and `logInToHsmOnce`.
  */
-export async function withLogin<T>(
-  context: Context,
-  values: TokenValues & PinValues,
+export async function withHsmSession<T>(
+  context: CommandContext,
+  values: TokenValues & PinOptionValues,
   options: { readonly write?: boolean },
-  use: (session: RemoteSession, library: RemoteLibrary, token: Token) => Promise<T>,
+  use: (session: IsolatedPkcs11Session, library: IsolatedPkcs11Library, token: HsmToken) => Promise<T>,
 ): Promise<T> {
-  const choice = tokenChoice(values);
-  const library = await openModule(context, values);
+  const choice = parseTokenSelector(values);
+  const library = await openPkcs11Module(context, values);
   const token = await library.findToken(choice);
   const lastTry = values['last-try'] === true;
-  const warning = pinWarning(token, { lastTry });
+  const warning = checkPinLockout(token, { lastTry });
   if (warning !== undefined) context.output.warn(warning);
-  const pin = await readPin(context, values, `PIN of token "${token.label}"`);
+  const pin = await readPinFromOptions(context, values, `PIN of token "${token.label}"`);
   try {
     return await library.withSession(token, options, async (session) => {
-      await loginOnce(library, session, token, pin, { lastTry });
+      await logInToHsmOnce(library, session, token, pin, { lastTry });
       pin.wipe();
       return await use(session, library, token);
     });
@@ -149,10 +153,10 @@ async function readCredential(env: Readonly<Record<string, string | undefined>>,
   if (!/^[A-Za-z0-9_][\w.-]*$/.test(name)) throw new QuorateError('usage', 'invalid systemd credential name');
   const path = join(folder, name);
   const { mode } = await stat(path).catch((error: unknown) => {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   });
   if ((mode & WORLD) !== 0) throw new QuorateError('file-mode', `${path} is world-readable`);
-  const bytes = await readBounded(path, PIN_LIMIT);
+  const bytes = await readFileWithLimit(path, MAX_PIN_BYTES);
   try {
     return new Secret(bytes);
   } finally {

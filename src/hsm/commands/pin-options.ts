@@ -6,12 +6,12 @@ export const pinOptions = {
 } as const;
 
 /** The same, for tokens that open without a PIN too. */
-export const loginOptions = {
+export const hsmLoginOptions = {
   ...pinOptions,
   'without-pin': { description: 'the PIN is entered on the device, or the token needs none' },
 } as const;
 
-export interface PinValues {
+export interface PinOptionValues {
   readonly 'without-pin'?: boolean;
   readonly 'pin-file'?: string;
   readonly 'pin-fd'?: string | undefined;

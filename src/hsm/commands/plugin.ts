@@ -1,7 +1,7 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { installPlugin, pluginStanza } from '../kms/install.ts';
+import { installPlugin, renderPluginStanza } from '../kms/install.ts';
 import { defineCommand } from '../../cli/command.ts';
 
 /** `quorate hsm plugin install`: quorate-kms into a server's plugin folder, and the lines that the server needs. */
@@ -36,9 +36,9 @@ export const command = defineCommand({
       folder: resolve(context.cwd, values.dir),
       node: resolve(context.cwd, values.node ?? process.execPath),
       replace: values.replace ?? false,
-      ...defined({ name: values.name }),
+      ...omitUndefined({ name: values.name }),
     });
-    const stanza = pluginStanza(installed);
+    const stanza = renderPluginStanza(installed);
     const { output } = context;
     output.say(
       `${output.paint.good('ok')}    ${installed.path} ${installed.unchanged ? 'was already installed' : 'installed'}`,

@@ -1,29 +1,29 @@
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Context } from '../../cli/context.ts';
-import { EXIT, type Exit, isQuorateError, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { checkConfig, overridingSettings, OWN_PLUGIN, settingsOf } from '../check-config.ts';
-import { hasFault } from '../../core/finding.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../core/errors.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { checkSealConfig, listKeyLabelOverrides, QUORATE_KMS_SEAL_TYPE, readHsmSealSettings } from '../check-config.ts';
+import { hasErrorFinding } from '../../core/finding.ts';
 import {
-  isConfigured,
-  type NeededKey,
-  neededKeys,
-  type PreparedToken,
-  prepareNextKey,
-  type PresentKey,
-  presentKeys,
+  isConfiguredSealKey,
+  type SnapshotSealKey,
+  findSnapshotSealKeys,
+  type PreparedKeyRotation,
+  prepareNextSealKey,
+  type CurrentSealKey,
+  readCurrentSealKeys,
 } from '../rotate.ts';
-import { environmentOf } from '../server-config.ts';
-import { environmentSettings, type SealSettings } from '../kms/configuration.ts';
-import { counted } from '../../core/layout.ts';
-import { readSnapshot } from '../../vault/raft-snapshot.ts';
-import { serverCli } from '../../vault/server-cli.ts';
+import { buildPluginEnvironment } from '../server-config.ts';
+import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
+import { formatCount } from '../../core/layout.ts';
+import { readRaftSnapshotFiles } from '../../vault/raft-snapshot.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { findingLines } from '../../cli/finding-lines.ts';
-import type { SealTools } from '../seal-token.ts';
-import { readServerFiles, sealTools, serverEnvironment } from './config-files.ts';
-import { printable } from './words.ts';
+import { renderFindings } from '../../cli/finding-lines.ts';
+import type { SealTokenAccess } from '../seal-token.ts';
+import { loadServerConfig, createSealTokenAccess, buildServerEnvironment } from './config-files.ts';
+import { replaceControlCharacters } from './words.ts';
 
 /** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */
 export const command = defineCommand({
@@ -52,18 +52,18 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [path = '']) {
-    const known = serverEnvironment(context, values.credentials);
-    const { findings, found: seals } = checkConfig(await readServerFiles(context, path), 'openbao', known);
+    const known = buildServerEnvironment(context, values.credentials);
+    const { findings, found: seals } = checkSealConfig(await loadServerConfig(context, path), 'openbao', known);
     const found = seals.find(({ seal }) => !seal.disabled);
-    if (found === undefined || found.seal.type !== OWN_PLUGIN || hasFault(findings)) {
-      for (const line of findingLines(findings, context.output.paint)) context.output.say(line);
+    if (found === undefined || found.seal.type !== QUORATE_KMS_SEAL_TYPE || hasErrorFinding(findings)) {
+      for (const line of renderFindings(findings, context.output.paint)) context.output.say(line);
       throw new QuorateError('document-invalid', 'this configuration has no valid seal "quorate-kms"', {
         hint: 'Run quorate hsm config --check to see the problems. This command rotates only the keys of quorate-kms seals.',
       });
     }
-    const settings = settingsOf(found, 'openbao', known);
-    const env = environmentOf(found.plugin, known);
-    const tools = sealTools(context, env);
+    const settings = readHsmSealSettings(found, 'openbao', known);
+    const env = buildPluginEnvironment(found.plugin, known);
+    const tools = createSealTokenAccess(context, env);
     const { label, snapshot = [] } = values;
     if ((label === undefined) === (snapshot.length === 0)) {
       throw new QuorateError(
@@ -71,25 +71,25 @@ export const command = defineCommand({
         'pass either --label, to create the next key, or --snapshot, to see which keys are in use',
       );
     }
-    if (label === undefined) return prove(context, settings, tools, snapshot);
+    if (label === undefined) return verifySnapshots(context, settings, tools, snapshot);
     return prepare(context, settings, tools, {
       label,
-      overriding: overridingSettings(found.seal, environmentSettings(env)),
+      overriding: listKeyLabelOverrides(found.seal, readSealEnvironment(env)),
     });
   },
 });
 
 async function prepare(
-  context: Context,
+  context: CommandContext,
   settings: SealSettings,
-  tools: SealTools,
+  tools: SealTokenAccess,
   { label, overriding }: { readonly label: string; readonly overriding: readonly string[] },
 ): Promise<undefined> {
-  const prepared: PreparedToken[] = [];
+  const prepared: PreparedKeyRotation[] = [];
   for (const token of settings.tokens) {
     prepared.push(
       await context.output.progress(`creating a key on token "${token.name}"`, () =>
-        prepareNextKey(token, label, tools),
+        prepareNextSealKey(token, label, tools),
       ),
     );
   }
@@ -102,7 +102,7 @@ async function prepare(
     () => [
       ...prepared.map(
         ({ token, old, made, wasThere }) =>
-          `${paint.good('ok')}    token "${printable(token)}": ${made.type} "${label}" ${wasThere ? 'already existed' : 'created'}, and works; "${printable(old.label)}" is kept`,
+          `${paint.good('ok')}    token "${replaceControlCharacters(token)}": ${made.type} "${label}" ${wasThere ? 'already existed' : 'created'}, and works; "${replaceControlCharacters(old.label)}" is kept`,
       ),
       '',
       'The server still uses the old key. Next steps:',
@@ -115,7 +115,7 @@ async function prepare(
       '     The new leader re-encrypts the stored keys. Until then, they still need the',
       '     old key.',
       '  3. Take a snapshot, and check it:',
-      `       ${serverCli()} operator raft snapshot save now.snap`,
+      `       ${getVaultCliName()} operator raft snapshot save now.snap`,
       '       quorate hsm rotate CONFIG --snapshot now.snap',
       '  4. Keep the old key as long as a snapshot needs it: run the same command with',
       '     every snapshot that you keep.',
@@ -127,26 +127,29 @@ async function prepare(
 interface SnapshotVerdict {
   readonly file: string;
   readonly blobs: number;
-  readonly needs: readonly (NeededKey & { readonly configured: boolean })[];
+  readonly needs: readonly (SnapshotSealKey & { readonly configured: boolean })[];
   /** Tokens whose configured key has no share of some blob. */
   readonly without: readonly string[];
 }
 
-async function prove(
-  context: Context,
+async function verifySnapshots(
+  context: CommandContext,
   settings: SealSettings,
-  tools: SealTools,
+  tools: SealTokenAccess,
   files: readonly string[],
-): Promise<Exit> {
-  const present = await context.output.progress('checking the tokens', () => presentKeys(settings, tools));
+): Promise<ExitStatus> {
+  const present = await context.output.progress('checking the tokens', () => readCurrentSealKeys(settings, tools));
   const unseen = settings.tokens.flatMap(({ name }) => (present.get(name)?.id === undefined ? [name] : []));
   const verdicts: SnapshotVerdict[] = [];
   for (const file of files) {
-    const blobs = await keysIn(resolve(context.cwd, file));
+    const blobs = await readSnapshotKeys(resolve(context.cwd, file));
     const all = new Map(blobs.flat().map((key) => [JSON.stringify(key), key]));
-    const needs = [...all.values()].map((key) => ({ ...key, configured: isConfigured(key, settings.tokens, present) }));
+    const needs = [...all.values()].map((key) => ({
+      ...key,
+      configured: isConfiguredSealKey(key, settings.tokens, present),
+    }));
     const without = settings.tokens
-      .filter((token) => !blobs.every((keys) => keys.some((key) => isConfigured(key, [token], present))))
+      .filter((token) => !blobs.every((keys) => keys.some((key) => isConfiguredSealKey(key, [token], present))))
       .map(({ name }) => name);
     verdicts.push({ file, blobs: blobs.length, needs, without });
   }
@@ -155,19 +158,19 @@ async function prove(
   const { paint } = context.output;
   context.output.result({ snapshots: verdicts, onlyConfiguredKeys: only, unseen }, () => [
     ...verdicts.flatMap(({ file, blobs, needs, without }) => [
-      `${printable(file)}: ${counted(blobs, 'blob', 'blobs')} encrypted by quorate-kms`,
+      `${replaceControlCharacters(file)}: ${formatCount(blobs, 'blob', 'blobs')} encrypted by quorate-kms`,
       ...needs.map(
         ({ configured, ...needed }) =>
-          `  ${configured ? paint.good('in use') : paint.bad('NEEDED')}  key "${printable(needed.key)}" (id ${printable(needed.id)}) on token "${printable(needed.token)}" (serial ${printable(needed.serial)})${configured ? '' : `, which ${nowAnother(needed, settings, present)}`}`,
+          `  ${configured ? paint.good('in use') : paint.bad('NEEDED')}  key "${replaceControlCharacters(needed.key)}" (id ${replaceControlCharacters(needed.id)}) on token "${replaceControlCharacters(needed.token)}" (serial ${replaceControlCharacters(needed.serial)})${configured ? '' : `, which ${describeKeyMismatch(needed, settings, present)}`}`,
       ),
       ...without.map(
         (name) =>
-          `  ${paint.bad('ABSENT')}  token "${printable(name)}": part of the snapshot was encrypted without its configured key`,
+          `  ${paint.bad('ABSENT')}  token "${replaceControlCharacters(name)}": part of the snapshot was encrypted without its configured key`,
       ),
     ]),
     ...unseen.map(
       (name) =>
-        `${paint.warn('note')}  token "${printable(name)}", or its PIN, is not available here: its key was only compared by name`,
+        `${paint.warn('note')}  token "${replaceControlCharacters(name)}", or its PIN, is not available here: its key was only compared by name`,
     ),
     good
       ? paint.good('The configured keys are in use, and no others are needed.')
@@ -180,21 +183,26 @@ async function prove(
   return good ? EXIT.done : EXIT.unverified;
 }
 
-function nowAnother(needed: NeededKey, { tokens }: SealSettings, present: ReadonlyMap<string, PresentKey>): string {
+function describeKeyMismatch(
+  needed: SnapshotSealKey,
+  { tokens }: SealSettings,
+  present: ReadonlyMap<string, CurrentSealKey>,
+): string {
   const now = present.get(needed.token);
   if (now !== undefined && now.serial !== needed.serial) {
-    return `is not the token that now has this name (serial ${printable(now.serial)})`;
+    return `is not the token that now has this name (serial ${replaceControlCharacters(now.serial)})`;
   }
   const isNamed = tokens.some(({ name, keyLabel }) => name === needed.token && keyLabel === needed.key);
-  if (isNamed && now?.id !== undefined) return `is not the key that now has this label (id ${printable(now.id)})`;
+  if (isNamed && now?.id !== undefined)
+    return `is not the key that now has this label (id ${replaceControlCharacters(now.id)})`;
   return 'is not in the configuration';
 }
 
-async function keysIn(path: string): Promise<readonly (readonly NeededKey[])[]> {
+async function readSnapshotKeys(path: string): Promise<readonly (readonly SnapshotSealKey[])[]> {
   try {
-    return await neededKeys(readSnapshot(createReadStream(path)));
+    return await findSnapshotSealKeys(readRaftSnapshotFiles(createReadStream(path)));
   } catch (error) {
     if (isQuorateError(error, 'file-invalid')) throw new QuorateError('file-invalid', `${path}: ${error.message}`);
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
 }

@@ -1,10 +1,10 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { findKey, parseKeyId } from '../seal-keys.ts';
-import { type Latency, tryKey } from '../trial.ts';
+import { findHsmKey, parseKeyId } from '../seal-keys.ts';
+import { type LatencyStats, testSealKey } from '../trial.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { tokenOptions, withLogin } from './opening.ts';
-import { loginOptions } from './pin-options.ts';
+import { hsmTokenOptions, withHsmSession } from './opening.ts';
+import { hsmLoginOptions } from './pin-options.ts';
 import { OAEP_HASHES } from '../pkcs11/mechanisms.ts';
 
 const DEFAULT_ROUNDS = 10;
@@ -12,8 +12,8 @@ const DEFAULT_ROUNDS = 10;
 /** `quorate hsm test`: whether a key does what a seal will ask of it, and how fast. Changes nothing on the token. */
 export const command = defineCommand({
   options: {
-    ...tokenOptions,
-    ...loginOptions,
+    ...hsmTokenOptions,
+    ...hsmLoginOptions,
     'key': { value: 'LABEL', description: 'label of the key; not needed if there is only one' },
     'key-id': { value: 'HEX', description: 'id of the key (CKA_ID)' },
     'rounds': { value: 'N', description: `number of encrypt/decrypt rounds (default: ${DEFAULT_ROUNDS})` },
@@ -35,12 +35,12 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--rounds must be a whole number from 1 to 999999');
     const oaepHash = OAEP_HASHES.find((hash) => hash === values['oaep-hash']) ?? 'sha256';
     const id = values['key-id'] === undefined ? undefined : parseKeyId(values['key-id']);
-    await withLogin(context, values, {}, async (session, library, token) => {
-      const key = await findKey(session, {
-        ...defined({ label: values.key, id }),
+    await withHsmSession(context, values, {}, async (session, library, token) => {
+      const key = await findHsmKey(session, {
+        ...omitUndefined({ label: values.key, id }),
       });
       const result = await context.output.progress(`testing key "${key.label}"`, () =>
-        tryKey(library, session, key, { rounds: Number(rounds), oaepHash }),
+        testSealKey(library, session, key, { rounds: Number(rounds), oaepHash }),
       );
       const { paint } = context.output;
       context.output.result(
@@ -57,6 +57,6 @@ export const command = defineCommand({
   },
 });
 
-function timing(what: string, { median, slowest }: Latency): string {
+function timing(what: string, { median, slowest }: LatencyStats): string {
   return `${what} ${median.toFixed(2)} ms (slowest ${slowest.toFixed(2)})`;
 }

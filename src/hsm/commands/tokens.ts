@@ -1,16 +1,16 @@
-import { librariesHere } from '../places.ts';
-import { tableLines } from '../../core/layout.ts';
-import type { LibraryInfo } from '../pkcs11/library.ts';
-import type { Token, BrokenSlot } from '../pkcs11/token.ts';
-import type { Paint } from '../../cli/terminal/terminal.ts';
+import { findInstalledPkcs11Libraries } from '../places.ts';
+import { formatTable } from '../../core/layout.ts';
+import type { Pkcs11LibraryInfo } from '../pkcs11/library.ts';
+import type { HsmToken, BrokenSlot } from '../pkcs11/token.ts';
+import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { moduleOptions, openModule } from './opening.ts';
-import { printable, shownSlot } from './words.ts';
+import { pkcs11ModuleOptions, openPkcs11Module } from './opening.ts';
+import { replaceControlCharacters, formatSlotId } from './words.ts';
 
 /** `quorate hsm tokens`: what a PKCS#11 library sees; without one, which libraries are installed here. */
 export const command = defineCommand({
   options: {
-    ...moduleOptions,
+    ...pkcs11ModuleOptions,
     mechanisms: { description: 'also list the mechanisms of each token' },
   },
   examples: [
@@ -24,12 +24,12 @@ export const command = defineCommand({
     const named = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
     const { paint } = context.output;
     if (named === '') {
-      const found = librariesHere();
+      const found = findInstalledPkcs11Libraries();
       context.output.result({ libraries: found }, () =>
         found.length === 0
           ? ['No PKCS#11 library was found in the standard locations. Pass --module FILE.']
           : [
-              ...tableLines(
+              ...formatTable(
                 found.map(({ vendor, path }) => [vendor, path]),
                 ['vendor', 'library'],
               ),
@@ -39,9 +39,9 @@ export const command = defineCommand({
       );
       return undefined;
     }
-    const library = await openModule(context, values);
+    const library = await openPkcs11Module(context, values);
     const info = await library.info();
-    const tokens: { token: Token; mechanisms: readonly string[] }[] = [];
+    const tokens: { token: HsmToken; mechanisms: readonly string[] }[] = [];
     const slots = await library.slots();
     for (const token of slots.tokens) {
       tokens.push({ token, mechanisms: values.mechanisms === true ? await library.mechanisms(token) : [] });
@@ -61,19 +61,22 @@ export const command = defineCommand({
   },
 });
 
-function libraryLines(path: string, { manufacturer, description, version, cryptoki }: LibraryInfo): string[] {
-  return [path, `${printable(manufacturer)}   ${printable(description)}   version ${version}   Cryptoki ${cryptoki}`];
+function libraryLines(path: string, { manufacturer, description, version, cryptoki }: Pkcs11LibraryInfo): string[] {
+  return [
+    path,
+    `${replaceControlCharacters(manufacturer)}   ${replaceControlCharacters(description)}   version ${version}   Cryptoki ${cryptoki}`,
+  ];
 }
 
-function tokenLines(token: Token, mechanisms: readonly string[], paint: Paint): string[] {
+function tokenLines(token: HsmToken, mechanisms: readonly string[], paint: TextColours): string[] {
   const { label, model, manufacturer, serial, firmware, hardware } = token;
-  const [state, loud] = stateOf(token);
+  const [state, loud] = describePinState(token);
   return [
-    paint.strong(label === '' ? '(not initialised)' : printable(label)),
-    ...tableLines([
-      ['  slot', shownSlot(token.slot)],
-      ['  serial', printable(serial)],
-      ['  model', `${printable(model)} (${printable(manufacturer)})`],
+    paint.strong(label === '' ? '(not initialised)' : replaceControlCharacters(label)),
+    ...formatTable([
+      ['  slot', formatSlotId(token.slot)],
+      ['  serial', replaceControlCharacters(serial)],
+      ['  model', `${replaceControlCharacters(model)} (${replaceControlCharacters(manufacturer)})`],
       ['  firmware', `${firmware}, hardware ${hardware}`],
       ['  PIN', loud ? paint.bad(state) : state],
     ]),
@@ -83,24 +86,25 @@ function tokenLines(token: Token, mechanisms: readonly string[], paint: Paint): 
   ];
 }
 
-function brokenLines({ slot, message }: BrokenSlot, paint: Paint): string[] {
-  return [paint.bad('(not responding)'), ...tableLines([['  slot', shownSlot(slot)]]), `  ${message}`];
+function brokenLines({ slot, message }: BrokenSlot, paint: TextColours): string[] {
+  return [paint.bad('(not responding)'), ...formatTable([['  slot', formatSlotId(slot)]]), `  ${message}`];
 }
 
 /** The state of the PINs in words, and whether it is one to be alarmed by. */
-function stateOf({ flags, label }: Token): readonly [string, boolean] {
+function describePinState({ flags, label }: HsmToken): readonly [string, boolean] {
   if (!flags.initialised) return ['not set yet: run quorate hsm init', false];
   if (flags.errorState) return ['the token is in an error state', true];
   if (flags.userPinLocked)
     return ['LOCKED after too many wrong attempts: only the security officer can unlock it', true];
   if (flags.userPinFinalTry) return ['LAST TRY: one more wrong PIN locks it', true];
-  if (flags.userPinCountLow) return [`"${printable(label)}" has had wrong PINs since the last login`, true];
+  if (flags.userPinCountLow)
+    return [`"${replaceControlCharacters(label)}" has had wrong PINs since the last login`, true];
   if (flags.protectedPath) return ['entered on the device', false];
   if (!flags.userPinSet) return ['not set by the security officer', true];
   return [flags.userPinToBeChanged ? 'set, but has to be changed' : 'ok, no failed attempts', false];
 }
 
-function tokenJson(token: Token): Record<string, unknown> {
+function tokenJson(token: HsmToken): Record<string, unknown> {
   const { handle: _handle, slot, ...rest } = token;
   return { ...slotJson(slot), ...rest };
 }

@@ -1,16 +1,24 @@
-import type { JudgedKey } from '../seal-keys.ts';
+import type { EvaluatedHsmKey } from '../seal-keys.ts';
 
 /** A slot as the vendors' tools show it, either way. */
-export function shownSlot(slot: bigint): string {
+export function formatSlotId(slot: bigint): string {
   return `${slot.toString()} (0x${slot.toString(16)})`;
 }
 
 /** What a device says of itself is anybody's text. */
-export function printable(text: string): string {
+export function replaceControlCharacters(text: string): string {
   return text.replace(/[\p{C}\u2028\u2029]/gu, '?');
 }
 
-export function keyJson({ label, id, type, key, publicKey, mechanisms, faults }: JudgedKey): Record<string, unknown> {
+export function hsmKeyToJson({
+  label,
+  id,
+  type,
+  key,
+  publicKey,
+  mechanisms,
+  faults,
+}: EvaluatedHsmKey): Record<string, unknown> {
   return {
     label,
     id,

@@ -5,20 +5,26 @@ import { readFile } from 'node:fs/promises';
 import { type ClientHttp2Session, connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
-import { joined } from '../../core/bytes.ts';
+import { concatBytes } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { ProcessUser } from '../pkcs11/wire.ts';
-import { COOKIE, type Handshake, makeCertificate, pem, readHandshake } from './handshake.ts';
-import { CONTENT_TYPE, failureIn, framed, type GrpcError, unframed } from './grpc.ts';
-import { type BlobInfo, readBlob, writeBlob, writeConfiguration } from './messages.ts';
-import { bytesOf, fieldsOf, message, textOf } from '../../core/protobuf.ts';
+import {
+  PLUGIN_MAGIC_COOKIE,
+  type PluginHandshake,
+  generatePluginCertificate,
+  encodeCertificatePem,
+  readHandshake,
+} from './handshake.ts';
+import { GRPC_CONTENT_TYPE, readGrpcError, encodeGrpcFrame, type GrpcError, decodeGrpcFrame } from './grpc.ts';
+import { type BlobInfo, decodeBlobInfo, encodeBlobInfo, encodeSetConfigRequest } from './messages.ts';
+import { readBytesField, decodeProtobuf, encodeProtobuf, readStringField } from '../../core/protobuf.ts';
 
 interface LogEntry {
   readonly level: string;
   readonly message: string;
 }
 
-export interface PluginLaunch {
+export interface PluginLaunchOptions {
   readonly command: string;
   readonly args?: readonly string[];
   /** The whole environment, as the server's is the plugin's. */
@@ -31,16 +37,16 @@ export interface PluginLaunch {
   readonly timeout?: number;
 }
 
-const TIMEOUT = 60_000;
+const CALL_TIMEOUT_MS = 60_000;
 /** ms for all that ends a plugin; the server waits 2 s for its end alone, after Shutdown. */
-const STOP_LIMIT = 4_000;
-const GONE_WITHIN = 500;
+const STOP_TIMEOUT_MS = 4_000;
+const EXIT_WAIT_MS = 500;
 
 /**
  * A KMS plugin, launched and called as OpenBao 2.7.2 does it, for whoever wants to know beforehand how the server will
  * fare. Not for secrets that matter: it wipes nothing.
  */
-export class KmsPlugin {
+export class KmsPluginClient {
   readonly log: LogEntry[] = [];
   readonly #child: ChildProcess;
   readonly #timeout: number;
@@ -56,14 +62,21 @@ export class KmsPlugin {
    * Starts the plugin and connects to it. The caller stops it.
    * @throws QuorateError `file-missing`, `file-invalid` (its SHA-256), `program-failed` with the last it logged.
    */
-  static async launch({ command, args = [], env, sha256, user, timeout = TIMEOUT }: PluginLaunch): Promise<KmsPlugin> {
+  static async launch({
+    command,
+    args = [],
+    env,
+    sha256,
+    user,
+    timeout = CALL_TIMEOUT_MS,
+  }: PluginLaunchOptions): Promise<KmsPluginClient> {
     await checkDigest(command, sha256);
-    const own = makeCertificate({ client: true });
+    const own = generatePluginCertificate({ client: true });
     const [program = '', ...words] = [...(user === undefined ? [] : asUser(user)), command, ...args];
     const child = spawn(program, words, {
       env: {
         ...env,
-        [COOKIE.name]: COOKIE.value,
+        [PLUGIN_MAGIC_COOKIE.name]: PLUGIN_MAGIC_COOKIE.value,
         PLUGIN_PROTOCOL_VERSIONS: '1',
         PLUGIN_MIN_PORT: '10000',
         PLUGIN_MAX_PORT: '25000',
@@ -71,7 +84,7 @@ export class KmsPlugin {
       },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    const plugin = new KmsPlugin(child, timeout);
+    const plugin = new KmsPluginClient(child, timeout);
     try {
       plugin.#readLog();
       const handshake = await plugin.#handshake();
@@ -89,18 +102,18 @@ export class KmsPlugin {
 
   /** Calls SetConfig with the keys of a stanza. @throws QuorateError `program-failed` with what the plugin said, as all calls. */
   async setConfig(config: Readonly<Record<string, string>>): Promise<void> {
-    const answer = fieldsOf(await this.call('/pb.Wrapper/SetConfig', writeConfiguration(config)));
-    this.#wrapper = textOf(answer, 1);
+    const answer = decodeProtobuf(await this.call('/pb.Wrapper/SetConfig', encodeSetConfigRequest(config)));
+    this.#wrapper = readStringField(answer, 1);
     // The server holds these two streams open from the start.
     for (const path of ['/plugin.GRPCStdio/StreamStdio', '/plugin.GRPCBroker/StartStream']) this.#open(path);
   }
 
   async type(): Promise<string> {
-    return textOf(fieldsOf(await this.#wrapped('Type')), 10);
+    return readStringField(decodeProtobuf(await this.#wrapped('Type')), 10);
   }
 
   async keyId(): Promise<string> {
-    return textOf(fieldsOf(await this.#wrapped('KeyId')), 10);
+    return readStringField(decodeProtobuf(await this.#wrapped('KeyId')), 10);
   }
 
   async init(): Promise<void> {
@@ -108,11 +121,11 @@ export class KmsPlugin {
   }
 
   async encrypt(plaintext: Uint8Array): Promise<BlobInfo> {
-    return readBlob(bytesOf(fieldsOf(await this.#wrapped('Encrypt', plaintext)), 10));
+    return decodeBlobInfo(readBytesField(decodeProtobuf(await this.#wrapped('Encrypt', plaintext)), 10));
   }
 
   async decrypt(blob: BlobInfo): Promise<Uint8Array> {
-    return bytesOf(fieldsOf(await this.#wrapped('Decrypt', writeBlob(blob))), 10);
+    return readBytesField(decodeProtobuf(await this.#wrapped('Decrypt', encodeBlobInfo(blob))), 10);
   }
 
   async finalize(): Promise<void> {
@@ -130,9 +143,9 @@ export class KmsPlugin {
     const timer = setTimeout(() => {
       killed = true;
       this.#child.kill('SIGKILL');
-    }, STOP_LIMIT);
+    }, STOP_TIMEOUT_MS);
     if (this.#wrapper !== '') await this.finalize().catch(() => undefined);
-    await this.call('/plugin.GRPCController/Shutdown', message()).catch(() => undefined);
+    await this.call('/plugin.GRPCController/Shutdown', encodeProtobuf()).catch(() => undefined);
     await exited;
     clearTimeout(timer);
     this.#session?.destroy();
@@ -155,7 +168,7 @@ export class KmsPlugin {
       const stream = session.request({
         ':method': 'POST',
         ':path': path,
-        'content-type': CONTENT_TYPE,
+        'content-type': GRPC_CONTENT_TYPE,
         'te': 'trailers',
       });
       const chunks: Uint8Array[] = [];
@@ -165,23 +178,23 @@ export class KmsPlugin {
       });
       stream.on('response', (headers) => {
         // A call that failed at once has its status among the headers.
-        if (headers['grpc-status'] !== undefined) failure = failureIn(headers);
+        if (headers['grpc-status'] !== undefined) failure = readGrpcError(headers);
       });
       stream.on('trailers', (trailers: IncomingHttpHeaders) => {
-        failure = failureIn(trailers);
+        failure = readGrpcError(trailers);
       });
       stream.on('data', (chunk: Uint8Array) => chunks.push(chunk));
       stream.on('error', () => undefined);
       stream.on('close', () => {
-        const body = joined(chunks);
-        if (failure === undefined && body.length > 0) resolve(unframed(body));
+        const body = concatBytes(chunks);
+        if (failure === undefined && body.length > 0) resolve(decodeGrpcFrame(body));
         else if (failure !== undefined) reject(this.#failure(failure.message));
         else
           void this.#whyGone().then((why) => {
             reject(this.#failure(`no response to ${path}: ${why}`));
           });
       });
-      stream.end(framed(request));
+      stream.end(encodeGrpcFrame(request));
     });
   }
 
@@ -191,7 +204,7 @@ export class KmsPlugin {
 
   /** Its end is seen a moment after that of the connection. */
   async #whyGone(): Promise<string> {
-    if (!this.#ended) await Promise.race([once(this.#child, 'exit'), sleep(GONE_WITHIN)]);
+    if (!this.#ended) await Promise.race([once(this.#child, 'exit'), sleep(EXIT_WAIT_MS)]);
     const { exitCode, signalCode } = this.#child;
     return this.#ended
       ? `the plugin has terminated (${signalCode ?? `status ${String(exitCode)}`})`
@@ -199,11 +212,11 @@ export class KmsPlugin {
   }
 
   #wrapped(method: string, field10: Uint8Array = new Uint8Array()): Promise<Uint8Array> {
-    return this.call(`/pb.Wrapper/${method}`, message([1, this.#wrapper], [10, field10]));
+    return this.call(`/pb.Wrapper/${method}`, encodeProtobuf([1, this.#wrapper], [10, field10]));
   }
 
   #open(path: string): void {
-    const stream = this.#session?.request({ ':method': 'POST', ':path': path, 'content-type': CONTENT_TYPE });
+    const stream = this.#session?.request({ ':method': 'POST', ':path': path, 'content-type': GRPC_CONTENT_TYPE });
     stream?.on('error', () => undefined);
   }
 
@@ -216,11 +229,11 @@ export class KmsPlugin {
     this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       const lines = (rest + text).split('\n');
       rest = lines.pop() ?? '';
-      this.log.push(...lines.filter((line) => line !== '').map(entryOf));
+      this.log.push(...lines.filter((line) => line !== '').map(parseLogLine));
     });
   }
 
-  async #handshake(): Promise<Handshake> {
+  async #handshake(): Promise<PluginHandshake> {
     const { stdout } = this.#child;
     let text = '';
     const line = new Promise<string>((resolve) => {
@@ -244,12 +257,15 @@ export class KmsPlugin {
     throw this.#failure(said ?? 'the plugin did not complete the handshake');
   }
 
-  async #connect({ socket, certificate }: Handshake, own: ReturnType<typeof makeCertificate>): Promise<void> {
+  async #connect(
+    { socket, certificate }: PluginHandshake,
+    own: ReturnType<typeof generatePluginCertificate>,
+  ): Promise<void> {
     const session = connectHttp2('https://localhost', {
       createConnection: () =>
         connectTls({
           path: socket,
-          ca: pem(certificate),
+          ca: encodeCertificatePem(certificate),
           cert: own.certificate,
           key: own.key,
           servername: 'localhost',
@@ -282,7 +298,7 @@ async function checkDigest(command: string, sha256: string | undefined): Promise
 }
 
 /** A line as the server reads it: JSON, or text with a level in brackets; else debug, which nobody sees. */
-function entryOf(line: string): LogEntry {
+function parseLogLine(line: string): LogEntry {
   try {
     const { '@level': level, '@message': text } = JSON.parse(line) as Record<string, unknown>;
     if (typeof level === 'string' && typeof text === 'string') return { level, message: text };

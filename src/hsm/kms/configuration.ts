@@ -1,10 +1,10 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { createHash } from 'node:crypto';
 import { isAbsolute, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { OAEP_HASHES, type OaepHash } from '../pkcs11/mechanisms.ts';
 import { parseSlot } from '../pkcs11/token.ts';
-import { type KeyOnToken, type Mechanism, MECHANISMS } from './envelope.ts';
+import { type HsmKeyReference, type SealMechanism, SEAL_MECHANISMS } from './envelope.ts';
 
 /** Where a PIN comes from. Never more of it than that is kept. */
 export type PinSource =
@@ -12,7 +12,7 @@ export type PinSource =
   | { readonly kind: 'environment'; readonly name: string }
   | { readonly kind: 'stanza'; readonly pin: string };
 
-export interface TokenSettings {
+export interface HsmTokenSettings {
   /** How messages and blobs name it: its label, else `serial X`, else `slot N`. */
   readonly name: string;
   readonly lib: string;
@@ -23,7 +23,7 @@ export interface TokenSettings {
   /** Hexadecimal, lower case. */
   readonly keyId?: string;
   /** What the key's type gives when not set. */
-  readonly mechanism?: Mechanism;
+  readonly mechanism?: SealMechanism;
   readonly oaepHash: OaepHash;
   /** Whether the token also encrypts with its public key, which else is done here. */
   readonly encryptOnToken: boolean;
@@ -33,7 +33,7 @@ export interface TokenSettings {
 
 /** A seal: one token, or several of which `threshold` decrypt. */
 export interface SealSettings {
-  readonly tokens: readonly TokenSettings[];
+  readonly tokens: readonly HsmTokenSettings[];
   readonly threshold: number;
   /** How many tokens an encryption needs; fewer than all makes what can be decrypted with fewer losses. */
   readonly encryptMin: number;
@@ -42,19 +42,19 @@ export interface SealSettings {
 }
 
 /** `hsm-a/seal`: the token and its key, for messages. */
-export function nameOf({ name, keyLabel, keyId }: TokenSettings): string {
+export function formatTokenKeyName({ name, keyLabel, keyId }: HsmTokenSettings): string {
   return `${name}/${keyLabel ?? keyId ?? ''}`;
 }
 
 /** `2 of hsm-a/seal, hsm-b/seal`: a seal, for messages. */
-export function describeSeal(threshold: number, tokens: readonly TokenSettings[]): string {
-  return `${threshold} of ${tokens.map(nameOf).join(', ')}`;
+export function describeSeal(threshold: number, tokens: readonly HsmTokenSettings[]): string {
+  return `${threshold} of ${tokens.map(formatTokenKeyName).join(', ')}`;
 }
 
 /** A token that takes part in an encryption, with the key that it has there, where that is known. */
 interface Participant {
-  readonly settings: TokenSettings;
-  readonly key: KeyOnToken | undefined;
+  readonly settings: HsmTokenSettings;
+  readonly key: HsmKeyReference | undefined;
 }
 
 /**
@@ -62,7 +62,7 @@ interface Participant {
  * blob bears the id of the tokens that took part in it, and the server re-encrypts what bears another one than this.
  * So it differs by threshold, tokens and keys, also between two tokens or keys with the same name.
  */
-export function sealKeyId(threshold: number, participants: readonly Participant[]): string {
+export function computeSealKeyId(threshold: number, participants: readonly Participant[]): string {
   const keys = participants.map(({ settings: { name, keyLabel, keyId, mechanism }, key }) =>
     key === undefined
       ? [name, keyLabel ?? '', keyId ?? '', mechanism ?? '']
@@ -105,10 +105,10 @@ export const SENSITIVE_KEYS = ['pin', ...Array.from({ length: 16 }, (_, index) =
 
 const MAX_TOKENS = 16;
 const NUMBERED = /^token([1-9]\d?)_([a-z_]+)$/;
-const DEFAULT_TIMEOUT = 10;
+const DEFAULT_TIMEOUT_SECONDS = 10;
 
 /** As OpenBao's own seal has them: names with or without CKM_, or numbers. */
-const MECHANISM_NAMES: Readonly<Record<string, Mechanism>> = {
+const MECHANISM_NAMES: Readonly<Record<string, SealMechanism>> = {
   'aes_gcm': 'aes-gcm',
   'rsa_pkcs_oaep': 'rsa-oaep',
   '4231': 'aes-gcm',
@@ -126,7 +126,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * hold for every token that has none of its own.
  * @throws QuorateError `document-invalid` with every fault in the message, which names keys and never a PIN.
  */
-export function readConfiguration(
+export function parseSealSettings(
   config: ReadonlyMap<string, string>,
   env: Environment,
   disallowEnvironment = false,
@@ -145,7 +145,7 @@ export interface SettingProblem {
   readonly missingSetting?: string;
 }
 
-/** Reads a stanza as `readConfiguration` does, but returns its problems. The settings are valid only if there are none. */
+/** Reads a stanza as `parseSealSettings` does, but returns its problems. The settings are valid only if there are none. */
 export function inspectConfiguration(
   config: ReadonlyMap<string, string>,
   env: Environment,
@@ -165,7 +165,7 @@ export function inspectConfiguration(
       faults.push({ message: `unknown key ${JSON.stringify(key.slice(0, 60))}` });
     }
   }
-  const given = disallowEnvironment ? [] : environmentSettings(env);
+  const given = disallowEnvironment ? [] : readSealEnvironment(env);
   for (const { key, value } of given) common.set(key, value);
   const tokens =
     numbered.size === 0
@@ -180,7 +180,7 @@ export function inspectConfiguration(
     faults.push({ message: 'threshold is missing: how many of the tokens it takes to decrypt' });
   const threshold = whole('threshold', 1, count, 1);
   const encryptMin = whole('encrypt_min', threshold, count, count);
-  const timeout = whole('timeout', 1, 300, DEFAULT_TIMEOUT);
+  const timeout = whole('timeout', 1, 300, DEFAULT_TIMEOUT_SECONDS);
   const names = tokens.map(({ name }) => name);
   for (const name of new Set(names.filter((one, index) => names.indexOf(one) !== index))) {
     faults.push({
@@ -195,14 +195,14 @@ export function inspectConfiguration(
 }
 
 /** A setting of a seal that comes from its environment. */
-export interface GivenSetting {
+export interface SealEnvironmentSetting {
   readonly variable: string;
   /** What the stanza calls it. */
   readonly key: string;
   readonly value: string;
 }
 
-export function environmentSettings(env: Environment): readonly GivenSetting[] {
+export function readSealEnvironment(env: Environment): readonly SealEnvironmentSetting[] {
   return TOKEN_KEYS.flatMap((key) => {
     const variable = `BAO_HSM_${key.toUpperCase()}`;
     const value = env[variable] ?? '';
@@ -238,7 +238,7 @@ function readToken(
   values: ReadonlyMap<string, string>,
   env: Environment,
   faults: SettingProblem[],
-): TokenSettings {
+): HsmTokenSettings {
   const text = (key: TokenKey): string | undefined => {
     const value = values.get(key) ?? '';
     return value === '' ? undefined : value;
@@ -263,7 +263,7 @@ function readToken(
     fault('key_label', 'is missing (or key_id): which key', 'key_label');
   if (keyId !== undefined && !/^([0-9a-f]{2})+$/.test(keyId)) fault('key_id', 'is not hexadecimal');
   const mechanismText = text('mechanism');
-  const mechanism = mechanismText === undefined ? undefined : mechanismOf(mechanismText);
+  const mechanism = mechanismText === undefined ? undefined : parseMechanism(mechanismText);
   if (mechanismText !== undefined && mechanism === undefined) {
     fault('mechanism', 'is neither CKM_AES_GCM nor CKM_RSA_PKCS_OAEP');
   }
@@ -277,7 +277,7 @@ function readToken(
   return {
     name: label ?? (serial === undefined ? `slot ${slotText ?? '?'}` : `serial ${serial}`),
     lib: lib ?? '',
-    ...defined({ label, slot, serial, keyLabel, keyId, mechanism }),
+    ...omitUndefined({ label, slot, serial, keyLabel, keyId, mechanism }),
     oaepHash: oaepHash ?? 'sha256',
     pin: readPinSource(text, env, fault),
     encryptOnToken: flag('disable_software_encryption'),
@@ -285,10 +285,10 @@ function readToken(
   };
 }
 
-function mechanismOf(text: string): Mechanism | undefined {
+function parseMechanism(text: string): SealMechanism | undefined {
   const number = Number(text);
   const name = Number.isSafeInteger(number) ? number.toString() : text.toLowerCase().replace(/^ckm_/, '');
-  return MECHANISM_NAMES[name.replaceAll('-', '_')] ?? MECHANISMS.find((one) => one === name);
+  return MECHANISM_NAMES[name.replaceAll('-', '_')] ?? SEAL_MECHANISMS.find((one) => one === name);
 }
 
 function readPinSource(

@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { combineShares, splitSecret } from '../../core/shamir.ts';
-import { decryptData, type Envelope, KEY_BYTES, shareContext, type WrappedShare } from './envelope.ts';
-import type { TokenClient } from './token-client.ts';
+import { decryptData, type SealEnvelope, DATA_KEY_BYTES, buildShareAad, type WrappedShare } from './envelope.ts';
+import type { HsmTokenClient } from './token-client.ts';
 
 /*
  * The data key over several tokens. With a threshold of 1 every token gets the whole of it, which Shamir's scheme does
@@ -9,7 +9,7 @@ import type { TokenClient } from './token-client.ts';
  */
 
 /** One part of `key` for each of `count` tokens, `threshold` of which make it again. The caller wipes them. */
-export async function divideKey(key: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
+export async function splitDataKey(key: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
   if (threshold === 1) return Array.from({ length: count }, () => Uint8Array.from(key));
   return splitSecret(key, count, threshold);
 }
@@ -18,7 +18,10 @@ export async function divideKey(key: Uint8Array, count: number, threshold: numbe
  * Every key that `threshold` of `parts` make, one after the other: with parts that are all as they should be the first
  * is the key, and only who decrypts with it can tell. The caller wipes each.
  */
-export async function* keysFrom(parts: readonly Uint8Array[], threshold: number): AsyncGenerator<Uint8Array> {
+export async function* combineCandidateKeys(
+  parts: readonly Uint8Array[],
+  threshold: number,
+): AsyncGenerator<Uint8Array> {
   for (const chosen of choices(parts, threshold)) {
     const [first] = chosen;
     if (threshold === 1) {
@@ -46,15 +49,22 @@ function* choices<T>(items: readonly T[], count: number): Generator<T[]> {
  * The shares of a blob that may be a token's: the one that bears its name or serial number, else those that belong to
  * no other token of the seal, as after a token was given another name in the configuration.
  */
-function candidates(envelope: Envelope, token: TokenClient, all: readonly TokenClient[]): readonly WrappedShare[] {
-  const own = sharesOf(token, envelope);
+function candidates(
+  envelope: SealEnvelope,
+  token: HsmTokenClient,
+  all: readonly HsmTokenClient[],
+): readonly WrappedShare[] {
+  const own = findTokenShares(token, envelope);
   if (own.length > 0) return own;
   const names = new Set(all.map(({ settings }) => settings.name));
   return envelope.shares.filter((share) => !names.has(share.token));
 }
 
 /** The shares of a blob that bear a token's name or serial number. */
-export function sharesOf({ settings: { name, serial } }: TokenClient, { shares }: Envelope): readonly WrappedShare[] {
+export function findTokenShares(
+  { settings: { name, serial } }: HsmTokenClient,
+  { shares }: SealEnvelope,
+): readonly WrappedShare[] {
   return shares.filter((share) => share.token === name || (serial !== undefined && share.serial === serial));
 }
 
@@ -62,16 +72,16 @@ export function sharesOf({ settings: { name, serial } }: TokenClient, { shares }
  * Has a token of the seal decrypt its share of a blob. The caller wipes it.
  * @throws QuorateError `hsm-decryption-failed` when it has none, or none that its key decrypts; what the token said.
  */
-export async function unwrapAny(
-  token: TokenClient,
-  envelope: Envelope,
-  all: readonly TokenClient[],
+export async function unwrapTokenShare(
+  token: HsmTokenClient,
+  envelope: SealEnvelope,
+  all: readonly HsmTokenClient[],
 ): Promise<Uint8Array> {
   const { threshold, nonce } = envelope;
   let last: QuorateError | undefined;
   for (const share of candidates(envelope, token, all)) {
     try {
-      return await token.ask('unwrap', { share, context: shareContext(threshold, share.token, nonce) });
+      return await token.ask('unwrap', { share, context: buildShareAad(threshold, share.token, nonce) });
     } catch (error) {
       if (!isQuorateError(error, 'hsm-decryption-failed')) throw error;
       last = error;
@@ -81,14 +91,14 @@ export async function unwrapAny(
 }
 
 /** Decrypts a blob's data with decrypted shares; undefined where these, or too few of them, do not make its key. */
-export async function openWith(
+export async function decryptWithShares(
   parts: readonly Uint8Array[],
-  envelope: Envelope,
+  envelope: SealEnvelope,
   aad: Uint8Array,
 ): Promise<Uint8Array | undefined> {
-  for await (const key of keysFrom(parts, envelope.threshold)) {
+  for await (const key of combineCandidateKeys(parts, envelope.threshold)) {
     try {
-      if (key.length !== KEY_BYTES) continue;
+      if (key.length !== DATA_KEY_BYTES) continue;
       const plaintext = decryptData(key, envelope, aad);
       if (plaintext !== undefined) return plaintext;
     } finally {

@@ -1,5 +1,5 @@
-import { joined } from '../../core/bytes.ts';
-import { defined } from '../../core/defined.ts';
+import { concatBytes } from '../../core/bytes.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { createCipheriv, createDecipheriv, createSecretKey } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { OAEP_HASHES, type OaepHash } from '../pkcs11/mechanisms.ts';
@@ -15,23 +15,23 @@ export const SEAL_TYPE = 'quorate-kms';
 const FORMAT = 'quorate-kms/1';
 
 /** AES-256-GCM. */
-export const KEY_BYTES = 32;
+export const DATA_KEY_BYTES = 32;
 export const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const CIPHER = 'aes-256-gcm';
 
 /** A key, and where it is. */
-export interface KeyOnToken {
+export interface HsmKeyReference {
   /** The token's serial number, which tells another token under the same name. */
   readonly serial: string;
   /** The key's label and CKA_ID (hexadecimal). */
   readonly key: string;
   readonly id: string;
-  readonly mechanism: Mechanism;
+  readonly mechanism: SealMechanism;
 }
 
 /** One token's part of the data key, encrypted by the token. */
-export interface WrappedShare extends KeyOnToken {
+export interface WrappedShare extends HsmKeyReference {
   /** The token's name in the configuration. */
   readonly token: string;
   /** RSA-OAEP only. */
@@ -42,7 +42,7 @@ export interface WrappedShare extends KeyOnToken {
   readonly text: Uint8Array;
 }
 
-export interface Envelope {
+export interface SealEnvelope {
   /** How many shares make the data key; with 1 each share is the data key. */
   readonly threshold: number;
   readonly shares: readonly WrappedShare[];
@@ -54,15 +54,15 @@ export interface Envelope {
 }
 
 /** What a token binds its part to, where its mechanism can (AES-GCM). */
-export function shareContext(threshold: number, token: string, nonce: Uint8Array): Uint8Array {
+export function buildShareAad(threshold: number, token: string, nonce: Uint8Array): Uint8Array {
   return utf8(JSON.stringify([FORMAT, threshold, token, base64(nonce)]));
 }
 
 /** The shares as they are stored. */
-export function writeShares(threshold: number, shares: readonly WrappedShare[]): Uint8Array {
+export function encodeWrappedShares(threshold: number, shares: readonly WrappedShare[]): Uint8Array {
   const list = shares.map(({ iv, text, token, serial, key, id, mechanism, hash }) => ({
     ...{ token, serial, key, id, mechanism },
-    ...defined({ hash }),
+    ...omitUndefined({ hash }),
     ...(iv === undefined ? {} : { iv: base64(iv) }),
     text: base64(text),
   }));
@@ -78,13 +78,13 @@ export function encryptData(
   // As a KeyObject, for what else it may be takes Node longer to find out than all the rest.
   const cipher = createCipheriv(CIPHER, createSecretKey(key), nonce);
   cipher.setAAD(dataContext(wrapped, aad));
-  return joined([cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
+  return concatBytes([cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
 }
 
 /** Undoes `encryptData`; undefined when key, data, shares or `aad` are not those of the encryption. */
 export function decryptData(
   key: Uint8Array,
-  { nonce, data, wrapped }: Envelope,
+  { nonce, data, wrapped }: SealEnvelope,
   aad: Uint8Array,
 ): Uint8Array | undefined {
   const decipher = createDecipheriv(CIPHER, createSecretKey(key), nonce);
@@ -101,7 +101,7 @@ export function decryptData(
 }
 
 /** @throws QuorateError `hsm-decryption-failed` when the blob is another seal's, of a later format, or damaged. */
-export function readEnvelope({ ciphertext, iv, wrappedKey, keyId }: BlobInfo): Envelope {
+export function readEnvelope({ ciphertext, iv, wrappedKey, keyId }: BlobInfo): SealEnvelope {
   const stored = parse(wrappedKey);
   if (stored === undefined) {
     throw new QuorateError(
@@ -138,12 +138,12 @@ function readShare(value: unknown): WrappedShare {
     if (typeof found !== 'string') throw damaged();
     return found;
   };
-  const mechanism = MECHANISMS.find((one) => one === entry['mechanism']);
+  const mechanism = SEAL_MECHANISMS.find((one) => one === entry['mechanism']);
   const hash = OAEP_HASHES.find((one) => one === entry['hash']);
   if (mechanism === undefined || (mechanism === 'rsa-oaep') !== (hash !== undefined)) throw damaged();
   return {
     ...{ token: text('token'), serial: text('serial'), key: text('key'), id: text('id'), mechanism },
-    ...defined({ hash }),
+    ...omitUndefined({ hash }),
     ...(mechanism === 'aes-gcm' ? { iv: bytes(text('iv')) } : {}),
     text: bytes(text('text')),
   };
@@ -153,7 +153,7 @@ function dataContext(wrapped: Uint8Array, aad: Uint8Array): Uint8Array {
   // The list's length goes before it, so that nothing can move from one part to the other.
   const length = new Uint8Array(8);
   new DataView(length.buffer).setBigUint64(0, BigInt(wrapped.length));
-  return joined([utf8(FORMAT), length, wrapped, aad]);
+  return concatBytes([utf8(FORMAT), length, wrapped, aad]);
 }
 
 function parse(bytes: Uint8Array): Record<string, unknown> | undefined {
@@ -183,11 +183,11 @@ const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const base64 = (value: Uint8Array): string => Buffer.from(value).toString('base64');
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
 
-export const MECHANISMS = ['aes-gcm', 'rsa-oaep'] as const;
+export const SEAL_MECHANISMS = ['aes-gcm', 'rsa-oaep'] as const;
 
-export type Mechanism = (typeof MECHANISMS)[number];
+export type SealMechanism = (typeof SEAL_MECHANISMS)[number];
 
 /** The key that a token has used, with the slot that the token is in. */
-export interface KeyUsed extends KeyOnToken {
+export interface HsmKeyInSlot extends HsmKeyReference {
   readonly slot: bigint;
 }

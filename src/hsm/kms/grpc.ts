@@ -5,18 +5,18 @@ import type { IncomingHttpHeaders } from 'node:http2';
  * one uncompressed message each way, behind a prefix of five bytes, and a status in the trailers.
  */
 
-export const OK = 0;
-export const UNKNOWN = 2;
-export const INVALID_ARGUMENT = 3;
-export const NOT_FOUND = 5;
-export const RESOURCE_EXHAUSTED = 8;
-export const UNIMPLEMENTED = 12;
+export const GRPC_OK = 0;
+export const GRPC_UNKNOWN = 2;
+export const GRPC_INVALID_ARGUMENT = 3;
+export const GRPC_NOT_FOUND = 5;
+export const GRPC_RESOURCE_EXHAUSTED = 8;
+export const GRPC_UNIMPLEMENTED = 12;
 
 /** gRPC's usual limit of a message. */
-export const MESSAGE_LIMIT = 4 << 20;
-export const CONTENT_TYPE = 'application/grpc';
+export const MAX_GRPC_MESSAGE_BYTES = 4 << 20;
+export const GRPC_CONTENT_TYPE = 'application/grpc';
 /** Bytes before a message. */
-export const PREFIX = 5;
+export const GRPC_PREFIX_BYTES = 5;
 /** Header lists are small on both sides, and a log line should be. */
 const MESSAGE_CHARACTERS = 4_000;
 
@@ -32,24 +32,25 @@ export class GrpcError extends Error {
 }
 
 /** Puts the prefix before a message: not compressed, so many bytes. */
-export function framed(message: Uint8Array): Uint8Array {
-  const frame = new Uint8Array(PREFIX + message.length);
+export function encodeGrpcFrame(message: Uint8Array): Uint8Array {
+  const frame = new Uint8Array(GRPC_PREFIX_BYTES + message.length);
   new DataView(frame.buffer).setUint32(1, message.length);
-  frame.set(message, PREFIX);
+  frame.set(message, GRPC_PREFIX_BYTES);
   return frame;
 }
 
 /** The one message in a body, as a view. @throws GrpcError when the body is anything else. */
-export function unframed(body: Uint8Array): Uint8Array {
-  if (body.length < PREFIX) throw new GrpcError(INVALID_ARGUMENT, 'a message was expected');
-  if (body[0] !== 0) throw new GrpcError(UNIMPLEMENTED, 'compressed messages are not read here');
+export function decodeGrpcFrame(body: Uint8Array): Uint8Array {
+  if (body.length < GRPC_PREFIX_BYTES) throw new GrpcError(GRPC_INVALID_ARGUMENT, 'a message was expected');
+  if (body[0] !== 0) throw new GrpcError(GRPC_UNIMPLEMENTED, 'compressed messages are not read here');
   const length = new DataView(body.buffer, body.byteOffset).getUint32(1);
-  if (length !== body.length - PREFIX) throw new GrpcError(INVALID_ARGUMENT, 'exactly one whole message was expected');
-  return body.subarray(PREFIX);
+  if (length !== body.length - GRPC_PREFIX_BYTES)
+    throw new GrpcError(GRPC_INVALID_ARGUMENT, 'exactly one whole message was expected');
+  return body.subarray(GRPC_PREFIX_BYTES);
 }
 
 /** How a call ended, as trailers. */
-export function trailersOf(status: number, text = ''): Readonly<Record<string, string>> {
+export function buildGrpcTrailers(status: number, text = ''): Readonly<Record<string, string>> {
   return {
     'grpc-status': status.toString(),
     ...(text === '' ? {} : { 'grpc-message': percentEncoded(text.slice(0, MESSAGE_CHARACTERS)) }),
@@ -57,9 +58,9 @@ export function trailersOf(status: number, text = ''): Readonly<Record<string, s
 }
 
 /** The failure that trailers tell of; undefined when the call succeeded. */
-export function failureIn(trailers: IncomingHttpHeaders): GrpcError | undefined {
-  const status = Number(trailers['grpc-status'] ?? UNKNOWN);
-  if (status === OK) return undefined;
+export function readGrpcError(trailers: IncomingHttpHeaders): GrpcError | undefined {
+  const status = Number(trailers['grpc-status'] ?? GRPC_UNKNOWN);
+  if (status === GRPC_OK) return undefined;
   const text = trailers['grpc-message'];
   return new GrpcError(status, typeof text === 'string' ? decodeURIComponent(text) : '');
 }

@@ -5,7 +5,10 @@ import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
  */
 
 /** What OpenBao puts into the environment of a KMS plugin, and no other program does. */
-export const COOKIE = { name: 'OPENBAO_KMS_PLUGIN', value: '39704a18-7da7-4bda-9a2d-f7c488d70328' } as const;
+export const PLUGIN_MAGIC_COOKIE = {
+  name: 'OPENBAO_KMS_PLUGIN',
+  value: '39704a18-7da7-4bda-9a2d-f7c488d70328',
+} as const;
 const PROTOCOL = '1';
 
 interface Launch {
@@ -21,8 +24,8 @@ interface Launch {
 type NotLaunched = { readonly refusal: string };
 
 /** Reads how the server launched this process. */
-export function launchOf(env: Readonly<Record<string, string | undefined>>): Launch | NotLaunched {
-  if (env[COOKIE.name] !== COOKIE.value) {
+export function readLaunchEnvironment(env: Readonly<Record<string, string | undefined>>): Launch | NotLaunched {
+  if (env[PLUGIN_MAGIC_COOKIE.name] !== PLUGIN_MAGIC_COOKIE.value) {
     return {
       refusal:
         'quorate-kms is a plugin, which OpenBao 2.7 and later starts for a seal. quorate hsm plugin install installs it and prints the configuration.',
@@ -49,19 +52,19 @@ export function launchOf(env: Readonly<Record<string, string | undefined>>): Lau
 }
 
 /** The one line on standard output that tells the server where to connect and whom to trust. */
-export function handshakeLine(socket: string, certificate: Uint8Array, multiplexField: boolean): string {
+export function formatHandshakeLine(socket: string, certificate: Uint8Array, multiplexField: boolean): string {
   const der = Buffer.from(certificate).toString('base64').replace(/=+$/, '');
   return ['1', PROTOCOL, 'unix', socket, 'grpc', der, ...(multiplexField ? ['false'] : [])].join('|') + '\n';
 }
 
-export interface Handshake {
+export interface PluginHandshake {
   readonly socket: string;
   /** DER. */
   readonly certificate: Uint8Array;
 }
 
 /** Reads a handshake line, as the server does; undefined when it is none of protocol 1 with gRPC over a socket. */
-export function readHandshake(line: string): Handshake | undefined {
+export function readHandshake(line: string): PluginHandshake | undefined {
   const [core, app, network, socket, protocol, certificate] = line.trim().split('|');
   if (core !== '1' || app !== PROTOCOL || network !== 'unix' || protocol !== 'grpc') return undefined;
   if (socket === undefined || certificate === undefined) return undefined;
@@ -69,7 +72,7 @@ export function readHandshake(line: string): Handshake | undefined {
 }
 
 /** The certificate of one process's life, for the one server that launched it. */
-export interface OwnCertificate {
+export interface PluginTlsCertificate {
   readonly der: Uint8Array;
   /** PEM, as node:tls takes them. */
   readonly certificate: string;
@@ -101,7 +104,7 @@ const CLIENT_AUTH = '2b06010505070302';
  * process, since nobody renews it. Node issues none; a library for X.509 would double the time that the plugin starts in.
  * @param client whether the certificate is for the side that connects, which then has both usages.
  */
-export function makeCertificate({ client = false, now = new Date() } = {}): OwnCertificate {
+export function generatePluginCertificate({ client = false, now = new Date() } = {}): PluginTlsCertificate {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const name = sequence(der(SET, sequence(oid(COMMON_NAME), der(UTF8_STRING, Buffer.from('localhost')))));
   const serial = randomBytes(16);
@@ -129,7 +132,7 @@ export function makeCertificate({ client = false, now = new Date() } = {}): OwnC
   const certificate = sequence(body, algorithm, der(BIT_STRING, Buffer.concat([Buffer.of(0), signature])));
   return {
     der: new Uint8Array(certificate),
-    certificate: pem(certificate),
+    certificate: encodeCertificatePem(certificate),
     key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
   };
 }
@@ -158,7 +161,7 @@ function der(tag: number, value: Buffer): Buffer {
   return Buffer.concat([Buffer.of(tag, ...size), value]);
 }
 
-export function pem(bytes: Uint8Array): string {
+export function encodeCertificatePem(bytes: Uint8Array): string {
   const lines =
     Buffer.from(bytes)
       .toString('base64')

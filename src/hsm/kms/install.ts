@@ -1,4 +1,4 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
@@ -6,17 +6,17 @@ import { access, chmod, mkdtemp, open, readFile, realpath, rename, rm, stat } fr
 import { dirname, isAbsolute, join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { ADDON_VERDICTS, CHECK_ADDON } from './packed.ts';
+import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT } from './packed.ts';
 
 /** The name of the plugin's file, in a package as in a plugin folder. */
-export const PLUGIN_FILE = 'quorate-kms';
+export const PLUGIN_FILE_NAME = 'quorate-kms';
 /** Where the build leaves room for the path of a Node. */
 const NODE_MARK = '@NODE@';
-const TEMPLATE = join(PACKAGE_FOLDER, 'dist', 'kms', PLUGIN_FILE);
+const TEMPLATE = join(PACKAGE_FOLDER, 'dist', 'kms', PLUGIN_FILE_NAME);
 const OTHERS_WRITE = 0o022;
-const EVERYBODY_ENTERS = 0o001;
+const OTHERS_EXECUTE = 0o001;
 /** ms for the plugin to start and load its addon. */
-const TRIAL_TIMEOUT = 30_000;
+const SELF_TEST_TIMEOUT_MS = 30_000;
 /** sh takes the path between single quotes, and the script is one line. */
 const PLAIN_PATH = /^[\w@%+=:,./ -]+$/;
 
@@ -31,7 +31,7 @@ interface InstallOptions {
   readonly replace?: boolean;
 }
 
-export interface Installed {
+export interface InstalledPlugin {
   readonly path: string;
   /** Hexadecimal, of the whole file. */
   readonly sha256: string;
@@ -51,19 +51,19 @@ export interface Installed {
 export async function installPlugin({
   folder,
   node,
-  name = PLUGIN_FILE,
+  name = PLUGIN_FILE_NAME,
   replace = false,
-}: InstallOptions): Promise<Installed> {
+}: InstallOptions): Promise<InstalledPlugin> {
   if (!/^[\w.-]+$/.test(name)) throw new QuorateError('usage', '--name must be a file name without a path');
-  const text = await pluginFor(await checkedNode(node));
+  const text = await buildPluginFile(await checkedNode(node));
   const sha256 = createHash('sha256').update(text).digest('hex');
   const path = join(await checkedFolder(folder), name);
   const there = await readFile(path).catch(() => undefined);
-  const closed = await closedOnTheWay(node);
-  const result = { path, sha256, node, ...defined({ closed }) };
+  const closed = await findInaccessiblePath(node);
+  const result = { path, sha256, node, ...omitUndefined({ closed }) };
   if (there !== undefined && Buffer.compare(there, text) === 0) {
     await chmod(path, 0o755);
-    await tryOut(path, node);
+    await runSelfTest(path, node);
     return { ...result, unchanged: true };
   }
   if (existsSync(path) && !replace) {
@@ -81,7 +81,7 @@ export async function installPlugin({
     await file.chmod(0o755);
     await file.sync();
     await file.close();
-    await tryOut(temporary, node);
+    await runSelfTest(temporary, node);
     await rename(temporary, path);
   } catch (error) {
     await file.close().catch(() => undefined);
@@ -98,18 +98,18 @@ function describeUnwritable(folder: string): QuorateError {
 }
 
 /** Runs the file on its Node, and has it load its addon, which otherwise happens only when a server opens a token. */
-async function tryOut(path: string, node: string): Promise<void> {
+async function runSelfTest(path: string, node: string): Promise<void> {
   // Beside the plugin, because the temporary folder may be mounted noexec.
   const scratch = await mkdtemp(`${path}.check-`).catch(() => {
     throw describeUnwritable(dirname(path));
   });
   const verdict = await new Promise<string>((resolve) => {
-    execFile(path, [CHECK_ADDON, scratch], { env: {}, timeout: TRIAL_TIMEOUT }, (error, stdout) => {
+    execFile(path, [CHECK_ADDON_ARGUMENT, scratch], { env: {}, timeout: SELF_TEST_TIMEOUT_MS }, (error, stdout) => {
       resolve(error === null ? stdout : '');
     });
   }).finally(() => rm(scratch, { recursive: true, force: true }));
-  if (verdict === ADDON_VERDICTS.loaded) return;
-  if (verdict === ADDON_VERDICTS.refused) {
+  if (verdict === ADDON_CHECK_RESULTS.loaded) return;
+  if (verdict === ADDON_CHECK_RESULTS.refused) {
     throw new QuorateError('program-failed', `${node} cannot load the plugin's PKCS#11 addon`, {
       hint: 'The addon was built for another processor or C library. Build it on this machine: in a checkout, run sh bin/setup --package.',
     });
@@ -120,7 +120,7 @@ async function tryOut(path: string, node: string): Promise<void> {
 }
 
 /** Lines for the server's configuration, without the seal's own. */
-export function pluginStanza({ path, sha256 }: Pick<Installed, 'path' | 'sha256'>): string[] {
+export function renderPluginStanza({ path, sha256 }: Pick<InstalledPlugin, 'path' | 'sha256'>): string[] {
   const at = path.lastIndexOf('/');
   return [
     `plugin_directory = "${path.slice(0, at)}"`,
@@ -132,7 +132,7 @@ export function pluginStanza({ path, sha256 }: Pick<Installed, 'path' | 'sha256'
   ];
 }
 
-async function pluginFor(node: string): Promise<Buffer> {
+async function buildPluginFile(node: string): Promise<Buffer> {
   const template = await readFile(TEMPLATE).catch(() => {
     throw new QuorateError('program-missing', 'this installation has no KMS plugin', {
       hint: 'Build it in a checkout with sh bin/setup --package, which needs a C++ compiler.',
@@ -161,12 +161,12 @@ async function checkedNode(node: string): Promise<string> {
 }
 
 /** The first folder on the way to a file that not every user may enter, or the file if not every user may run it. */
-async function closedOnTheWay(file: string): Promise<string | undefined> {
+async function findInaccessiblePath(file: string): Promise<string | undefined> {
   for (const path of [file, await realpath(file)]) {
     const names = path.split('/');
     for (let count = 1; count <= names.length; count += 1) {
       const part = names.slice(0, count).join('/') || '/';
-      if (((await stat(part)).mode & EVERYBODY_ENTERS) === 0) return part;
+      if (((await stat(part)).mode & OTHERS_EXECUTE) === 0) return part;
     }
   }
   return undefined;

@@ -2,14 +2,18 @@ import { closeSync, fstatSync, ftruncateSync, openSync, readSync, writeSync } fr
 import type { Secret } from '../../core/secret.ts';
 
 type Level = 'debug' | 'info' | 'warn' | 'error';
-export type Log = (level: Level, message: string, fields?: Readonly<Record<string, string | number | boolean>>) => void;
+export type PluginLogger = (
+  level: Level,
+  message: string,
+  fields?: Readonly<Record<string, string | number | boolean>>,
+) => void;
 
 /**
  * One line of the server's log, as go-plugin's host reads it from standard error: JSON with `@level`, `@message`
  * and `@timestamp` (exactly six fractional digits; with any others OpenBao logs the whole line at debug, where
  * nobody sees it). Control characters are escaped, so that no label of a token steers a terminal.
  */
-export function logLine(
+export function formatPluginLogLine(
   level: Level,
   text: string,
   fields: Readonly<Record<string, string | number | boolean>> = {},
@@ -23,14 +27,14 @@ export function logLine(
 let log = 2;
 
 /** Tells where the server's log is, when standard error is no longer that. */
-export function logOn(descriptor: number): void {
+export function setLogDescriptor(descriptor: number): void {
   log = descriptor;
 }
 
 /** Writes to the server's log at once. The server may be gone: then nobody is left to read it. */
-export const logToServer: Log = (level, text, fields) => {
+export const logToServer: PluginLogger = (level, text, fields) => {
   try {
-    writeSync(log, logLine(level, text, fields));
+    writeSync(log, formatPluginLogLine(level, text, fields));
   } catch {
     // EPIPE, or EAGAIN where the server does not read.
   }
@@ -38,7 +42,7 @@ export const logToServer: Log = (level, text, fields) => {
 
 /** Standard error, to which libraries write: the server shows lines there that are not JSON only when it debugs. */
 const STDERR = 2;
-const LOOK = 1_000;
+const FORWARD_INTERVAL_MS = 1_000;
 /** Of what is written between two looks: a library that traces its calls must not drown all else. */
 const [BYTES, LINES, CHARACTERS] = [16 << 10, 20, 400];
 
@@ -48,7 +52,7 @@ const [BYTES, LINES, CHARACTERS] = [16 << 10, 20, 400];
  * @param file takes the place of standard error from now on. @param pins as they are now; wiped.
  * @returns what logs the rest, for the end.
  */
-export function forwardMessages(file: string, log: Log, pins: () => readonly Secret[]): () => void {
+export function forwardLibraryOutput(file: string, log: PluginLogger, pins: () => readonly Secret[]): () => void {
   closeSync(STDERR);
   // It gets the lowest number that is free.
   openSync(file, 'a+', 0o600);
@@ -64,18 +68,19 @@ export function forwardMessages(file: string, log: Log, pins: () => readonly Sec
       .split('\n')
       .filter((line) => line.trim() !== '');
     for (const line of lines.slice(0, LINES)) {
-      if (!held.some((pin) => tells(line, pin))) log('info', `from a PKCS#11 library: ${line.slice(0, CHARACTERS)}`);
+      if (!held.some((pin) => containsPin(line, pin)))
+        log('info', `from a PKCS#11 library: ${line.slice(0, CHARACTERS)}`);
     }
     if (lines.length > LINES || size > BYTES) log('info', 'from a PKCS#11 library: more lines, which were left out');
     bytes.fill(0);
     for (const pin of held) pin.wipe();
   };
-  setInterval(forward, LOOK).unref();
+  setInterval(forward, FORWARD_INTERVAL_MS).unref();
   return forward;
 }
 
 /** Whether a line has a PIN in it, as text or in hexadecimal, however that is grouped. */
-function tells(line: string, pin: Secret): boolean {
+function containsPin(line: string, pin: Secret): boolean {
   const digits = line.replace(/0x|[^\da-f]/gi, '').toLowerCase();
   return pin.expose((value) => {
     const bytes = Buffer.from(value);

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { isQuorateError } from '../../core/errors.ts';
 import { logToServer } from './log.ts';
-import { ADDON_VERDICTS, CHECK_ADDON, PackedProgram, type PartLengths } from './packed.ts';
+import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT, PluginBundle, type PluginBundleLayout } from './packed.ts';
 import { runPlugin } from './plugin.ts';
 
 /*
@@ -10,12 +10,12 @@ import { runPlugin } from './plugin.ts';
  */
 
 /** Set by bin/build-kms.ts. */
-declare const KMS_PARTS: PartLengths;
+declare const KMS_PARTS: PluginBundleLayout;
 
 async function main([file = '', action, folder]: readonly string[]): Promise<void> {
-  const program = new PackedProgram(file, KMS_PARTS);
-  if (action !== CHECK_ADDON || folder === undefined) await runPlugin(process.env, program);
-  else writeSync(1, program.canLoadAddon(folder) ? ADDON_VERDICTS.loaded : ADDON_VERDICTS.refused);
+  const program = new PluginBundle(file, KMS_PARTS);
+  if (action !== CHECK_ADDON_ARGUMENT || folder === undefined) await runPlugin(process.env, program);
+  else writeSync(1, program.canLoadAddon(folder) ? ADDON_CHECK_RESULTS.loaded : ADDON_CHECK_RESULTS.refused);
 }
 
 main(process.argv.slice(1)).catch((error: unknown) => {

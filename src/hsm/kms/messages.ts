@@ -1,4 +1,12 @@
-import { bytesOf, fieldsOf, mapFields, mapOf, message, numberOf, textOf } from '../../core/protobuf.ts';
+import {
+  readBytesField,
+  decodeProtobuf,
+  encodeMapField,
+  readMapField,
+  encodeProtobuf,
+  readNumberField,
+  readStringField,
+} from '../../core/protobuf.ts';
 
 /*
  * The messages between OpenBao and a KMS plugin (2.7.2). Unknown fields are ignored and empty ones left out. OpenBao
@@ -33,50 +41,50 @@ interface Options {
 
 /** Reads a request of any method of pb.Wrapper. @throws MalformedMessage */
 export function readWrapperRequest(bytes: Uint8Array): WrapperRequest {
-  const fields = fieldsOf(bytes);
-  const field10 = bytesOf(fields, 10);
-  const options = fieldsOf(bytesOf(fields, 20));
+  const fields = decodeProtobuf(bytes);
+  const field10 = readBytesField(fields, 10);
+  const options = decodeProtobuf(readBytesField(fields, 20));
   return {
-    wrapperId: textOf(fields, 1),
+    wrapperId: readStringField(fields, 1),
     plaintext: field10,
     get blob() {
-      return readBlob(field10);
+      return decodeBlobInfo(field10);
     },
     options: {
-      aad: bytesOf(options, 20),
-      config: mapOf(options, 30),
-      disallowEnvironment: numberOf(options, 90) !== 0,
+      aad: readBytesField(options, 20),
+      config: readMapField(options, 30),
+      disallowEnvironment: readNumberField(options, 90) !== 0,
     },
   };
 }
 
 /** @throws MalformedMessage */
-export function readBlob(bytes: Uint8Array): BlobInfo {
-  const fields = fieldsOf(bytes);
-  const key = fieldsOf(bytesOf(fields, 5));
+export function decodeBlobInfo(bytes: Uint8Array): BlobInfo {
+  const fields = decodeProtobuf(bytes);
+  const key = decodeProtobuf(readBytesField(fields, 5));
   return {
-    ciphertext: bytesOf(fields, 1),
-    iv: bytesOf(fields, 2),
-    keyId: textOf(key, 3),
-    wrappedKey: bytesOf(key, 5),
+    ciphertext: readBytesField(fields, 1),
+    iv: readBytesField(fields, 2),
+    keyId: readStringField(key, 3),
+    wrappedKey: readBytesField(key, 5),
   };
 }
 
-export function writeBlob({ ciphertext, iv, keyId, wrappedKey }: BlobInfo): Uint8Array {
-  return message([1, ciphertext], [2, iv], [5, message([3, keyId], [5, wrappedKey])]);
+export function encodeBlobInfo({ ciphertext, iv, keyId, wrappedKey }: BlobInfo): Uint8Array {
+  return encodeProtobuf([1, ciphertext], [2, iv], [5, encodeProtobuf([3, keyId], [5, wrappedKey])]);
 }
 
 /** The answer of SetConfig. @param metadata what the server may show of the configuration. */
-export function writeConfigured(wrapperId: string, metadata: Readonly<Record<string, string>>): Uint8Array {
-  return message([1, wrapperId], [10, message(...mapFields(10, metadata))]);
+export function encodeSetConfigResponse(wrapperId: string, metadata: Readonly<Record<string, string>>): Uint8Array {
+  return encodeProtobuf([1, wrapperId], [10, encodeProtobuf(...encodeMapField(10, metadata))]);
 }
 
 /** The request of SetConfig. */
-export function writeConfiguration(config: Readonly<Record<string, string>>): Uint8Array {
-  return message([20, message(...mapFields(30, config))]);
+export function encodeSetConfigRequest(config: Readonly<Record<string, string>>): Uint8Array {
+  return encodeProtobuf([20, encodeProtobuf(...encodeMapField(30, config))]);
 }
 
 /** Which settings hold secrets: the answer of Metadata.Get. */
-export function writeSensitive(fields: readonly string[]): Uint8Array {
-  return message(...fields.map((field) => [1, field] as const));
+export function encodeSensitiveFields(fields: readonly string[]): Uint8Array {
+  return encodeProtobuf(...fields.map((field) => [1, field] as const));
 }

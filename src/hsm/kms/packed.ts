@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 
 /** What bin/build-kms.ts puts into the one-file program: how many bytes each part has. They stand at its end, in this order. */
-export interface PartLengths {
+export interface PluginBundleLayout {
   /** pkcs11js's compiled addon. */
   readonly addon: number;
   /** The program of a token's thread. */
@@ -13,18 +13,18 @@ export interface PartLengths {
 }
 
 /** The argument with which the plugin only loads its addon, from the folder that the next argument names. */
-export const CHECK_ADDON = 'check-addon';
-/** The plugin's answers to `CHECK_ADDON`, on standard output. */
-export const ADDON_VERDICTS = { loaded: 'addon loaded', refused: 'addon refused' } as const;
+export const CHECK_ADDON_ARGUMENT = 'check-addon';
+/** The plugin's answers to `CHECK_ADDON_ARGUMENT`, on standard output. */
+export const ADDON_CHECK_RESULTS = { loaded: 'addon loaded', refused: 'addon refused' } as const;
 
 /** The file that this process runs, of which a thread needs other parts than the main thread. */
-export class PackedProgram {
+export class PluginBundle {
   readonly file: string;
-  readonly #lengths: PartLengths;
+  readonly #lengths: PluginBundleLayout;
   #threadCode: string | undefined;
   #unpacked = 0;
 
-  constructor(file: string, lengths: PartLengths) {
+  constructor(file: string, lengths: PluginBundleLayout) {
     this.file = file;
     this.#lengths = lengths;
   }
@@ -49,7 +49,7 @@ export class PackedProgram {
       writeFileSync(path, this.#read(addon, addon + thread + main), { mode: 0o700, flag: 'wx' });
     } catch (error) {
       done();
-      throw unwritable(dirname(folder), error);
+      throw createTempFolderError(dirname(folder), error);
     }
     return { path, done };
   }
@@ -80,7 +80,7 @@ export class PackedProgram {
 }
 
 /** What a token's thread says when the addon that waits at `path` does not load. */
-export function addonRefused(path: string): QuorateError {
+export function createAddonLoadError(path: string): QuorateError {
   return new QuorateError(
     'program-missing',
     `the compiled part of quorate-kms cannot be loaded from ${dirname(path)}: if that is mounted noexec, set TMPDIR to another folder, in env of the plugin stanza`,
@@ -88,7 +88,7 @@ export function addonRefused(path: string): QuorateError {
 }
 
 /** Why nothing can be written into a folder for temporary files, and what helps. */
-export function unwritable(folder: string, error: unknown): QuorateError {
+export function createTempFolderError(folder: string, error: unknown): QuorateError {
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
   const elsewhere = 'set TMPDIR to another folder, in env of the plugin stanza';
   return new QuorateError(

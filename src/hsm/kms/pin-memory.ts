@@ -1,12 +1,12 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { createHmac, randomBytes } from 'node:crypto';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { Token } from '../pkcs11/token.ts';
+import type { HsmToken } from '../pkcs11/token.ts';
 import type { Pkcs11Library } from '../pkcs11/library.ts';
 
 /** ms after which a PIN is tried once more that may be right. The server asks again after 5 s. */
-const PAUSE = 4_500;
+const PIN_RETRY_DELAY_MS = 4_500;
 
 /**
  * Says so when a PIN is wrong, and locks none. While other processes log in, it fails now and then without a reason: peers
@@ -26,7 +26,7 @@ interface Refusal {
  * What is known of the PINs that a token was given. It outlives the thread or process that tried them, so that the next
  * one tries none again that may be wrong. PINs are compared by keyed digests.
  */
-export interface PinKnowledge {
+export interface PinAttemptHistory {
   readonly salt: Uint8Array;
   /** Those that the token refused, or may have. */
   readonly refused: ReadonlyMap<string, Refusal>;
@@ -41,7 +41,7 @@ export interface PinKnowledge {
   };
 }
 
-export function noPinKnown(): PinKnowledge {
+export function createPinAttemptHistory(): PinAttemptHistory {
   return { salt: new Uint8Array(randomBytes(32)), refused: new Map() };
 }
 
@@ -49,18 +49,18 @@ export function noPinKnown(): PinKnowledge {
  * Sees to it that no PIN is tried twice that a token has refused. One of which it did not say so gets one more try: where it
  * was right before, or the token has not counted a wrong one.
  */
-export class PinMemory {
-  #known: PinKnowledge;
-  readonly #tell: (known: PinKnowledge) => void;
+export class PinLockoutGuard {
+  #known: PinAttemptHistory;
+  readonly #tell: (known: PinAttemptHistory) => void;
 
   /** @param tell is told at each change, also before a login that never ends. */
-  constructor(known: PinKnowledge, tell: (known: PinKnowledge) => void) {
+  constructor(known: PinAttemptHistory, tell: (known: PinAttemptHistory) => void) {
     this.#known = known;
     this.#tell = tell;
   }
 
   /** To be called before each login. @throws QuorateError what the token said of this PIN before. */
-  begin(pin: Secret, token: Token): void {
+  begin(pin: Secret, token: HsmToken): void {
     const { salt, accepted } = this.#known;
     const digest = pin.expose((bytes) => createHmac('sha256', salt).update(bytes).digest('hex'));
     this.#judgeUnanswered(token);
@@ -74,7 +74,7 @@ export class PinMemory {
     }
     const attempt = `${digest} ${token.serial}`;
     this.#change({
-      ...defined({ accepted }),
+      ...omitUndefined({ accepted }),
       unanswered: { digest, attempt, counted: token.flags.userPinCountLow },
     });
   }
@@ -89,25 +89,25 @@ export class PinMemory {
       };
     }
     const right = checked ? unanswered?.attempt : accepted;
-    this.#change(defined({ accepted: right }));
+    this.#change(omitUndefined({ accepted: right }));
   }
 
   fail(failure: QuorateError, pin: PinVerdict): void {
     const { unanswered, accepted } = this.#known;
     if (pin === 'blameless') {
-      this.#change(defined({ accepted }));
+      this.#change(omitUndefined({ accepted }));
       return;
     }
     // Of one that was right before, it is most likely the device that has failed.
     const wasRight = accepted !== undefined && accepted === unanswered?.attempt;
-    this.#refuse(unanswered?.digest, failure, wasRight ? 0 : pin === 'uncounted' ? PAUSE : undefined);
+    this.#refuse(unanswered?.digest, failure, wasRight ? 0 : pin === 'uncounted' ? PIN_RETRY_DELAY_MS : undefined);
   }
 
   /**
    * What to think of a login that no answer has come to: the PIN was right where it had been so before, and the token has
    * not counted a wrong one since.
    */
-  #judgeUnanswered({ flags }: Token): void {
+  #judgeUnanswered({ flags }: HsmToken): void {
     const { unanswered, accepted } = this.#known;
     if (unanswered === undefined) return;
     const counted = flags.userPinLocked || flags.userPinFinalTry || (flags.userPinCountLow && !unanswered.counted);
@@ -116,7 +116,7 @@ export class PinMemory {
       return;
     }
     const failure = new QuorateError('pin-unclear', 'the token did not respond to a login, so the PIN may be wrong');
-    this.#refuse(unanswered.digest, failure, hasCounted(flags) ? undefined : PAUSE);
+    this.#refuse(unanswered.digest, failure, hasCounted(flags) ? undefined : PIN_RETRY_DELAY_MS);
   }
 
   /** @param pause ms until that PIN may be tried once more, if it was not yet; undefined for never. */
@@ -129,7 +129,7 @@ export class PinMemory {
     this.#change({});
   }
 
-  #change(changes: Pick<PinKnowledge, 'accepted' | 'unanswered'>): void {
+  #change(changes: Pick<PinAttemptHistory, 'accepted' | 'unanswered'>): void {
     const { salt, refused } = this.#known;
     this.#known = { salt, refused, ...changes };
     this.#tell(this.#known);
@@ -151,7 +151,7 @@ interface LoginFailure {
  * What a failed login was, by what the token says of itself now: some answer a wrong PIN as if it were a failure of theirs.
  * @param before the token as it was found for the login.
  */
-export function judged(error: unknown, library: Pkcs11Library, before: Token): LoginFailure {
+export function classifyLoginFailure(error: unknown, library: Pkcs11Library, before: HsmToken): LoginFailure {
   if (!isQuorateError(error)) throw error;
   const flags = flagsNow(library, before);
   const counted =
@@ -162,10 +162,10 @@ export function judged(error: unknown, library: Pkcs11Library, before: Token): L
     const code = flags.userPinLocked ? 'pin-locked' : 'pin-wrong';
     return { failure: new QuorateError(code, `the token counted a wrong PIN: ${error.message}`), pin: 'faulty' };
   }
-  return { failure: error, pin: verdictOf(error, flags, before.manufacturer) };
+  return { failure: error, pin: classifyPin(error, flags, before.manufacturer) };
 }
 
-function verdictOf({ code }: QuorateError, flags: Token['flags'] | undefined, manufacturer: string): PinVerdict {
+function classifyPin({ code }: QuorateError, flags: HsmToken['flags'] | undefined, manufacturer: string): PinVerdict {
   if (code !== 'pin-unclear') return code.startsWith('pin-') ? 'faulty' : 'blameless';
   // One that cannot even be looked at any more has gone away in the login.
   if (flags === undefined || SOFT_HSM.test(manufacturer)) return 'blameless';
@@ -173,11 +173,11 @@ function verdictOf({ code }: QuorateError, flags: Token['flags'] | undefined, ma
 }
 
 /** Whether a token says that it was given a wrong PIN since the last right one. */
-function hasCounted({ userPinCountLow, userPinFinalTry, userPinLocked }: Token['flags']): boolean {
+function hasCounted({ userPinCountLow, userPinFinalTry, userPinLocked }: HsmToken['flags']): boolean {
   return userPinCountLow || userPinFinalTry || userPinLocked;
 }
 
-function flagsNow(library: Pkcs11Library, token: Token): Token['flags'] | undefined {
+function flagsNow(library: Pkcs11Library, token: HsmToken): HsmToken['flags'] | undefined {
   try {
     return library.refresh(token).flags;
   } catch {

@@ -6,7 +6,7 @@ import { Secret } from '../../core/secret.ts';
 import type { PinSource } from './configuration.ts';
 
 /** The most bytes that a source of a PIN may have. */
-export const PIN_LIMIT = 1024;
+export const MAX_PIN_BYTES = 1024;
 const OTHERS = 0o077;
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -16,7 +16,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * @throws QuorateError `file-missing`, `file-mode`, `file-invalid`, `pin-unusable`; never with a byte of the PIN.
  */
 export function readPin(source: PinSource, env: Environment): Secret {
-  return asPin(fromSource(source, env), describe(source));
+  return validateHsmPin(fromSource(source, env), describe(source));
 }
 
 /**
@@ -26,11 +26,11 @@ export function readPin(source: PinSource, env: Environment): Secret {
  * @throws QuorateError `pin-unusable` when it is empty, not UTF-8, or holds a control character, such as a second end of
  *   line.
  */
-export function asPin(held: Secret, source: string): Secret {
+export function validateHsmPin(held: Secret, source: string): Secret {
   try {
     return held.expose((bytes) => {
       const pin = bytes.subarray(0, withoutLineEnd(bytes));
-      const why = pin.length === 0 ? 'contains no PIN' : faultOf(pin);
+      const why = pin.length === 0 ? 'contains no PIN' : findPinProblem(pin);
       if (why === undefined) return new Secret(pin);
       throw new QuorateError('pin-unusable', `${source} ${why}`, {
         hint: 'Nothing was sent to the token. A PIN is one line of text: printf %s PIN > FILE creates such a file.',
@@ -46,7 +46,7 @@ function withoutLineEnd(bytes: Uint8Array): number {
   return bytes.at(-2) === 0x0d ? bytes.length - 2 : bytes.length - 1;
 }
 
-function faultOf(pin: Uint8Array): string | undefined {
+function findPinProblem(pin: Uint8Array): string | undefined {
   // U+FFFD stands for what was not UTF-8 where only its text is to be had, as in the environment.
   if (!isUtf8(pin) || Buffer.from(pin.buffer, pin.byteOffset, pin.length).includes('\ufffd')) {
     return 'is not valid UTF-8, so the token would get another PIN';
@@ -73,20 +73,20 @@ function describe(source: PinSource): string {
 }
 
 /** Whether systemd gives a file: it guards those itself, with an access list that shows as the group's right to read. */
-export function isCredential(path: string, env: Environment): boolean {
+export function isSystemdCredential(path: string, env: Environment): boolean {
   const folder = env['CREDENTIALS_DIRECTORY'] ?? '';
   return folder !== '' && dirname(resolve(path)) === resolve(folder);
 }
 
 function readFile(path: string, env: Environment): Secret {
-  const buffer = Buffer.allocUnsafeSlow(PIN_LIMIT + 1);
+  const buffer = Buffer.allocUnsafeSlow(MAX_PIN_BYTES + 1);
   let file: number | undefined;
   try {
     // A FIFO that nobody writes to must not hang the token.
     file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const stat = fstatSync(file);
     if (!stat.isFile()) throw new QuorateError('file-invalid', `${path}, which should contain the PIN, is not a file`);
-    if ((stat.mode & OTHERS) !== 0 && !isCredential(path, env)) {
+    if ((stat.mode & OTHERS) !== 0 && !isSystemdCredential(path, env)) {
       const mode = (stat.mode & 0o777).toString(8);
       throw new QuorateError(
         'file-mode',
@@ -94,7 +94,7 @@ function readFile(path: string, env: Environment): Secret {
       );
     }
     const length = readSync(file, buffer, 0, buffer.length, 0);
-    if (length > PIN_LIMIT) throw new QuorateError('file-invalid', `${path} is too long for a PIN`);
+    if (length > MAX_PIN_BYTES) throw new QuorateError('file-invalid', `${path} is too long for a PIN`);
     return new Secret(buffer.subarray(0, length));
   } catch (error) {
     if (error instanceof QuorateError) throw error;

@@ -5,19 +5,19 @@ import { tmpdir } from 'node:os';
 import { QuorateError } from '../../core/errors.ts';
 import { MAX_SOCKET_PATH_BYTES } from '../../core/platform/system.ts';
 import type { Secret } from '../../core/secret.ts';
-import { handshakeLine, launchOf, makeCertificate } from './handshake.ts';
-import { forwardMessages, logOn, logToServer } from './log.ts';
-import { type PackedProgram, unwritable } from './packed.ts';
+import { formatHandshakeLine, readLaunchEnvironment, generatePluginCertificate } from './handshake.ts';
+import { forwardLibraryOutput, setLogDescriptor, logToServer } from './log.ts';
+import { type PluginBundle, createTempFolderError } from './packed.ts';
 import { readPin } from './pin.ts';
-import { tidyAtRest } from './rest.ts';
-import { createServer } from './server.ts';
+import { collectGarbageWhenIdle } from './rest.ts';
+import { createGrpcServer } from './server.ts';
 import type { PinSource } from './configuration.ts';
-import { titleOf } from './title.ts';
-import { threadsAlive } from './token-line.ts';
-import { createMethods } from './wrapper.ts';
+import { formatProcessTitle } from './title.ts';
+import { readWorkerThreadState } from './token-line.ts';
+import { createKmsMethods } from './wrapper.ts';
 
 /** Where bin/build-kms.ts has sh put what standard error is at the start. */
-const SERVER_LOG = 3;
+const SERVER_LOG_DESCRIPTOR = 3;
 /** The server waits 2 s after Shutdown before it kills; the answer to it has left after the first look. */
 const [FAREWELL, LOOKS] = [50, 20];
 
@@ -28,31 +28,31 @@ const [FAREWELL, LOOKS] = [50, 20];
  */
 export async function runPlugin(
   env: Readonly<Record<string, string | undefined>>,
-  program: PackedProgram,
+  program: PluginBundle,
 ): Promise<void> {
   // Before anything that takes time: the server may end meanwhile, and another process take its place.
   const parent = process.ppid;
-  const launch = launchOf(env);
+  const launch = readLaunchEnvironment(env);
   if ('refusal' in launch) throw new QuorateError('usage', launch.refusal);
   // Ctrl-C reaches the whole group, and systemd's SIGTERM the whole unit, before the server has finished with the seal.
   // The inspector, which shows memory to others, opens on SIGUSR1 unless somebody listens.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1'] as const) process.on(signal, () => undefined);
   const folder = privateFolder(launch.socketParent);
-  logOn(SERVER_LOG);
+  setLogDescriptor(SERVER_LOG_DESCRIPTOR);
   const pins = new Set<PinSource>();
-  const forward = forwardMessages(join(folder.path, 'messages'), logToServer, () => readable(pins, env));
+  const forward = forwardLibraryOutput(join(folder.path, 'messages'), logToServer, () => readable(pins, env));
   const end = (): void => {
     forward();
     folder.remove();
     // A thread that hangs in a library would hold up any gentler end.
     process.kill(process.pid, 'SIGKILL');
   };
-  const own = makeCertificate();
-  const methods = createMethods({
+  const own = generatePluginCertificate();
+  const methods = createKmsMethods({
     env,
     log: logToServer,
     tell: (state) => {
-      process.title = titleOf(program.file, state);
+      process.title = formatProcessTitle(program.file, state);
     },
     program: {
       threadCode: () => program.threadCode(),
@@ -63,19 +63,20 @@ export async function runPlugin(
     },
     shutdown: () => void leave(),
   });
-  const server = createServer(own, launch.clientCertificate, methods, tidyAtRest());
+  const server = createGrpcServer(own, launch.clientCertificate, methods, collectGarbageWhenIdle());
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error) => {
       folder.remove();
-      reject(unwritable(dirname(folder.path), error));
+      reject(createTempFolderError(dirname(folder.path), error));
     });
     server.listen(folder.socket, resolve);
   });
   const watch = watchParent(end, parent);
   // An end by SIGKILL is an error in the server's log, so it is kept for what does not end otherwise.
   async function leave(): Promise<void> {
-    for (let look = 0; look < LOOKS && (look === 0 || threadsAlive() === 'some'); look += 1) await sleep(FAREWELL);
-    if (threadsAlive() !== 'none') {
+    for (let look = 0; look < LOOKS && (look === 0 || readWorkerThreadState() === 'some'); look += 1)
+      await sleep(FAREWELL);
+    if (readWorkerThreadState() !== 'none') {
       end();
       return;
     }
@@ -91,7 +92,7 @@ export async function runPlugin(
     rmSync(folder.path, { recursive: true, force: true });
   });
   try {
-    writeSync(1, handshakeLine(folder.socket, own.der, launch.multiplexField));
+    writeSync(1, formatHandshakeLine(folder.socket, own.der, launch.multiplexField));
   } catch {
     // The server has ended even before that, and nobody would ever connect.
     end();
@@ -109,7 +110,7 @@ function readable(sources: Iterable<PinSource>, env: Readonly<Record<string, str
   });
 }
 
-const WATCH_INTERVAL = 500;
+const PARENT_POLL_INTERVAL_MS = 500;
 
 /** A fresh folder for the socket, only for this user; `remove` may be called twice. */
 function privateFolder(parent: string | undefined): {
@@ -121,7 +122,7 @@ function privateFolder(parent: string | undefined): {
   try {
     path = mkdtempSync(join(parent ?? tmpdir(), 'quorate-kms-'));
   } catch (error) {
-    throw unwritable(parent ?? tmpdir(), error);
+    throw createTempFolderError(parent ?? tmpdir(), error);
   }
   const remove = (): void => {
     rmSync(path, { recursive: true, force: true });
@@ -143,7 +144,7 @@ function watchParent(gone: () => void, parent: number): NodeJS.Timeout {
     if (process.ppid === parent) return;
     clearInterval(timer);
     gone();
-  }, WATCH_INTERVAL);
+  }, PARENT_POLL_INTERVAL_MS);
   timer.unref();
   return timer;
 }

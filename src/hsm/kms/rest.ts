@@ -1,24 +1,24 @@
 /** ms without a call; a server that starts may pause for some seconds between two. */
-const IDLE = 5_000;
+const IDLE_DELAY_MS = 5_000;
 /** Bytes that have to have come since the last time: a health check makes less, and to collect takes longer than it does. */
-const WORTH = 1 << 20;
+const MIN_HEAP_GROWTH_BYTES = 1 << 20;
 
 /**
  * Node lets garbage lie until its heap is full, and a seal is asked a few times at the server's start, then once in
  * minutes: most of what its threads hold would be the garbage of their start. So each collects when it rests.
  * @returns what is to be called whenever there was something to do.
  */
-export function tidyAtRest(): () => void {
+export function collectGarbageWhenIdle(): () => void {
   const v8 = process.getBuiltinModule('node:v8');
   const held = (): number => v8.getHeapStatistics().used_heap_size;
   let collect: (() => void) | undefined;
   let rest = 0;
   const timer = setTimeout(() => {
-    if (held() - rest < WORTH) return;
+    if (held() - rest < MIN_HEAP_GROWTH_BYTES) return;
     collect ??= collector();
     collect();
     rest = held();
-  }, IDLE);
+  }, IDLE_DELAY_MS);
   timer.unref();
   return () => {
     timer.refresh();

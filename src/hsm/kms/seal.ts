@@ -1,49 +1,54 @@
 import { randomFillSync } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { divideKey, openWith, sharesOf, unwrapAny } from './data-key.ts';
+import { splitDataKey, decryptWithShares, findTokenShares, unwrapTokenShare } from './data-key.ts';
 import {
   encryptData,
-  type Envelope,
-  KEY_BYTES,
-  type KeyOnToken,
+  type SealEnvelope,
+  DATA_KEY_BYTES,
+  type HsmKeyReference,
   NONCE_BYTES,
   readEnvelope,
-  shareContext,
+  buildShareAad,
   type WrappedShare,
-  writeShares,
-  type KeyUsed,
+  encodeWrappedShares,
+  type HsmKeyInSlot,
 } from './envelope.ts';
-import { type KeysByToken, storedAs, Watch } from './watch.ts';
-import { resolved, type TokenClient } from './token-client.ts';
-import type { Log } from './log.ts';
+import { type KeysByToken, classifyPlaintext, SealHealthMonitor } from './watch.ts';
+import { resolveLibraryPath, type HsmTokenClient } from './token-client.ts';
+import type { PluginLogger } from './log.ts';
 import type { BlobInfo } from './messages.ts';
-import { describeSeal, sealKeyId, type SealSettings } from './configuration.ts';
-import type { SealState } from './title.ts';
-import { type Answer, type Good, reasons, TokenGroup } from './token-group.ts';
+import { describeSeal, computeSealKeyId, type SealSettings } from './configuration.ts';
+import type { SealHealth } from './title.ts';
+import { type TokenResult, type TokenSuccess, describeTokenFailures, HsmTokenGroup } from './token-group.ts';
 
 /** A configured seal: what the server calls a wrapper. */
-export class Seal {
+export class HsmSeal {
   readonly settings: SealSettings;
-  readonly #tokens: readonly TokenClient[];
-  readonly #group: TokenGroup;
-  readonly #watch: Watch;
-  readonly #log: Log;
+  readonly #tokens: readonly HsmTokenClient[];
+  readonly #group: HsmTokenGroup;
+  readonly #watch: SealHealthMonitor;
+  readonly #log: PluginLogger;
   /** Settles when every token has been asked for its share of what was decrypted. */
   #asked: Promise<unknown> = Promise.resolve();
   /** The id of a blob that all tokens took part in, for as long as none has another key. */
   #wholeId: string | undefined;
 
   /** @param tell is told which tokens are missing, for whoever looks at the process. */
-  constructor(settings: SealSettings, tokens: readonly TokenClient[], log: Log, tell: (state: SealState) => void) {
+  constructor(
+    settings: SealSettings,
+    tokens: readonly HsmTokenClient[],
+    log: PluginLogger,
+    tell: (state: SealHealth) => void,
+  ) {
     this.settings = settings;
     this.#tokens = tokens;
     this.#log = log;
-    this.#watch = new Watch(
+    this.#watch = new SealHealthMonitor(
       tokens.map(({ name }) => name),
       log,
       tell,
     );
-    this.#group = new TokenGroup(tokens, this.#watch);
+    this.#group = new HsmTokenGroup(tokens, this.#watch);
   }
 
   /** `2 of hsm-a/seal, hsm-b/seal` */
@@ -70,7 +75,7 @@ export class Seal {
     const answers = await this.#group.askAll((token) => token.load());
     const invalid = answers.filter((answer) => 'code' in answer && answer.code !== 'hsm-failed');
     if (this.#tokens.length - invalid.length < this.settings.threshold) {
-      throw new QuorateError('hsm-library-invalid', reasons(invalid));
+      throw new QuorateError('hsm-library-invalid', describeTokenFailures(invalid));
     }
   }
 
@@ -102,27 +107,27 @@ export class Seal {
    */
   async encrypt(plaintext: Uint8Array, aad: Uint8Array): Promise<BlobInfo> {
     const { threshold, encryptMin } = this.settings;
-    const random = randomFillSync(new Uint8Array(KEY_BYTES + NONCE_BYTES));
-    const [key, nonce] = [random.subarray(0, KEY_BYTES), random.slice(KEY_BYTES)];
-    const parts = await divideKey(key, this.#tokens.length, threshold);
+    const random = randomFillSync(new Uint8Array(DATA_KEY_BYTES + NONCE_BYTES));
+    const [key, nonce] = [random.subarray(0, DATA_KEY_BYTES), random.slice(DATA_KEY_BYTES)];
+    const parts = await splitDataKey(key, this.#tokens.length, threshold);
     try {
-      const answers = await this.#group.ask<WrappedShare & KeyUsed>(
+      const answers = await this.#group.ask<WrappedShare & HsmKeyInSlot>(
         (token, index) =>
           token.ask('wrap', {
             part: parts[index] ?? new Uint8Array(),
-            context: shareContext(threshold, token.settings.name, nonce),
+            context: buildShareAad(threshold, token.settings.name, nonce),
           }),
         encryptMin,
       );
       const made = this.#group.enough(answers, encryptMin, 'encryption');
       this.#recognise(made);
-      const wrapped = writeShares(
+      const wrapped = encodeWrappedShares(
         threshold,
         made.map(({ value }) => value),
       );
       const took: KeysByToken = new Map(made.map(({ token, value }) => [token.name, value]));
-      this.#watch.encrypted(storedAs(plaintext), took, reasons(answers));
-      const idOf = (tokens: readonly TokenClient[]): string => this.#keyIdOf(tokens, ({ name }) => took.get(name));
+      this.#watch.encrypted(classifyPlaintext(plaintext), took, describeTokenFailures(answers));
+      const idOf = (tokens: readonly HsmTokenClient[]): string => this.#keyIdOf(tokens, ({ name }) => took.get(name));
       return {
         ciphertext: encryptData(key, plaintext, { nonce, wrapped, aad }),
         iv: nonce,
@@ -145,15 +150,15 @@ export class Seal {
   async decrypt(blob: BlobInfo, aad: Uint8Array): Promise<Uint8Array> {
     const envelope = readEnvelope(blob);
     const { plaintext, answers } = await this.#collect(envelope, aad);
-    const kind = storedAs(plaintext);
+    const kind = classifyPlaintext(plaintext);
     if (kind === undefined) return plaintext;
     const took = this.#tokens.flatMap((token) => {
-      const share = sharesOf(token, envelope)[0];
+      const share = findTokenShares(token, envelope)[0];
       return share === undefined ? [] : [[token.name, share] as const];
     });
     const told = this.#watch.decrypted(kind, new Map(took));
     const asked = answers.then((all) => {
-      told(new Map(all.flatMap((one) => (isTold(one) ? [[one.token.name, 'value' in one]] : []))));
+      told(new Map(all.flatMap((one) => (isConclusive(one) ? [[one.token.name, 'value' in one]] : []))));
     });
     this.#asked = Promise.all([this.#asked, asked]);
     return plaintext;
@@ -168,9 +173,9 @@ export class Seal {
    * @returns the plaintext, and what each token has answered, when all have.
    */
   #collect(
-    envelope: Envelope,
+    envelope: SealEnvelope,
     aad: Uint8Array,
-  ): Promise<{ readonly plaintext: Uint8Array; readonly answers: Promise<readonly Answer<unknown>[]> }> {
+  ): Promise<{ readonly plaintext: Uint8Array; readonly answers: Promise<readonly TokenResult<unknown>[]> }> {
     const { threshold } = envelope;
     return new Promise((resolve, reject) => {
       const parts: Uint8Array[] = [];
@@ -181,14 +186,14 @@ export class Seal {
       };
       let trying = Promise.resolve();
       const answers = this.#group.ask(async (token) => {
-        const part = await unwrapAny(token, envelope, this.#tokens);
+        const part = await unwrapTokenShare(token, envelope, this.#tokens);
         trying = trying.then(async () => {
           if (done) {
             part.fill(0);
             return;
           }
           parts.push(part);
-          const plaintext = parts.length < threshold ? undefined : await openWith(parts, envelope, aad);
+          const plaintext = parts.length < threshold ? undefined : await decryptWithShares(parts, envelope, aad);
           if (plaintext === undefined) return;
           settle();
           resolve({ plaintext, answers });
@@ -215,7 +220,7 @@ export class Seal {
   }
 
   /** Notes which keys the tokens have used. @throws QuorateError `document-invalid` when two tokens are one. */
-  #recognise(answers: readonly Good<KeyUsed>[]): void {
+  #recognise(answers: readonly TokenSuccess<HsmKeyInSlot>[]): void {
     for (const [index, { token, value }] of answers.entries()) {
       const twin = answers.slice(0, index).find((other) => isOneToken(other, { token, value }));
       if (twin !== undefined) {
@@ -230,8 +235,8 @@ export class Seal {
     }
   }
 
-  #keyIdOf(tokens: readonly TokenClient[], keyOf: (token: TokenClient) => KeyOnToken | undefined): string {
-    return sealKeyId(
+  #keyIdOf(tokens: readonly HsmTokenClient[], keyOf: (token: HsmTokenClient) => HsmKeyReference | undefined): string {
+    return computeSealKeyId(
       this.settings.threshold,
       tokens.map((token) => ({ settings: token.settings, key: keyOf(token) })),
     );
@@ -239,15 +244,15 @@ export class Seal {
 }
 
 /** Whether a token's answer tells if it can decrypt its share: where it is away nobody knows. */
-function isTold(answer: Answer<unknown>): boolean {
+function isConclusive(answer: TokenResult<unknown>): boolean {
   return 'value' in answer || answer.code === 'hsm-decryption-failed';
 }
 
 /** The slot counts too: there are libraries that give the same serial number, or none, to all their tokens. */
-function isOneToken(one: Good<KeyUsed>, other: Good<KeyUsed>): boolean {
+function isOneToken(one: TokenSuccess<HsmKeyInSlot>, other: TokenSuccess<HsmKeyInSlot>): boolean {
   return (
     one.value.serial === other.value.serial &&
     one.value.slot === other.value.slot &&
-    resolved(one.token.settings.lib) === resolved(other.token.settings.lib)
+    resolveLibraryPath(one.token.settings.lib) === resolveLibraryPath(other.token.settings.lib)
   );
 }

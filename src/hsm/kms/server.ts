@@ -5,48 +5,48 @@ import {
   type Http2Session,
   type ServerHttp2Stream,
 } from 'node:http2';
-import { joined } from '../../core/bytes.ts';
+import { concatBytes } from '../../core/bytes.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import type { OwnCertificate } from './handshake.ts';
+import type { PluginTlsCertificate } from './handshake.ts';
 import {
-  CONTENT_TYPE,
-  framed,
+  GRPC_CONTENT_TYPE,
+  encodeGrpcFrame,
   GrpcError,
-  INVALID_ARGUMENT,
-  MESSAGE_LIMIT,
-  OK,
-  PREFIX,
-  RESOURCE_EXHAUSTED,
-  trailersOf,
-  unframed,
-  UNIMPLEMENTED,
-  UNKNOWN,
+  GRPC_INVALID_ARGUMENT,
+  MAX_GRPC_MESSAGE_BYTES,
+  GRPC_OK,
+  GRPC_PREFIX_BYTES,
+  GRPC_RESOURCE_EXHAUSTED,
+  buildGrpcTrailers,
+  decodeGrpcFrame,
+  GRPC_UNIMPLEMENTED,
+  GRPC_UNKNOWN,
 } from './grpc.ts';
-import { MalformedMessage } from '../../core/protobuf.ts';
+import { MalformedProtobufError } from '../../core/protobuf.ts';
 
 /** Answers one call: message in, message out. The request is wiped when this settles, the answer once it is sent. */
-export type Unary = (request: Uint8Array) => Promise<Uint8Array>;
+export type GrpcUnaryHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
-export interface Methods {
+export interface GrpcMethods {
   /** By path, such as `/pb.Wrapper/Encrypt`. */
-  readonly unary: Readonly<Record<string, Unary>>;
+  readonly unary: Readonly<Record<string, GrpcUnaryHandler>>;
   /** Streams that stay open for as long as the connection, on which nothing is ever said. */
   readonly silent: ReadonlySet<string>;
 }
 
-const HEAD = { ':status': 200, 'content-type': CONTENT_TYPE };
-const SUCCESS = trailersOf(OK);
+const HEAD = { ':status': 200, 'content-type': GRPC_CONTENT_TYPE };
+const SUCCESS = buildGrpcTrailers(GRPC_OK);
 /** MB that one connection may hold, before Node refuses calls: some large ones at once. */
-const SESSION_MEMORY = 256;
+const MAX_SESSION_MEMORY_MB = 256;
 
 /**
  * The plugin's end of the connection: gRPC over TLS, for one client that shows exactly `clientCertificate`. Not
  * listening yet. @param worked is called at each call.
  */
-export function createServer(
-  own: OwnCertificate,
+export function createGrpcServer(
+  own: PluginTlsCertificate,
   clientCertificate: string,
-  methods: Methods,
+  methods: GrpcMethods,
   worked: () => void,
 ): Http2SecureServer {
   const unary = new Map(Object.entries(methods.unary));
@@ -58,7 +58,7 @@ export function createServer(
     requestCert: true,
     rejectUnauthorized: true,
     minVersion: 'TLSv1.2',
-    maxSessionMemory: SESSION_MEMORY,
+    maxSessionMemory: MAX_SESSION_MEMORY_MB,
   });
   server.on('session', (session) => {
     sessions.add(session);
@@ -86,13 +86,13 @@ export function createServer(
   return server;
 }
 
-async function answer(stream: ServerHttp2Stream, unary: Unary | undefined): Promise<void> {
+async function answer(stream: ServerHttp2Stream, unary: GrpcUnaryHandler | undefined): Promise<void> {
   let body: Uint8Array | undefined;
   try {
-    body = await bodyOf(stream);
-    if (unary === undefined) throw new GrpcError(UNIMPLEMENTED, 'function not implemented');
-    const message = await unary(unframed(body));
-    const data = framed(message);
+    body = await readRequestBody(stream);
+    if (unary === undefined) throw new GrpcError(GRPC_UNIMPLEMENTED, 'function not implemented');
+    const message = await unary(decodeGrpcFrame(body));
+    const data = encodeGrpcFrame(message);
     message.fill(0);
     if (stream.destroyed) return;
     stream.respond(HEAD, { waitForTrailers: true });
@@ -109,16 +109,17 @@ async function answer(stream: ServerHttp2Stream, unary: Unary | undefined): Prom
 }
 
 /** All that the client says in a call. @throws GrpcError when that is more than a message can be. */
-async function bodyOf(stream: ServerHttp2Stream): Promise<Uint8Array> {
+async function readRequestBody(stream: ServerHttp2Stream): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   try {
     for await (const chunk of stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>) {
       chunks.push(chunk);
       length += chunk.length;
-      if (length > MESSAGE_LIMIT + PREFIX) throw new GrpcError(RESOURCE_EXHAUSTED, 'the message is too large');
+      if (length > MAX_GRPC_MESSAGE_BYTES + GRPC_PREFIX_BYTES)
+        throw new GrpcError(GRPC_RESOURCE_EXHAUSTED, 'the message is too large');
     }
-    return joined(chunks);
+    return concatBytes(chunks);
   } finally {
     for (const chunk of chunks) chunk.fill(0);
   }
@@ -128,7 +129,7 @@ async function bodyOf(stream: ServerHttp2Stream): Promise<Uint8Array> {
 function refuse(stream: ServerHttp2Stream, error: unknown): void {
   if (stream.destroyed || stream.headersSent) return;
   const { status, message } = asGrpc(error);
-  stream.respond({ ...HEAD, ...trailersOf(status, message) }, { endStream: true });
+  stream.respond({ ...HEAD, ...buildGrpcTrailers(status, message) }, { endStream: true });
   // The client may still be sending.
   if (!stream.readableEnded) stream.close(constants.NGHTTP2_NO_ERROR);
 }
@@ -136,8 +137,8 @@ function refuse(stream: ServerHttp2Stream, error: unknown): void {
 /** What the server is told. Only messages that this program made itself go out; a surprise is named, not quoted. */
 function asGrpc(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
-  if (error instanceof MalformedMessage) return new GrpcError(INVALID_ARGUMENT, error.message);
-  if (isQuorateError(error)) return new GrpcError(UNKNOWN, error.message);
+  if (error instanceof MalformedProtobufError) return new GrpcError(GRPC_INVALID_ARGUMENT, error.message);
+  if (isQuorateError(error)) return new GrpcError(GRPC_UNKNOWN, error.message);
   const kind = error instanceof Error ? error.name : typeof error;
-  return new GrpcError(UNKNOWN, `unexpected error in quorate-kms (${kind}); this is a bug`);
+  return new GrpcError(GRPC_UNKNOWN, `unexpected error in quorate-kms (${kind}); this is a bug`);
 }

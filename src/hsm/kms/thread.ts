@@ -1,20 +1,20 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { KeyUsed, WrappedShare } from './envelope.ts';
-import { type PinKnowledge, PinMemory } from './pin-memory.ts';
-import { tidyAtRest } from './rest.ts';
-import type { TokenSettings } from './configuration.ts';
+import type { HsmKeyInSlot, WrappedShare } from './envelope.ts';
+import { type PinAttemptHistory, PinLockoutGuard } from './pin-memory.ts';
+import { collectGarbageWhenIdle } from './rest.ts';
+import type { HsmTokenSettings } from './configuration.ts';
 import { SealToken } from './token.ts';
 
 /** What a token's thread is asked, and what each answer is. */
-export interface Operations {
+export interface TokenOperations {
   readonly load: { readonly ask: object; readonly answer: undefined };
-  readonly prove: { readonly ask: object; readonly answer: KeyUsed };
+  readonly prove: { readonly ask: object; readonly answer: HsmKeyInSlot };
   readonly release: { readonly ask: object; readonly answer: undefined };
   readonly reinitialise: { readonly ask: object; readonly answer: undefined };
   readonly wrap: {
     readonly ask: { readonly part: Uint8Array; readonly context: Uint8Array };
-    readonly answer: WrappedShare & KeyUsed;
+    readonly answer: WrappedShare & HsmKeyInSlot;
   };
   readonly unwrap: {
     readonly ask: { readonly share: WrappedShare; readonly context: Uint8Array };
@@ -22,23 +22,23 @@ export interface Operations {
   };
 }
 
-export type Operation = keyof Operations;
-export type Request = {
-  [O in Operation]: { readonly id: number; readonly operation: O } & Operations[O]['ask'];
-}[Operation];
-export type Reply =
-  | { readonly id: number; readonly answer: Operations[Operation]['answer'] }
+export type TokenOperationName = keyof TokenOperations;
+export type TokenWorkerRequest = {
+  [O in TokenOperationName]: { readonly id: number; readonly operation: O } & TokenOperations[O]['ask'];
+}[TokenOperationName];
+export type TokenWorkerReply =
+  | { readonly id: number; readonly answer: TokenOperations[TokenOperationName]['answer'] }
   | { readonly id: number; readonly failure: { readonly code: ErrorCode; readonly message: string } };
 /** What a thread says unasked, also before a login that never ends. */
-export interface PinNews {
-  readonly pins: PinKnowledge;
+export interface PinHistoryUpdate {
+  readonly pins: PinAttemptHistory;
 }
 
 /** What a thread is started with. */
-export interface ThreadData {
-  readonly settings: TokenSettings;
+export interface TokenWorkerData {
+  readonly settings: HsmTokenSettings;
   /** What those before it have learnt. */
-  readonly pins: PinKnowledge;
+  readonly pins: PinAttemptHistory;
   /** Where the compiled addon waits; bin/build-kms.ts has it loaded from there. */
   readonly addon: string;
 }
@@ -47,19 +47,19 @@ export interface ThreadData {
 function serveToken(): void {
   const port = parentPort;
   if (port === null) throw new QuorateError('bug', 'a token is served in a thread of its own');
-  const { settings, pins } = workerData as ThreadData;
-  const memory = new PinMemory(pins, (known) => {
-    port.postMessage({ pins: known } satisfies PinNews);
+  const { settings, pins } = workerData as TokenWorkerData;
+  const memory = new PinLockoutGuard(pins, (known) => {
+    port.postMessage({ pins: known } satisfies PinHistoryUpdate);
   });
   const token = new SealToken(settings, process.env, memory);
-  const worked = tidyAtRest();
-  port.on('message', (request: Request) => {
+  const worked = collectGarbageWhenIdle();
+  port.on('message', (request: TokenWorkerRequest) => {
     port.postMessage(reply(token, request));
     worked();
   });
 }
 
-function reply(token: SealToken, request: Request): Reply {
+function reply(token: SealToken, request: TokenWorkerRequest): TokenWorkerReply {
   const { id } = request;
   try {
     return { id, answer: perform(token, request) };
@@ -75,7 +75,7 @@ function reply(token: SealToken, request: Request): Reply {
   }
 }
 
-function perform(token: SealToken, request: Request): Operations[Operation]['answer'] {
+function perform(token: SealToken, request: TokenWorkerRequest): TokenOperations[TokenOperationName]['answer'] {
   switch (request.operation) {
     case 'load':
       token.load();

@@ -1,12 +1,12 @@
 import { realpathSync } from 'node:fs';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { noPinKnown, type PinKnowledge } from './pin-memory.ts';
-import { nameOf, type TokenSettings } from './configuration.ts';
-import type { Operation, Operations } from './thread.ts';
-import { TokenLine, type TokenProgram } from './token-line.ts';
+import { createPinAttemptHistory, type PinAttemptHistory } from './pin-memory.ts';
+import { formatTokenKeyName, type HsmTokenSettings } from './configuration.ts';
+import type { TokenOperationName, TokenOperations } from './thread.ts';
+import { TokenWorker, type TokenWorkerCode } from './token-line.ts';
 
 /** After these the token is asked once more by a library that was initialised again: it may be back, or be another one. */
-const WORTH_RENEWING = new Set([
+const REINITIALISE_ON_ERRORS = new Set([
   'hsm-session-lost',
   'hsm-token-missing',
   'hsm-token-uninitialised',
@@ -16,35 +16,35 @@ const WORTH_RENEWING = new Set([
 ]);
 
 /** Time-outs after which an answer is taken to be lost. */
-const LOST_AFTER = 3;
+const MAX_SILENT_TIMEOUTS = 3;
 
 /**
  * A token, asked through a thread of its own, so that a library that hangs stops neither the server's other calls nor the
  * other tokens. A thread whose answer is lost is given up, and so is one that would have to end the sessions of others to
  * see its token again: a process takes its place, which can be ended whatever its library does.
  */
-export class TokenClient {
-  readonly settings: TokenSettings;
+export class HsmTokenClient {
+  readonly settings: HsmTokenSettings;
   /** `hsm-a/seal` */
   readonly name: string;
-  readonly #program: TokenProgram;
+  readonly #program: TokenWorkerCode;
   readonly #timeout: number;
   readonly #neighbours: LibraryThreads;
-  #line: TokenLine | undefined;
+  #line: TokenWorker | undefined;
   /** What asks the token next; a thread is only where it begins. */
   #kind: 'thread' | 'process' = 'thread';
   /** Counts how often the library was initialised again, here or by another process. */
   #renewals = 0;
-  #pins: PinKnowledge = noPinKnown();
+  #pins: PinAttemptHistory = createPinAttemptHistory();
   #closed = false;
 
   /** @param timeout ms for one operation. */
-  constructor(settings: TokenSettings, program: TokenProgram, timeout: number) {
+  constructor(settings: HsmTokenSettings, program: TokenWorkerCode, timeout: number) {
     this.settings = settings;
-    this.name = nameOf(settings);
+    this.name = formatTokenKeyName(settings);
     this.#program = program;
     this.#timeout = timeout;
-    this.#neighbours = threadsOf(settings.lib);
+    this.#neighbours = getLibraryThreads(settings.lib);
   }
 
   /** Loads and initialises the library, no more. @throws QuorateError */
@@ -56,13 +56,16 @@ export class TokenClient {
    * Asks the token; where it may help, once more after the library was initialised again.
    * @throws QuorateError what the token or its library said; `hsm-failed` when it does not answer in time.
    */
-  async ask<O extends Operation>(operation: O, details: Operations[O]['ask']): Promise<Operations[O]['answer']> {
+  async ask<O extends TokenOperationName>(
+    operation: O,
+    details: TokenOperations[O]['ask'],
+  ): Promise<TokenOperations[O]['answer']> {
     const line = this.#answering();
     const renewals = this.#renewals;
     try {
       return await line.ask(operation, details);
     } catch (error) {
-      if (!isQuorateError(error) || !WORTH_RENEWING.has(error.code) || line.isMute) throw error;
+      if (!isQuorateError(error) || !REINITIALISE_ON_ERRORS.has(error.code) || line.isMute) throw error;
       // Somebody else may have done that meanwhile.
       if (renewals === this.#renewals) await this.#renew();
       return this.#answering().ask(operation, details);
@@ -75,10 +78,10 @@ export class TokenClient {
   }
 
   /** @throws QuorateError `hsm-failed` while an answer is overdue that may still come. */
-  #answering(): TokenLine {
+  #answering(): TokenWorker {
     const silence = this.#line?.silence;
     if (silence !== undefined) {
-      if (silence <= LOST_AFTER * this.#timeout) {
+      if (silence <= MAX_SILENT_TIMEOUTS * this.#timeout) {
         const seconds = Math.round(silence / 1000).toString();
         throw new QuorateError('hsm-failed', `its library hangs, and has not responded for ${seconds} s`);
       }
@@ -102,11 +105,11 @@ export class TokenClient {
     this.#line = undefined;
   }
 
-  #start(): TokenLine {
+  #start(): TokenWorker {
     if (this.#closed) throw new QuorateError('hsm-failed', 'the seal is closed');
     const data = { settings: this.settings, pins: this.#pins, timeout: this.#timeout };
     const kind = isOwnLibrary(this.settings.lib) ? this.#kind : 'process';
-    const line = new TokenLine(kind, this.#program, data, {
+    const line = new TokenWorker(kind, this.#program, data, {
       learnt: (pins) => {
         if (this.#line === line) this.#pins = pins;
       },
@@ -159,8 +162,8 @@ class LibraryThreads {
 const libraries = new Map<string, LibraryThreads>();
 
 /** Those of the library at `path`. */
-function threadsOf(path: string): LibraryThreads {
-  const real = resolved(path);
+function getLibraryThreads(path: string): LibraryThreads {
+  const real = resolveLibraryPath(path);
   const found = libraries.get(real) ?? new LibraryThreads();
   libraries.set(real, found);
   return found;
@@ -175,12 +178,12 @@ let own: string | undefined;
  * beside SoftHSM 2.6).
  */
 function isOwnLibrary(path: string): boolean {
-  own ??= resolved(path);
-  return own === resolved(path);
+  own ??= resolveLibraryPath(path);
+  return own === resolveLibraryPath(path);
 }
 
 /** Where a library is, for whoever wants to know whether two paths are one. */
-export function resolved(path: string): string {
+export function resolveLibraryPath(path: string): string {
   try {
     return realpathSync(path);
   } catch {

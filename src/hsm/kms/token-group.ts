@@ -1,26 +1,26 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { TokenClient } from './token-client.ts';
-import type { Watch } from './watch.ts';
+import type { HsmTokenClient } from './token-client.ts';
+import type { SealHealthMonitor } from './watch.ts';
 
-export interface Good<T> {
-  readonly token: TokenClient;
+export interface TokenSuccess<T> {
+  readonly token: HsmTokenClient;
   readonly value: T;
 }
 
-interface Failed {
-  readonly token: TokenClient;
+interface TokenFailure {
+  readonly token: HsmTokenClient;
   readonly why: string;
   readonly code: string;
 }
 
 /** An answer, or why there is none. */
-export type Answer<T> = Good<T> | Failed;
+export type TokenResult<T> = TokenSuccess<T> | TokenFailure;
 
 /** ms between two looks for a token that is away; the pause doubles from one to the other. */
 const [FIRST_PAUSE, LONGEST_PAUSE] = [1_000, 60_000];
 
 interface Absence {
-  readonly failed: Failed;
+  readonly failed: TokenFailure;
   /** The next look for it, where somebody has done without it. */
   timer?: NodeJS.Timeout;
   pause: number;
@@ -30,26 +30,26 @@ interface Absence {
  * The tokens of a seal. One that is away holds up nobody who can do without it: it is left out, and looked for now and
  * then until it is back.
  */
-export class TokenGroup {
-  readonly #tokens: readonly TokenClient[];
-  readonly #watch: Watch;
-  readonly #away = new Map<TokenClient, Absence>();
+export class HsmTokenGroup {
+  readonly #tokens: readonly HsmTokenClient[];
+  readonly #watch: SealHealthMonitor;
+  readonly #away = new Map<HsmTokenClient, Absence>();
   #closed = false;
 
-  constructor(tokens: readonly TokenClient[], watch: Watch) {
+  constructor(tokens: readonly HsmTokenClient[], watch: SealHealthMonitor) {
     this.#tokens = tokens;
     this.#watch = watch;
   }
 
-  askAll<T>(ask: (token: TokenClient, index: number) => Promise<T>): Promise<Answer<T>[]> {
+  askAll<T>(ask: (token: HsmTokenClient, index: number) => Promise<T>): Promise<TokenResult<T>[]> {
     return Promise.all(this.#tokens.map((token, index) => this.#ask(token, () => ask(token, index))));
   }
 
   /** Asks the tokens that are there, and the others only where fewer than `needed` of those have answered. */
-  async ask<T>(ask: (token: TokenClient, index: number) => Promise<T>, needed: number): Promise<Answer<T>[]> {
+  async ask<T>(ask: (token: HsmTokenClient, index: number) => Promise<T>, needed: number): Promise<TokenResult<T>[]> {
     const there = this.#tokens.filter((token) => !this.#away.has(token));
     if (there.length === this.#tokens.length || there.length < needed) return this.askAll(ask);
-    const first = new Map<TokenClient, Answer<T>>();
+    const first = new Map<HsmTokenClient, TokenResult<T>>();
     await Promise.all(
       this.#tokens.map(async (token, index) => {
         if (there.includes(token)) first.set(token, await this.#ask(token, () => ask(token, index)));
@@ -67,13 +67,13 @@ export class TokenGroup {
   }
 
   /** @throws QuorateError `not-ready` when fewer than `needed` tokens have answered. */
-  enough<T>(answers: readonly Answer<T>[], needed: number, what: string): Good<T>[] {
+  enough<T>(answers: readonly TokenResult<T>[], needed: number, what: string): TokenSuccess<T>[] {
     const good = answers.filter((answer) => 'value' in answer);
     if (good.length >= needed) return good;
     const all = this.#tokens.length;
     const lead =
       all === 1 ? `${what} needs the token` : `${what} needs ${needed} of ${all} tokens, ${good.length} responded`;
-    throw new QuorateError('not-ready', `${lead} (${reasons(answers)})`);
+    throw new QuorateError('not-ready', `${lead} (${describeTokenFailures(answers)})`);
   }
 
   close(): void {
@@ -82,7 +82,7 @@ export class TokenGroup {
     for (const token of this.#tokens) token.close();
   }
 
-  async #ask<T>(token: TokenClient, ask: () => Promise<T>): Promise<Answer<T>> {
+  async #ask<T>(token: HsmTokenClient, ask: () => Promise<T>): Promise<TokenResult<T>> {
     try {
       const value = await ask();
       this.#isThere(token);
@@ -101,13 +101,13 @@ export class TokenGroup {
     }
   }
 
-  #isThere(token: TokenClient): void {
+  #isThere(token: HsmTokenClient): void {
     clearTimeout(this.#away.get(token)?.timer);
     this.#away.delete(token);
     this.#watch.answered(token.name);
   }
 
-  #lookFor(token: TokenClient, absence: Absence): void {
+  #lookFor(token: HsmTokenClient, absence: Absence): void {
     absence.timer ??= setTimeout(() => {
       void this.#ask(token, () => token.ask('prove', {})).then(() => {
         const still = this.#away.get(token);
@@ -121,6 +121,6 @@ export class TokenGroup {
 }
 
 /** `hsm-a/seal: why; hsm-b/seal: why` of those that failed. */
-export function reasons(answers: readonly Answer<unknown>[]): string {
+export function describeTokenFailures(answers: readonly TokenResult<unknown>[]): string {
   return answers.flatMap((answer) => ('why' in answer ? [`${answer.token.name}: ${answer.why}`] : [])).join('; ');
 }

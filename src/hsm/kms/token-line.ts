@@ -1,13 +1,20 @@
 import type { ChildProcess } from 'node:child_process';
 import type { Worker, WorkerOptions } from 'node:worker_threads';
 import { QuorateError } from '../../core/errors.ts';
-import type { PinKnowledge } from './pin-memory.ts';
-import type { Operation, Operations, PinNews, Reply, Request, ThreadData } from './thread.ts';
+import type { PinAttemptHistory } from './pin-memory.ts';
+import type {
+  TokenOperationName,
+  TokenOperations,
+  PinHistoryUpdate,
+  TokenWorkerReply,
+  TokenWorkerRequest,
+  TokenWorkerData,
+} from './thread.ts';
 
 /** ms for the first answer, which takes a thread to start, and a library to load. */
-const LOAD_TIMEOUT = 10_000;
+const LOAD_TIMEOUT_MS = 10_000;
 
-export interface TokenProgram {
+export interface TokenWorkerCode {
   /** JavaScript. */
   readonly threadCode: () => string;
   /** The compiled addon, ready to be loaded, until `done`. */
@@ -15,7 +22,7 @@ export interface TokenProgram {
 }
 
 interface Waiting {
-  readonly settle: (reply: Reply) => void;
+  readonly settle: (reply: TokenWorkerReply) => void;
   readonly giveUp: () => void;
   /** When, in ms since 1970; never again once that has been done. */
   limit: number;
@@ -23,12 +30,12 @@ interface Waiting {
 
 interface LineEvents {
   /** What is known of the PINs has changed. */
-  readonly learnt: (pins: PinKnowledge) => void;
+  readonly learnt: (pins: PinAttemptHistory) => void;
   readonly ended: () => void;
 }
 
 /** A thread or process that asks one token: requests, each with a time-out, and their answers. */
-export class TokenLine {
+export class TokenWorker {
   readonly isProcess: boolean;
   readonly #host: TokenHost;
   readonly #timeout: number;
@@ -44,8 +51,8 @@ export class TokenLine {
   /** @param timeout ms for one operation. */
   constructor(
     kind: 'thread' | 'process',
-    program: TokenProgram,
-    { timeout, ...data }: Omit<ThreadData, 'addon'> & { readonly timeout: number },
+    program: TokenWorkerCode,
+    { timeout, ...data }: Omit<TokenWorkerData, 'addon'> & { readonly timeout: number },
     { learnt, ended }: LineEvents,
   ) {
     this.isProcess = kind === 'process';
@@ -55,7 +62,7 @@ export class TokenLine {
     this.#host = start(
       program.threadCode(),
       { ...data, addon: addon.path },
-      (message: Reply | PinNews) => {
+      (message: TokenWorkerReply | PinHistoryUpdate) => {
         if ('pins' in message) {
           learnt(message.pins);
           return;
@@ -86,8 +93,11 @@ export class TokenLine {
   }
 
   /** @throws QuorateError what the token or its library said; `hsm-failed` when there is no answer in time. */
-  ask<O extends Operation>(operation: O, details: Operations[O]['ask']): Promise<Operations[O]['answer']> {
-    const timeout = this.#answered ? this.#timeout : Math.max(this.#timeout, LOAD_TIMEOUT);
+  ask<O extends TokenOperationName>(
+    operation: O,
+    details: TokenOperations[O]['ask'],
+  ): Promise<TokenOperations[O]['answer']> {
+    const timeout = this.#answered ? this.#timeout : Math.max(this.#timeout, LOAD_TIMEOUT_MS);
     return new Promise((resolve, reject) => {
       const id = (this.#next += 1);
       const asked = Date.now();
@@ -140,13 +150,18 @@ export class TokenLine {
 
 /** What runs the program of one token: a thread of this process, or a thread of a process of its own. */
 interface TokenHost {
-  post(request: Request): void;
+  post(request: TokenWorkerRequest): void;
   /** Ends it at once; a thread that hangs in its library, when that comes back, if ever. @param hangs whether it does. */
   end(hangs: boolean): void;
 }
 
 /** @param said is given each message. @param ended is called once, when it has ended, by itself or not. */
-type Start = (code: string, data: ThreadData, said: (message: Reply | PinNews) => void, ended: () => void) => TokenHost;
+type Start = (
+  code: string,
+  data: TokenWorkerData,
+  said: (message: TokenWorkerReply | PinHistoryUpdate) => void,
+  ended: () => void,
+) => TokenHost;
 
 /** Threads hold little; the bounds keep their heaps from growing to what a server's worker would be allowed. */
 const HEAP = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 32, stackSizeMb: 2 };
@@ -155,12 +170,12 @@ const HEAP = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 32, stackSiz
 const threads = new Map<Worker, 'works' | 'hangs'>();
 
 /** What would hold up the end of the process: a thread that hangs in its library may never end. */
-export function threadsAlive(): 'none' | 'some' | 'hanging' {
+export function readWorkerThreadState(): 'none' | 'some' | 'hanging' {
   if (threads.size === 0) return 'none';
   return [...threads.values()].includes('works') ? 'some' : 'hanging';
 }
 
-function workerOptions(workerData: ThreadData): WorkerOptions {
+function workerOptions(workerData: TokenWorkerData): WorkerOptions {
   return { eval: true, workerData, resourceLimits: HEAP, trackUnmanagedFds: false };
 }
 
@@ -193,7 +208,7 @@ const startThread: Start = (code, data, said, ended) => {
  * All that the process does itself is to pass messages on, so that it can end when this one does, even while its thread
  * hangs in the library.
  */
-const PASS_ON = `
+const RELAY_SCRIPT = `
   process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
   process.once('message', ({ code, options }) => {
     const worker = new (require('node:worker_threads').Worker)(code, options);
@@ -207,7 +222,7 @@ const PASS_ON = `
 const startProcess: Start = (code, data, said, ended) => {
   const { spawn } = process.getBuiltinModule('node:child_process');
   const flags = process.execArgv.slice(0, process.execArgv.indexOf('-e'));
-  const child: ChildProcess = spawn(process.execPath, [...flags, '-e', PASS_ON], {
+  const child: ChildProcess = spawn(process.execPath, [...flags, '-e', RELAY_SCRIPT], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     serialization: 'advanced',
   });

@@ -1,15 +1,15 @@
 import { type KeyObject, randomBytes, timingSafeEqual } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { openLibrary, type Pkcs11Library } from '../pkcs11/library.ts';
-import { encryptOaep, rsaPublicKey } from '../pkcs11/mechanisms.ts';
-import type { Session } from '../pkcs11/session.ts';
-import type { Token } from '../pkcs11/token.ts';
-import { type KeyInfo, keyQuery } from '../pkcs11/keys.ts';
-import type { KeyUsed, Mechanism, WrappedShare } from './envelope.ts';
-import { judged, type PinMemory } from './pin-memory.ts';
+import { openPkcs11Library, type Pkcs11Library } from '../pkcs11/library.ts';
+import { encryptOaep, createRsaPublicKey } from '../pkcs11/mechanisms.ts';
+import type { Pkcs11Session } from '../pkcs11/session.ts';
+import type { HsmToken } from '../pkcs11/token.ts';
+import { type Pkcs11KeyInfo, buildKeyQuery } from '../pkcs11/keys.ts';
+import type { HsmKeyInSlot, SealMechanism, WrappedShare } from './envelope.ts';
+import { classifyLoginFailure, type PinLockoutGuard } from './pin-memory.ts';
 import { readPin } from './pin.ts';
-import type { TokenSettings } from './configuration.ts';
-import { EXPONENT } from '../pkcs11/generate.ts';
+import type { HsmTokenSettings } from './configuration.ts';
+import { RSA_PUBLIC_EXPONENT } from '../pkcs11/generate.ts';
 
 /** What may be gone at a second try, with a new session. All else would only be the same again. */
 const TRANSIENT = new Set([
@@ -19,15 +19,15 @@ const TRANSIENT = new Set([
 /** A library that other processes start at the same moment may refuse once. */
 function started(path: string): Pkcs11Library {
   try {
-    return openLibrary(path);
+    return openPkcs11Library(path);
   } catch (error) {
     if (!isQuorateError(error, 'hsm-library-invalid')) throw error;
-    return openLibrary(path);
+    return openPkcs11Library(path);
   }
 }
 
 interface Opened {
-  readonly session: Session;
+  readonly session: Pkcs11Session;
   readonly serial: string;
   readonly slot: bigint;
 }
@@ -37,16 +37,16 @@ interface Opened {
  * runs in a thread of its own. Every method throws QuorateError; after a failure that may pass it has tried twice.
  */
 export class SealToken {
-  readonly #settings: TokenSettings;
+  readonly #settings: HsmTokenSettings;
   readonly #env: Readonly<Record<string, string | undefined>>;
-  readonly #pins: PinMemory;
+  readonly #pins: PinLockoutGuard;
   #library: Pkcs11Library | undefined;
   #opened: Opened | undefined;
   readonly #keys = new Map<string, SealKey>();
   /** Those that have been seen to decrypt what they encrypted. */
   readonly #proven = new Set<SealKey>();
 
-  constructor(settings: TokenSettings, env: Readonly<Record<string, string | undefined>>, pins: PinMemory) {
+  constructor(settings: HsmTokenSettings, env: Readonly<Record<string, string | undefined>>, pins: PinLockoutGuard) {
     this.#settings = settings;
     this.#env = env;
     this.#pins = pins;
@@ -58,7 +58,7 @@ export class SealToken {
   }
 
   /** Has the token encrypt its part of a data key, with a key that has been seen to decrypt. */
-  wrap(part: Uint8Array, context: Uint8Array): WrappedShare & KeyUsed {
+  wrap(part: Uint8Array, context: Uint8Array): WrappedShare & HsmKeyInSlot {
     return this.#twice(() => {
       const opened = this.#open();
       const { session } = opened;
@@ -92,7 +92,7 @@ export class SealToken {
   }
 
   /** A full round trip with the configured key. */
-  prove(): KeyUsed {
+  prove(): HsmKeyInSlot {
     return this.#twice(() => {
       const opened = this.#open();
       const { session } = opened;
@@ -159,14 +159,14 @@ export class SealToken {
   }
 
   /** Tries a PIN: what the token refused is not tried again until the PIN's source gives another. */
-  #login(session: Session, library: Pkcs11Library, token: Token): void {
+  #login(session: Pkcs11Session, library: Pkcs11Library, token: HsmToken): void {
     const pin = readPin(this.#settings.pin, this.#env);
     try {
       this.#pins.begin(pin, token);
       try {
         this.#pins.accept(session.login(pin) === 'now');
       } catch (error) {
-        const { failure, pin: verdict } = judged(error, library, token);
+        const { failure, pin: verdict } = classifyLoginFailure(error, library, token);
         this.#pins.fail(failure, verdict);
         throw failure;
       }
@@ -175,13 +175,13 @@ export class SealToken {
     }
   }
 
-  #key(session: Session): SealKey {
+  #key(session: Pkcs11Session): SealKey {
     const { keyLabel, keyId, mechanism } = this.#settings;
     return this.#find(session, { label: keyLabel, id: keyId, mechanism });
   }
 
   /** The key that a share names, so that a seal decrypts with the old key after a new one was configured. */
-  #keyOf(session: Session, { key, id, mechanism }: WrappedShare): SealKey {
+  #keyOf(session: Pkcs11Session, { key, id, mechanism }: WrappedShare): SealKey {
     try {
       return this.#find(session, { label: key, id: id === '' ? undefined : id, mechanism });
     } catch (error) {
@@ -190,7 +190,7 @@ export class SealToken {
     }
   }
 
-  #find(session: Session, query: Parameters<typeof chooseKey>[1]): SealKey {
+  #find(session: Pkcs11Session, query: Parameters<typeof chooseKey>[1]): SealKey {
     const name = JSON.stringify([query.label, query.id, query.mechanism]);
     const known = this.#keys.get(name);
     if (known !== undefined) return known;
@@ -199,7 +199,7 @@ export class SealToken {
     return key;
   }
 
-  #prove(session: Session, key: SealKey): void {
+  #prove(session: Pkcs11Session, key: SealKey): void {
     if (this.#proven.has(key)) return;
     const sample = new Uint8Array(randomBytes(32));
     const context = new Uint8Array(randomBytes(16));
@@ -212,18 +212,18 @@ export class SealToken {
   }
 }
 
-function used({ serial, slot }: Opened, { decrypt: { label }, id, mechanism }: SealKey): KeyUsed {
+function used({ serial, slot }: Opened, { decrypt: { label }, id, mechanism }: SealKey): HsmKeyInSlot {
   return { serial, slot, key: label, id, mechanism };
 }
 
 type Text = Pick<WrappedShare, 'hash' | 'iv' | 'text'>;
 
 function encrypt(
-  session: Session,
+  session: Pkcs11Session,
   key: SealKey,
   part: Uint8Array,
   context: Uint8Array,
-  { oaepHash, encryptOnToken }: TokenSettings,
+  { oaepHash, encryptOnToken }: HsmTokenSettings,
 ): Text {
   if (key.public === undefined) {
     const { iv, ciphertext } = session.encryptGcm(key.decrypt, part, context);
@@ -241,7 +241,7 @@ function encrypt(
 }
 
 function decrypt(
-  session: Session,
+  session: Pkcs11Session,
   key: SealKey,
   { mechanism, hash, iv, text }: Text & Pick<WrappedShare, 'mechanism'>,
   context: Uint8Array,
@@ -254,15 +254,15 @@ function decrypt(
 
 /** A key that seals: one AES key, or an RSA pair. */
 interface SealKey {
-  readonly mechanism: Mechanism;
+  readonly mechanism: SealMechanism;
   /** CKA_ID, hexadecimal. */
   readonly id: string;
-  readonly decrypt: KeyInfo;
+  readonly decrypt: Pkcs11KeyInfo;
   /** Of an RSA pair. */
   readonly public?: {
     readonly key: KeyObject;
     /** Where it is on the token too. */
-    readonly onToken: KeyInfo | undefined;
+    readonly onToken: Pkcs11KeyInfo | undefined;
   };
 }
 
@@ -270,7 +270,7 @@ interface KeyChoice {
   readonly label: string | undefined;
   /** Hexadecimal. */
   readonly id: string | undefined;
-  readonly mechanism: Mechanism | undefined;
+  readonly mechanism: SealMechanism | undefined;
 }
 
 /**
@@ -278,8 +278,8 @@ interface KeyChoice {
  * @param allowExtractable accept a key whose value can be had from the token.
  * @throws QuorateError `hsm-key-missing`, `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session's methods.
  */
-function chooseKey(session: Session, { label, id, mechanism }: KeyChoice, allowExtractable: boolean): SealKey {
-  const found = session.findKeys(keyQuery({ label, id }));
+function chooseKey(session: Pkcs11Session, { label, id, mechanism }: KeyChoice, allowExtractable: boolean): SealKey {
+  const found = session.findKeys(buildKeyQuery({ label, id }));
   const fitting = found.filter(
     ({ class: ofClass, type }) =>
       (mechanism !== 'rsa-oaep' && ofClass === 'secret' && type === 'AES') ||
@@ -305,7 +305,7 @@ function chooseKey(session: Session, { label, id, mechanism }: KeyChoice, allowE
   return { ...own, mechanism: 'rsa-oaep', public: publicOf(session, key, found) };
 }
 
-function check(session: Session, key: KeyInfo, allowExtractable: boolean): void {
+function check(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boolean): void {
   const { class: ofClass, flags } = key;
   if (flags.decrypt === false || (ofClass === 'secret' && flags.encrypt === false)) {
     throw new QuorateError('hsm-key-unfit', 'the key is not allowed to encrypt and decrypt (CKA_ENCRYPT, CKA_DECRYPT)');
@@ -326,7 +326,11 @@ function check(session: Session, key: KeyInfo, allowExtractable: boolean): void 
 }
 
 /** The public half, of which a private key tells the modulus and mostly the exponent; a wrong one would not pass its trial. */
-function publicOf(session: Session, key: KeyInfo, found: readonly KeyInfo[]): NonNullable<SealKey['public']> {
+function publicOf(
+  session: Pkcs11Session,
+  key: Pkcs11KeyInfo,
+  found: readonly Pkcs11KeyInfo[],
+): NonNullable<SealKey['public']> {
   const modulus = session.modulus(key);
   if (modulus === undefined) {
     throw new QuorateError(
@@ -340,5 +344,5 @@ function publicOf(session: Session, key: KeyInfo, found: readonly KeyInfo[]): No
     return other !== undefined && Buffer.compare(modulus, other) === 0;
   });
   const told = session.publicExponent(key) ?? (onToken === undefined ? undefined : session.publicExponent(onToken));
-  return { key: rsaPublicKey(modulus, told ?? EXPONENT), onToken };
+  return { key: createRsaPublicKey(modulus, told ?? RSA_PUBLIC_EXPONENT), onToken };
 }

@@ -1,6 +1,6 @@
-import type { KeyOnToken } from './envelope.ts';
-import type { Log } from './log.ts';
-import type { SealState } from './title.ts';
+import type { HsmKeyReference } from './envelope.ts';
+import type { PluginLogger } from './log.ts';
+import type { SealHealth } from './title.ts';
 
 /**
  * Tells the server's log what the administrator has to know, once per change: which tokens do not answer and why, and
@@ -8,11 +8,11 @@ import type { SealState } from './title.ts';
  * bear their names now, so that fewer losses make it unreadable than the configuration promises. The server encrypts it
  * again at its next unseal.
  */
-export class Watch {
-  readonly holders = new Holders();
+export class SealHealthMonitor {
+  readonly holders = new ShareHolderTracker();
   readonly #names: readonly string[];
-  readonly #log: Log;
-  readonly #tell: (state: SealState) => void;
+  readonly #log: PluginLogger;
+  readonly #tell: (state: SealHealth) => void;
   readonly #away = new Map<string, string>();
   /** Why tokens did not decrypt, when they were last asked. */
   readonly #refused = new Map<string, string>();
@@ -20,7 +20,7 @@ export class Watch {
   #missing: readonly string[] = [];
 
   /** @param names of all tokens. @param tell is told the state at each change, and at the start. */
-  constructor(names: readonly string[], log: Log, tell: (state: SealState) => void) {
+  constructor(names: readonly string[], log: PluginLogger, tell: (state: SealHealth) => void) {
     this.#names = names;
     this.#log = log;
     this.#tell = tell;
@@ -51,7 +51,7 @@ export class Watch {
   }
 
   /** A token has used its key. @returns whether that is another one than before. */
-  used(name: string, key: KeyOnToken): boolean {
+  used(name: string, key: HsmKeyReference): boolean {
     if (!this.holders.uses(name, key)) return false;
     this.#look();
     return true;
@@ -119,9 +119,9 @@ export class Watch {
 }
 
 /** By the names of the tokens. */
-export type KeysByToken = ReadonlyMap<string, KeyOnToken>;
+export type KeysByToken = ReadonlyMap<string, HsmKeyReference>;
 
-interface Kept {
+interface StoredKeyRecord {
   /** The keys that took part. */
   readonly keys: KeysByToken;
   /** Whether a token has decrypted its share, where it was asked and could tell. */
@@ -132,13 +132,13 @@ interface Kept {
  * Which tokens hold a share of what the server has stored, as far as this process has seen. A name of the configuration
  * is not enough for that: another token may bear it, as when an HSM was replaced, and another key the key's.
  */
-class Holders {
+class ShareHolderTracker {
   /** The key that each token used when it last answered. */
-  readonly #present = new Map<string, KeyOnToken>();
-  readonly #kept = new Map<StoredKind, Kept>();
+  readonly #present = new Map<string, HsmKeyReference>();
+  readonly #kept = new Map<StoredKind, StoredKeyRecord>();
 
   /** Notes the key that a token has just used. @returns whether it is another one than before. */
-  uses(name: string, key: KeyOnToken): boolean {
+  uses(name: string, key: HsmKeyReference): boolean {
     const before = this.#present.get(name);
     if (before !== undefined && isSame(before, key)) return false;
     this.#present.set(name, key);
@@ -168,7 +168,7 @@ class Holders {
    * The key that a token has: the one that it used, and before it has answered the one that took part in what is stored.
    * So nothing is re-encrypted without a token only because that is away.
    */
-  keyOf(name: string): KeyOnToken | undefined {
+  keyOf(name: string): HsmKeyReference | undefined {
     return this.#present.get(name) ?? [...this.#kept.values()].map(({ keys }) => keys.get(name)).find(Boolean);
   }
 
@@ -202,7 +202,7 @@ function areSame(some: KeysByToken, others: KeysByToken): boolean {
   );
 }
 
-function isSame(one: KeyOnToken, other: KeyOnToken): boolean {
+function isSame(one: HsmKeyReference, other: HsmKeyReference): boolean {
   return (
     one.serial === other.serial && one.id === other.id && one.key === other.key && one.mechanism === other.mechanism
   );
@@ -222,7 +222,7 @@ const SHA256_DIGITS = 64;
  * re-encrypts, such as the checksums in a snapshot. What nobody knows is taken for something that it keeps. No text is
  * made of the bytes, which could not be wiped.
  */
-export function storedAs(plaintext: Uint8Array): StoredKind | undefined {
+export function classifyPlaintext(plaintext: Uint8Array): StoredKind | undefined {
   const { length } = plaintext;
   // The root key is in a list of base64: ["...
   if (plaintext[0] === 0x5b && plaintext[1] === 0x22) return 'root key';

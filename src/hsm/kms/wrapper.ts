@@ -1,22 +1,22 @@
 import { randomUUID } from 'node:crypto';
-import { type PinSource, readConfiguration, SENSITIVE_KEYS } from './configuration.ts';
+import { type PinSource, parseSealSettings, SENSITIVE_KEYS } from './configuration.ts';
 import { SEAL_TYPE } from './envelope.ts';
-import { GrpcError, NOT_FOUND } from './grpc.ts';
-import type { Log } from './log.ts';
-import { readWrapperRequest, writeBlob, writeConfigured, writeSensitive } from './messages.ts';
-import { message } from '../../core/protobuf.ts';
-import { Seal } from './seal.ts';
-import type { Methods, Unary } from './server.ts';
-import { type SealState, SealStates } from './title.ts';
-import { TokenClient } from './token-client.ts';
-import type { TokenProgram } from './token-line.ts';
+import { GrpcError, GRPC_NOT_FOUND } from './grpc.ts';
+import type { PluginLogger } from './log.ts';
+import { readWrapperRequest, encodeBlobInfo, encodeSetConfigResponse, encodeSensitiveFields } from './messages.ts';
+import { encodeProtobuf } from '../../core/protobuf.ts';
+import { HsmSeal } from './seal.ts';
+import type { GrpcMethods, GrpcUnaryHandler } from './server.ts';
+import { type SealHealth, SealHealthRegistry } from './title.ts';
+import { HsmTokenClient } from './token-client.ts';
+import type { TokenWorkerCode } from './token-line.ts';
 
-interface Surroundings {
+interface WrapperDependencies {
   readonly env: Readonly<Record<string, string | undefined>>;
-  readonly log: Log;
+  readonly log: PluginLogger;
   /** Told at each change which tokens of any seal are missing. */
-  readonly tell: (state: SealState) => void;
-  readonly program: TokenProgram;
+  readonly tell: (state: SealHealth) => void;
+  readonly program: TokenWorkerCode;
   /** Told where the PINs are, before any library sees one. */
   readonly keepBack: (pins: readonly PinSource[]) => void;
   /** The server wants the process to end. */
@@ -24,28 +24,30 @@ interface Surroundings {
 }
 
 const EMPTY = new Uint8Array();
-const nothing: Unary = () => Promise.resolve(EMPTY.slice());
+const nothing: GrpcUnaryHandler = () => Promise.resolve(EMPTY.slice());
 const SERVING = 1;
 
 /** Everything that OpenBao 2.7.2 calls of a KMS plugin. */
-export function createMethods(surroundings: Surroundings): Methods {
-  const seals = new Map<string, Seal>();
+export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods {
+  const seals = new Map<string, HsmSeal>();
   const { log } = surroundings;
-  const states = new SealStates(surroundings.tell);
+  const states = new SealHealthRegistry(surroundings.tell);
 
-  const of = (id: string): Seal => {
+  const of = (id: string): HsmSeal => {
     const seal = seals.get(id);
-    if (seal === undefined) throw new GrpcError(NOT_FOUND, 'instance not found');
+    if (seal === undefined) throw new GrpcError(GRPC_NOT_FOUND, 'instance not found');
     return seal;
   };
   const wrapper =
-    (answer: (request: ReturnType<typeof readWrapperRequest>, seal: Seal) => Uint8Array | Promise<Uint8Array>): Unary =>
+    (
+      answer: (request: ReturnType<typeof readWrapperRequest>, seal: HsmSeal) => Uint8Array | Promise<Uint8Array>,
+    ): GrpcUnaryHandler =>
     async (bytes) => {
       const request = readWrapperRequest(bytes);
       return answer(request, of(request.wrapperId));
     };
 
-  const setConfig: Unary = async (bytes) => {
+  const setConfig: GrpcUnaryHandler = async (bytes) => {
     const { config, disallowEnvironment } = readWrapperRequest(bytes).options;
     const id = randomUUID();
     const seal = await configure(config, disallowEnvironment, { ...surroundings, tell: states.add(id) }).catch(
@@ -57,21 +59,21 @@ export function createMethods(surroundings: Surroundings): Methods {
     seals.set(id, seal);
     log('info', `configured: ${seal.description}`);
     void seal.lookAhead();
-    return writeConfigured(id, { tokens: seal.description });
+    return encodeSetConfigResponse(id, { tokens: seal.description });
   };
 
   return {
     unary: {
       '/pb.Wrapper/SetConfig': setConfig,
-      '/pb.Wrapper/Type': wrapper(() => message([10, SEAL_TYPE])),
-      '/pb.Wrapper/KeyId': wrapper(async (_, seal) => message([10, await seal.keyId()])),
+      '/pb.Wrapper/Type': wrapper(() => encodeProtobuf([10, SEAL_TYPE])),
+      '/pb.Wrapper/KeyId': wrapper(async (_, seal) => encodeProtobuf([10, await seal.keyId()])),
       '/pb.Wrapper/Encrypt': wrapper(async ({ plaintext, options }, seal) =>
-        message([10, writeBlob(await seal.encrypt(plaintext, options.aad))]),
+        encodeProtobuf([10, encodeBlobInfo(await seal.encrypt(plaintext, options.aad))]),
       ),
       '/pb.Wrapper/Decrypt': wrapper(async ({ blob, options }, seal) => {
         const plaintext = await seal.decrypt(blob, options.aad);
         try {
-          return message([10, plaintext]);
+          return encodeProtobuf([10, plaintext]);
         } finally {
           plaintext.fill(0);
         }
@@ -90,8 +92,8 @@ export function createMethods(surroundings: Surroundings): Methods {
         seal.close();
         return EMPTY.slice();
       }),
-      '/metadata.Metadata/Get': () => Promise.resolve(writeSensitive(SENSITIVE_KEYS)),
-      '/grpc.health.v1.Health/Check': () => Promise.resolve(message([1, SERVING])),
+      '/metadata.Metadata/Get': () => Promise.resolve(encodeSensitiveFields(SENSITIVE_KEYS)),
+      '/grpc.health.v1.Health/Check': () => Promise.resolve(encodeProtobuf([1, SERVING])),
       '/plugin.GRPCController/Shutdown': (bytes) => {
         surroundings.shutdown();
         return nothing(bytes);
@@ -104,12 +106,12 @@ export function createMethods(surroundings: Surroundings): Methods {
 async function configure(
   config: ReadonlyMap<string, string>,
   disallowEnvironment: boolean,
-  { env, log, tell, program, keepBack }: Surroundings,
-): Promise<Seal> {
-  const settings = readConfiguration(config, env, disallowEnvironment);
+  { env, log, tell, program, keepBack }: WrapperDependencies,
+): Promise<HsmSeal> {
+  const settings = parseSealSettings(config, env, disallowEnvironment);
   keepBack(settings.tokens.map(({ pin }) => pin));
-  const tokens = settings.tokens.map((one) => new TokenClient(one, program, settings.timeout * 1000));
-  const seal = new Seal(settings, tokens, log, tell);
+  const tokens = settings.tokens.map((one) => new HsmTokenClient(one, program, settings.timeout * 1000));
+  const seal = new HsmSeal(settings, tokens, log, tell);
   try {
     await seal.load();
     return seal;

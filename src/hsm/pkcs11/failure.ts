@@ -1,8 +1,8 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { type ErrorCode, QuorateError } from '../../core/errors.ts';
 
 /** What a call of the library said: the name of its CKR value, or undefined when it was no answer of the library at all. */
-interface Answer {
+interface Pkcs11ReturnValue {
   /** `CKR_PIN_INCORRECT`; a value that has no name here is written as `CKR 0x80000123`. */
   readonly name: string;
 }
@@ -16,7 +16,7 @@ const NEWER: Readonly<Record<number, string>> = {
 };
 
 /** The CKR value in what pkcs11js threw, whose message is `CKR_NAME` or, from some of its methods, `CKR_NAME:NUMBER`. */
-export function answerOf(error: unknown): Answer | undefined {
+export function readPkcs11ReturnValue(error: unknown): Pkcs11ReturnValue | undefined {
   if (!(error instanceof Error)) return undefined;
   const match = /^(CKR_[A-Z0-9_]+)(?::(\d+))?/.exec(error.message);
   if (match === null) return undefined;
@@ -142,9 +142,9 @@ const VAGUE = new Set(named('GENERAL_ERROR FUNCTION_FAILED DATA_INVALID DATA_LEN
  *
  * Never carries the library's own text, a PIN, or data. @param call such as `C_Login`.
  */
-export function failureOf(call: string, error: unknown): QuorateError {
+export function toPkcs11Error(call: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
-  const answer = answerOf(error);
+  const answer = readPkcs11ReturnValue(error);
   if (answer === undefined) {
     const kind = error instanceof Error ? error.name : typeof error;
     return new QuorateError('bug', `${call} was called wrongly (${kind})`);
@@ -159,7 +159,7 @@ export function failureOf(call: string, error: unknown): QuorateError {
     });
   }
   if (known !== undefined) {
-    return new QuorateError(known.code, `${known.words} (${name} from ${call})`, defined({ hint: known.hint }));
+    return new QuorateError(known.code, `${known.words} (${name} from ${call})`, omitUndefined({ hint: known.hint }));
   }
   if (call === 'C_Decrypt' && VAGUE.has(name)) {
     return new QuorateError(
@@ -176,11 +176,11 @@ function isOfLogin(code: ErrorCode | undefined): boolean {
   return code !== undefined && (code.startsWith('pin-') || AWAY.has(code));
 }
 
-/** Runs one call of the library, and throws `failureOf` what it throws. */
-export function calling<T>(call: string, work: () => T): T {
+/** Runs one call of the library, and throws `toPkcs11Error` what it throws. */
+export function callPkcs11<T>(call: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw failureOf(call, error);
+    throw toPkcs11Error(call, error);
   }
 }

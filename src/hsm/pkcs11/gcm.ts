@@ -2,10 +2,10 @@ import { randomFillSync } from 'node:crypto';
 import type { Handle, Mechanism } from 'pkcs11js';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Pkcs11js } from './addon.ts';
-import { aesGcm, GCM_IV_BYTES, GCM_TAG_BYTES } from './mechanisms.ts';
+import { buildAesGcmMechanism, GCM_IV_BYTES, GCM_TAG_BYTES } from './mechanisms.ts';
 
 /** What AES-GCM made. */
-export interface GcmText {
+export interface GcmCiphertext {
   /** As the token used it, which need not be the one that was given. */
   readonly iv: Uint8Array;
   /** The ciphertext and then the 16 bytes of the tag. */
@@ -19,20 +19,20 @@ interface Ciphering {
 }
 
 /** What a token is given for an IV, in the order in which it is tried: those that insist on making it take zeros, or none. */
-const GIVEN = ['random', 'zeros', 'none'] as const;
-type Given = (typeof GIVEN)[number];
+const IV_STRATEGIES = ['random', 'zeros', 'none'] as const;
+type IvStrategy = (typeof IV_STRATEGIES)[number];
 
 /** The longest IV that a token appends: 16 bytes, as Luna and ProtectServer do in FIPS mode. */
-const APPENDED = 16;
+const MAX_APPENDED_IV_BYTES = 16;
 
 /**
  * AES-GCM with one session. Tokens disagree about who makes the IV, and where it is told. How this one does it is found out
  * by trying, and remembered.
  */
-export class Gcm {
+export class Pkcs11GcmCipher {
   readonly #pkcs11js: Pkcs11js;
   readonly #ciphering: Ciphering;
-  #order: readonly Given[] = GIVEN;
+  #order: readonly IvStrategy[] = IV_STRATEGIES;
 
   constructor(pkcs11js: Pkcs11js, ciphering: Ciphering) {
     this.#pkcs11js = pkcs11js;
@@ -40,12 +40,12 @@ export class Gcm {
   }
 
   /** See `Session.encryptGcm`. */
-  encrypt(key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmText {
+  encrypt(key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmCiphertext {
     let first: unknown;
     for (const given of this.#order) {
       try {
         const text = this.#encrypt(given, key, plaintext, aad);
-        if (given !== this.#order[0]) this.#order = [given, ...GIVEN.filter((other) => other !== given)];
+        if (given !== this.#order[0]) this.#order = [given, ...IV_STRATEGIES.filter((other) => other !== given)];
         return text;
       } catch (error) {
         first ??= error;
@@ -57,19 +57,19 @@ export class Gcm {
   }
 
   /** See `Session.decryptGcm`. */
-  decrypt(key: Handle, { iv, ciphertext }: GcmText, aad: Uint8Array): Uint8Array {
-    const mechanism = aesGcm(this.#pkcs11js, Buffer.from(iv), aad);
+  decrypt(key: Handle, { iv, ciphertext }: GcmCiphertext, aad: Uint8Array): Uint8Array {
+    const mechanism = buildAesGcmMechanism(this.#pkcs11js, Buffer.from(iv), aad);
     return this.#ciphering.decrypt(mechanism, key, ciphertext, ciphertext.length);
   }
 
-  #encrypt(given: Given, key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmText {
+  #encrypt(given: IvStrategy, key: Handle, plaintext: Uint8Array, aad: Uint8Array): GcmCiphertext {
     const iv = Buffer.alloc(given === 'none' ? 0 : GCM_IV_BYTES);
     if (given === 'random') randomFillSync(iv);
     const length = plaintext.length + GCM_TAG_BYTES;
-    const mechanism = aesGcm(this.#pkcs11js, iv, aad);
-    const made = this.#ciphering.encrypt(mechanism, key, plaintext, length + APPENDED);
+    const mechanism = buildAesGcmMechanism(this.#pkcs11js, iv, aad);
+    const made = this.#ciphering.encrypt(mechanism, key, plaintext, length + MAX_APPENDED_IV_BYTES);
     const appended = made.length - length;
-    if (appended !== 0 && (appended < GCM_IV_BYTES || appended > APPENDED)) {
+    if (appended !== 0 && (appended < GCM_IV_BYTES || appended > MAX_APPENDED_IV_BYTES)) {
       throw new QuorateError(
         'hsm-failed',
         `the token made ${made.length} bytes of ${plaintext.length}, where AES-GCM makes ${length}`,

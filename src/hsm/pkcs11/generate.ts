@@ -1,11 +1,11 @@
 import type { Handle, KeyPair, PKCS11, Template } from 'pkcs11js';
 import type { Pkcs11js } from './addon.ts';
 import { P256_PARAMETERS } from './elliptic.ts';
-import { answerOf, calling, failureOf } from './failure.ts';
-import { findObjects } from './keys.ts';
-import { view } from './mechanisms.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { findPkcs11Objects } from './keys.ts';
+import { toBufferView } from './mechanisms.ts';
 
-export interface NewKey {
+export interface HsmKeySpec {
   readonly label: string;
   /** CKA_ID: 1 byte or more. A pair has the same on both keys. */
   readonly id: Uint8Array;
@@ -13,7 +13,7 @@ export interface NewKey {
 }
 
 /** 65537, which every RSA pair has that an HSM makes. */
-export const EXPONENT = Uint8Array.of(1, 0, 1);
+export const RSA_PUBLIC_EXPONENT = Uint8Array.of(1, 0, 1);
 
 /**
  * How tokens refuse a template. tpm2-pkcs11 1.9 says CKR_GENERAL_ERROR where it stumbles over a right that is not given.
@@ -26,94 +26,111 @@ const TEMPLATE_REFUSED = new Set(
 );
 
 /** Has a key made with all that it must not do, or, where a token refuses to be told, without. */
-function strictly<T>(call: string, module: PKCS11, session: Handle, id: Template, make: (strict: boolean) => T): T {
+function generateWithStrictTemplate<T>(
+  call: string,
+  module: PKCS11,
+  session: Handle,
+  id: Template,
+  make: (strict: boolean) => T,
+): T {
   try {
     return make(true);
   } catch (error) {
     // Where the key is there all the same, another would be a second one of its name.
-    if (!TEMPLATE_REFUSED.has(answerOf(error)?.name ?? '') || findObjects(module, session, id).length > 0) {
-      throw failureOf(call, error);
+    if (
+      !TEMPLATE_REFUSED.has(readPkcs11ReturnValue(error)?.name ?? '') ||
+      findPkcs11Objects(module, session, id).length > 0
+    ) {
+      throw toPkcs11Error(call, error);
     }
-    return calling(call, () => make(false));
+    return callPkcs11(call, () => make(false));
   }
 }
 
-/** See `Session.generateAes`. @throws QuorateError as `failureOf`. */
-export function generateAes(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: NewKey): Handle {
+/** See `Session.generateAes`. @throws QuorateError as `toPkcs11Error`. */
+export function generateAes(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: HsmKeySpec): Handle {
   const template = (strict: boolean): Template => [
-    ...kept(p, label, id),
+    ...privateKeyTemplate(p, label, id),
     { type: p.CKA_VALUE_LEN, value: bits / 8 },
     { type: p.CKA_ENCRYPT, value: true },
     { type: p.CKA_DECRYPT, value: true },
     ...(strict ? not(p, 'CKA_SIGN', 'CKA_VERIFY', 'CKA_WRAP', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
   ];
-  return strictly('C_GenerateKey', module, session, [{ type: p.CKA_ID, value: view(id) }], (strict) =>
-    module.C_GenerateKey(session, { mechanism: p.CKM_AES_KEY_GEN }, template(strict)),
+  return generateWithStrictTemplate(
+    'C_GenerateKey',
+    module,
+    session,
+    [{ type: p.CKA_ID, value: toBufferView(id) }],
+    (strict) => module.C_GenerateKey(session, { mechanism: p.CKM_AES_KEY_GEN }, template(strict)),
   );
 }
 
-/** See `Session.generateRsa`. @throws QuorateError as `failureOf`. */
-export function generateRsa(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: NewKey): KeyPair {
+/** See `Session.generateRsa`. @throws QuorateError as `toPkcs11Error`. */
+export function generateRsa(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: HsmKeySpec): KeyPair {
   const publicTemplate = (strict: boolean): Template => [
-    ...shown(p, label, id),
+    ...baseKeyTemplate(p, label, id),
     { type: p.CKA_MODULUS_BITS, value: bits },
-    { type: p.CKA_PUBLIC_EXPONENT, value: view(EXPONENT) },
+    { type: p.CKA_PUBLIC_EXPONENT, value: toBufferView(RSA_PUBLIC_EXPONENT) },
     { type: p.CKA_ENCRYPT, value: true },
     ...(strict ? not(p, 'CKA_VERIFY', 'CKA_WRAP') : []),
   ];
   const privateTemplate = (strict: boolean): Template => [
-    ...kept(p, label, id),
+    ...privateKeyTemplate(p, label, id),
     { type: p.CKA_DECRYPT, value: true },
     ...(strict ? not(p, 'CKA_SIGN', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
   ];
   const mechanism = { mechanism: p.CKM_RSA_PKCS_KEY_PAIR_GEN };
-  return strictly('C_GenerateKeyPair', module, session, [{ type: p.CKA_ID, value: view(id) }], (strict) =>
-    module.C_GenerateKeyPair(session, mechanism, publicTemplate(strict), privateTemplate(strict)),
+  return generateWithStrictTemplate(
+    'C_GenerateKeyPair',
+    module,
+    session,
+    [{ type: p.CKA_ID, value: toBufferView(id) }],
+    (strict) => module.C_GenerateKeyPair(session, mechanism, publicTemplate(strict), privateTemplate(strict)),
   );
 }
 
-/** See `Session.generateP256`. @throws QuorateError as `failureOf`. */
+/** See `Session.generateP256`. @throws QuorateError as `toPkcs11Error`. */
 export function generateP256(
   p: Pkcs11js,
   module: PKCS11,
   session: Handle,
-  { label, id }: Omit<NewKey, 'bits'>,
+  { label, id }: Omit<HsmKeySpec, 'bits'>,
   use: 'sign' | 'derive',
 ): KeyPair {
   const signs = use === 'sign';
   const publicTemplate: Template = [
-    ...shown(p, label, id),
-    { type: p.CKA_EC_PARAMS, value: view(P256_PARAMETERS) },
+    ...baseKeyTemplate(p, label, id),
+    { type: p.CKA_EC_PARAMS, value: toBufferView(P256_PARAMETERS) },
     { type: p.CKA_VERIFY, value: signs },
     ...not(p, 'CKA_ENCRYPT', 'CKA_WRAP'),
   ];
   const privateTemplate: Template = [
-    ...kept(p, label, id),
+    ...privateKeyTemplate(p, label, id),
     { type: p.CKA_SIGN, value: signs },
     { type: p.CKA_DERIVE, value: !signs },
     ...not(p, 'CKA_DECRYPT', 'CKA_UNWRAP'),
   ];
   const mechanism = { mechanism: p.CKM_EC_KEY_PAIR_GEN };
-  return calling('C_GenerateKeyPair', () =>
+  return callPkcs11('C_GenerateKeyPair', () =>
     module.C_GenerateKeyPair(session, mechanism, publicTemplate, privateTemplate),
   );
 }
 
 /** What every key has that is to stay on the token. */
-function kept(p: Pkcs11js, label: string, id: Uint8Array): Template {
+function privateKeyTemplate(p: Pkcs11js, label: string, id: Uint8Array): Template {
   return [
     { type: p.CKA_PRIVATE, value: true },
     { type: p.CKA_SENSITIVE, value: true },
     { type: p.CKA_EXTRACTABLE, value: false },
-    ...shown(p, label, id),
+    ...baseKeyTemplate(p, label, id),
   ];
 }
 
-function shown(p: Pkcs11js, label: string, id: Uint8Array): Template {
+function baseKeyTemplate(p: Pkcs11js, label: string, id: Uint8Array): Template {
   return [
     { type: p.CKA_TOKEN, value: true },
-    { type: p.CKA_LABEL, value: view(new TextEncoder().encode(label)) },
-    { type: p.CKA_ID, value: view(id) },
+    { type: p.CKA_LABEL, value: toBufferView(new TextEncoder().encode(label)) },
+    { type: p.CKA_ID, value: toBufferView(id) },
   ];
 }
 

@@ -1,9 +1,15 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { loadPkcs11js } from './addon.ts';
-import { openLibrary, type Pkcs11Library } from './library.ts';
-import type { Session } from './session.ts';
-import { packedError, type ProcessUser, type Reply, type Request, unpacked } from './wire.ts';
+import { openPkcs11Library, type Pkcs11Library } from './library.ts';
+import type { Pkcs11Session } from './session.ts';
+import {
+  serialiseError,
+  type ProcessUser,
+  type Pkcs11HostReply,
+  type Pkcs11HostRequest,
+  deserialiseSecrets,
+} from './wire.ts';
 
 /*
  * The process that holds a PKCS#11 library for `remote.ts`: a program of its own, started with an IPC channel. It ends
@@ -11,14 +17,14 @@ import { packedError, type ProcessUser, type Reply, type Request, unpacked } fro
  */
 
 let library: Pkcs11Library | undefined;
-const sessions = new Map<number, Session>();
+const sessions = new Map<number, Pkcs11Session>();
 let last = 0;
 
-function answer({ on, method, args }: Request): unknown {
+function answer({ on, method, args }: Pkcs11HostRequest): unknown {
   if (on === 'process') {
     const [path, user] = args as [string, ProcessUser | undefined];
     if (user !== undefined) become(user);
-    library = openLibrary(path);
+    library = openPkcs11Library(path);
     return undefined;
   }
   if (library === undefined) throw new QuorateError('bug', 'the library was used before it was opened');
@@ -48,20 +54,20 @@ function call(target: object, method: string, args: readonly unknown[]): unknown
   return Reflect.apply(found, target, args) as unknown;
 }
 
-function reply(message: Reply): void {
+function reply(message: Pkcs11HostReply): void {
   process.send?.(message);
 }
 
-process.on('message', (request: Request) => {
+process.on('message', (request: Pkcs11HostRequest) => {
   const secrets: Secret[] = [];
   const { id } = request;
-  const args = request.args.map((arg) => unpacked(arg, secrets));
+  const args = request.args.map((arg) => deserialiseSecrets(arg, secrets));
   const start = performance.now();
   try {
     const value = answer({ ...request, args });
     reply({ id, ms: performance.now() - start, value });
   } catch (error) {
-    reply({ id, ms: performance.now() - start, error: packedError(error) });
+    reply({ id, ms: performance.now() - start, error: serialiseError(error) });
   } finally {
     for (const secret of secrets) secret.wipe();
   }

@@ -1,9 +1,9 @@
 import type { Handle, PKCS11, Template } from 'pkcs11js';
 import type { Pkcs11js } from './addon.ts';
-import { answerOf, calling, failureOf } from './failure.ts';
-import { ulongOf } from './token.ts';
-import { view } from './mechanisms.ts';
-import { defined } from '../../core/defined.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { decodeUlong } from './token.ts';
+import { toBufferView } from './mechanisms.ts';
+import { omitUndefined } from '../../core/defined.ts';
 
 const KEY_CLASSES = ['secret', 'private', 'public'] as const;
 type KeyClass = (typeof KEY_CLASSES)[number];
@@ -28,10 +28,10 @@ const KEY_FLAGS = {
   derive: 'CKA_DERIVE',
 } as const;
 
-export type KeyFlag = keyof typeof KEY_FLAGS;
+export type Pkcs11KeyFlag = keyof typeof KEY_FLAGS;
 
 /** A key object on a token. `handle` is valid in the process and session state that it was found in. */
-export interface KeyInfo {
+export interface Pkcs11KeyInfo {
   readonly handle: Handle;
   readonly class: KeyClass;
   /** `AES`, `RSA`, or what CKK_* it is. */
@@ -41,11 +41,11 @@ export interface KeyInfo {
   /** Of an AES key or an RSA modulus; undefined where the token does not tell. */
   readonly bits: number | undefined;
   /** undefined where this kind of key has no such attribute, or the token does not tell. */
-  readonly flags: Readonly<Record<KeyFlag, boolean | undefined>>;
+  readonly flags: Readonly<Record<Pkcs11KeyFlag, boolean | undefined>>;
 }
 
 /** Which keys are looked for; all that is given must fit, byte for byte. */
-export interface KeyQuery {
+export interface Pkcs11KeyQuery {
   readonly label?: string;
   readonly id?: Uint8Array;
   readonly class?: KeyClass;
@@ -53,17 +53,17 @@ export interface KeyQuery {
 }
 
 /** The query for a key by what a configuration or an option says; there, the id is hexadecimal. */
-export function keyQuery({
+export function buildKeyQuery({
   label,
   id,
 }: {
   readonly label?: string | undefined;
   readonly id?: string | undefined;
-}): KeyQuery {
-  return defined({ label, id: id === undefined ? undefined : new Uint8Array(Buffer.from(id, 'hex')) });
+}): Pkcs11KeyQuery {
+  return omitUndefined({ label, id: id === undefined ? undefined : new Uint8Array(Buffer.from(id, 'hex')) });
 }
 
-const BATCH = 64;
+const FIND_BATCH_SIZE = 64;
 
 const classNumbers = ({ CKO_SECRET_KEY, CKO_PRIVATE_KEY, CKO_PUBLIC_KEY }: Pkcs11js): Record<KeyClass, number> => ({
   secret: CKO_SECRET_KEY,
@@ -71,34 +71,34 @@ const classNumbers = ({ CKO_SECRET_KEY, CKO_PRIVATE_KEY, CKO_PUBLIC_KEY }: Pkcs1
   public: CKO_PUBLIC_KEY,
 });
 
-export function findObjects(module: PKCS11, session: Handle, template: Template): Handle[] {
-  calling('C_FindObjectsInit', () => {
+export function findPkcs11Objects(module: PKCS11, session: Handle, template: Template): Handle[] {
+  callPkcs11('C_FindObjectsInit', () => {
     module.C_FindObjectsInit(session, template);
   });
   try {
     const found: Handle[] = [];
     for (;;) {
-      const batch = calling('C_FindObjects', () => module.C_FindObjects(session, BATCH));
+      const batch = callPkcs11('C_FindObjects', () => module.C_FindObjects(session, FIND_BATCH_SIZE));
       if (batch.length === 0) return found;
       found.push(...batch);
     }
   } finally {
-    calling('C_FindObjectsFinal', () => {
+    callPkcs11('C_FindObjectsFinal', () => {
       module.C_FindObjectsFinal(session);
     });
   }
 }
 
 /** The handles of the keys that fit. Private and secret keys show only after a login. */
-export function findKeys(pkcs11js: Pkcs11js, module: PKCS11, session: Handle, query: KeyQuery): Handle[] {
+export function findKeys(pkcs11js: Pkcs11js, module: PKCS11, session: Handle, query: Pkcs11KeyQuery): Handle[] {
   const classes = query.class === undefined ? KEY_CLASSES : [query.class];
   return classes.flatMap((one) =>
-    findObjects(module, session, [
+    findPkcs11Objects(module, session, [
       { type: pkcs11js.CKA_CLASS, value: classNumbers(pkcs11js)[one] },
       ...(query.label === undefined
         ? []
-        : [{ type: pkcs11js.CKA_LABEL, value: view(new TextEncoder().encode(query.label)) }]),
-      ...(query.id === undefined ? [] : [{ type: pkcs11js.CKA_ID, value: view(query.id) }]),
+        : [{ type: pkcs11js.CKA_LABEL, value: toBufferView(new TextEncoder().encode(query.label)) }]),
+      ...(query.id === undefined ? [] : [{ type: pkcs11js.CKA_ID, value: toBufferView(query.id) }]),
       ...(query.type === undefined ? [] : [{ type: pkcs11js.CKA_KEY_TYPE, value: keyTypes(pkcs11js)[query.type] }]),
     ]),
   );
@@ -111,22 +111,27 @@ const keyTypes = ({ CKK_AES, CKK_RSA, CKK_EC }: Pkcs11js): Readonly<Record<'AES'
 });
 
 /** Why an attribute has no value to be read. */
-export type Unread = 'sensitive' | 'absent';
+export type UnreadableAttributeReason = 'sensitive' | 'absent';
 
 /**
  * One attribute's bytes; `sensitive` when the token will not show it, `absent` when the object has none such.
- * Each is asked for alone, as one that cannot be read fails the whole call. @throws QuorateError as `failureOf`.
+ * Each is asked for alone, as one that cannot be read fails the whole call. @throws QuorateError as `toPkcs11Error`.
  */
-export function readAttribute(module: PKCS11, session: Handle, object: Handle, type: number): Uint8Array | Unread {
+export function readAttribute(
+  module: PKCS11,
+  session: Handle,
+  object: Handle,
+  type: number,
+): Uint8Array | UnreadableAttributeReason {
   try {
     const [attribute] = module.C_GetAttributeValue(session, object, [{ type }]);
     const value = attribute?.value;
     return value === undefined ? 'absent' : new Uint8Array(value);
   } catch (error) {
-    const name = answerOf(error)?.name;
+    const name = readPkcs11ReturnValue(error)?.name;
     if (name === 'CKR_ATTRIBUTE_SENSITIVE') return 'sensitive';
     if (name === 'CKR_ATTRIBUTE_TYPE_INVALID') return 'absent';
-    throw failureOf('C_GetAttributeValue', error);
+    throw toPkcs11Error('C_GetAttributeValue', error);
   }
 }
 
@@ -143,10 +148,10 @@ const BY_CLASS: Readonly<Record<KeyClass, readonly string[]>> = {
 };
 
 /**
- * Reads all that `KeyInfo` holds: a few questions to the token, and some 20 where it lacks one of the attributes.
- * @throws QuorateError as `failureOf`.
+ * Reads all that `Pkcs11KeyInfo` holds: a few questions to the token, and some 20 where it lacks one of the attributes.
+ * @throws QuorateError as `toPkcs11Error`.
  */
-export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle, handle: Handle): KeyInfo {
+export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle, handle: Handle): Pkcs11KeyInfo {
   const constants = pkcs11js as unknown as Readonly<Record<string, number>>;
   const read = (type: number): Uint8Array | undefined => {
     const value = readAttribute(module, session, handle, type);
@@ -158,7 +163,7 @@ export function describeKey(pkcs11js: Pkcs11js, module: PKCS11, session: Handle,
   const known = readTogether(module, session, handle, types) ?? new Map(types.map((type) => [type, read(type)]));
   const flags = Object.fromEntries(
     Object.entries(KEY_FLAGS).map(([name, constant]) => [name, booleanOf(known.get(constants[constant] ?? 0))]),
-  ) as Record<KeyFlag, boolean | undefined>;
+  ) as Record<Pkcs11KeyFlag, boolean | undefined>;
   const type = numberOf(known.get(pkcs11js.CKA_KEY_TYPE));
   const isRsa = type === pkcs11js.CKK_RSA;
   const bytes = isRsa ? read(pkcs11js.CKA_MODULUS)?.length : numberOf(known.get(pkcs11js.CKA_VALUE_LEN));
@@ -196,7 +201,7 @@ function readTogether(
 }
 
 function numberOf(value: Uint8Array | undefined): number | undefined {
-  return value === undefined || value.length === 0 ? undefined : Number(ulongOf(value));
+  return value === undefined || value.length === 0 ? undefined : Number(decodeUlong(value));
 }
 
 function booleanOf(value: Uint8Array | undefined): boolean | undefined {

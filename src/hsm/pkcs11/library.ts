@@ -2,23 +2,23 @@ import type { Handle, PKCS11 } from 'pkcs11js';
 import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { loadPkcs11js, type Pkcs11js } from './addon.ts';
-import { answerOf, calling, failureOf } from './failure.ts';
-import { mechanismName } from './mechanisms.ts';
-import { type OpenOptions, Session } from './session.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { formatMechanismName } from './mechanisms.ts';
+import { type Pkcs11SessionOptions, Pkcs11Session } from './session.ts';
 import {
   type BrokenSlot,
-  chooseToken,
-  readToken,
-  type Slots,
-  type Token,
-  type TokenChoice,
-  trimmed,
-  ulongOf,
-  version,
+  selectHsmToken,
+  readHsmTokenInfo,
+  type Pkcs11SlotList,
+  type HsmToken,
+  type HsmTokenSelector,
+  trimPkcs11Padding,
+  decodeUlong,
+  formatPkcs11Version,
 } from './token.ts';
 
 /** What a PKCS#11 library says about itself (CK_INFO). */
-export interface LibraryInfo {
+export interface Pkcs11LibraryInfo {
   readonly manufacturer: string;
   readonly description: string;
   readonly version: string;
@@ -48,7 +48,7 @@ export class Pkcs11Library {
   /** Whether this object initialised the library; another that only found it so must not finalise it. */
   #owner: boolean;
 
-  /** Use `openLibrary`. */
+  /** Use `openPkcs11Library`. */
   constructor(path: string, pkcs11js: Pkcs11js, module: PKCS11, owner: boolean) {
     this.path = path;
     this.#pkcs11js = pkcs11js;
@@ -56,14 +56,14 @@ export class Pkcs11Library {
     this.#owner = owner;
   }
 
-  /** @throws QuorateError as `failureOf`. */
-  info(): LibraryInfo {
-    const info = calling('C_GetInfo', () => this.#module.C_GetInfo());
+  /** @throws QuorateError as `toPkcs11Error`. */
+  info(): Pkcs11LibraryInfo {
+    const info = callPkcs11('C_GetInfo', () => this.#module.C_GetInfo());
     return {
-      manufacturer: trimmed(info.manufacturerID),
-      description: trimmed(info.libraryDescription),
-      version: version(info.libraryVersion),
-      cryptoki: version(info.cryptokiVersion),
+      manufacturer: trimPkcs11Padding(info.manufacturerID),
+      description: trimPkcs11Padding(info.libraryDescription),
+      version: formatPkcs11Version(info.libraryVersion),
+      cryptoki: formatPkcs11Version(info.cryptokiVersion),
     };
   }
 
@@ -71,72 +71,72 @@ export class Pkcs11Library {
    * Every token that is present, also those not initialised, and the slots that fail, which keep nothing from the
    * others. What a library sees of tokens that came or went since it was initialised differs: `reinitialise` first to
    * be sure. A token that vanishes meanwhile is left out.
-   * @throws QuorateError as `failureOf`, for the list of the slots.
+   * @throws QuorateError as `toPkcs11Error`, for the list of the slots.
    */
-  slots(): Slots {
+  slots(): Pkcs11SlotList {
     return this.#look(this.#present());
   }
 
-  /** The tokens of `slots`, where all of them can be seen. @throws QuorateError as `failureOf`. */
-  tokens(): readonly Token[] {
+  /** The tokens of `slots`, where all of them can be seen. @throws QuorateError as `toPkcs11Error`. */
+  tokens(): readonly HsmToken[] {
     const { tokens, broken } = this.slots();
-    refuseBroken(broken);
+    assertNoBrokenSlot(broken);
     return tokens;
   }
 
   /**
    * The token that is meant, whatever state the others are in; where a slot is named no other is looked at.
-   * @throws QuorateError `hsm-token-missing`, `hsm-token-ambiguous`, or as `failureOf`, for a slot whose token may have
+   * @throws QuorateError `hsm-token-missing`, `hsm-token-ambiguous`, or as `toPkcs11Error`, for a slot whose token may have
    *   been the one.
    */
-  findToken(choice: TokenChoice): Token {
+  findToken(choice: HsmTokenSelector): HsmToken {
     const { slot } = choice;
-    const meant = this.#present().filter((handle) => slot === undefined || ulongOf(handle) === slot);
+    const meant = this.#present().filter((handle) => slot === undefined || decodeUlong(handle) === slot);
     const { tokens, broken } = this.#look(meant);
     try {
-      return chooseToken(tokens, choice);
+      return selectHsmToken(tokens, choice);
     } catch (error) {
-      if (isQuorateError(error, 'hsm-token-missing')) refuseBroken(broken);
+      if (isQuorateError(error, 'hsm-token-missing')) assertNoBrokenSlot(broken);
       throw error;
     }
   }
 
   #present(): Handle[] {
-    return calling('C_GetSlotList', () => this.#module.C_GetSlotList(true));
+    return callPkcs11('C_GetSlotList', () => this.#module.C_GetSlotList(true));
   }
 
-  #look(slots: readonly Handle[]): Slots {
-    const tokens: Token[] = [];
+  #look(slots: readonly Handle[]): Pkcs11SlotList {
+    const tokens: HsmToken[] = [];
     const broken: BrokenSlot[] = [];
     for (const slot of slots) {
       try {
-        tokens.push(readToken(this.#module, slot));
+        tokens.push(readHsmTokenInfo(this.#module, slot));
       } catch (error) {
         rethrowBug(error);
         if (error.code === 'hsm-token-missing') continue;
-        broken.push({ slot: ulongOf(slot), code: error.code, message: error.message });
+        broken.push({ slot: decodeUlong(slot), code: error.code, message: error.message });
       }
     }
     return { tokens, broken };
   }
 
-  /** The same token with its flags as they are now. @throws QuorateError as `failureOf`. */
-  refresh(token: Token): Token {
-    return readToken(this.#module, token.handle);
+  /** The same token with its flags as they are now. @throws QuorateError as `toPkcs11Error`. */
+  refresh(token: HsmToken): HsmToken {
+    return readHsmTokenInfo(this.#module, token.handle);
   }
 
-  /** The names of what the token offers, in its order; one without a name here is `CKM 0x80000001`. @throws QuorateError as `failureOf`. */
-  mechanisms(token: Token): string[] {
-    const types = calling('C_GetMechanismList', () => this.#module.C_GetMechanismList(token.handle));
-    return types.map((type) => mechanismName(this.#pkcs11js, type));
+  /** The names of what the token offers, in its order; one without a name here is `CKM 0x80000001`. @throws QuorateError as `toPkcs11Error`. */
+  mechanisms(token: HsmToken): string[] {
+    const types = callPkcs11('C_GetMechanismList', () => this.#module.C_GetMechanismList(token.handle));
+    return types.map((type) => formatMechanismName(this.#pkcs11js, type));
   }
 
   /**
    * A session, read-only unless `write`. The caller closes it.
-   * @throws QuorateError `hsm-token-missing`, `hsm-failed`, and as `failureOf`.
+   * @throws QuorateError `hsm-token-missing`, `hsm-failed`, and as `toPkcs11Error`.
    */
-  openSession(token: Token, options: OpenOptions = {}): Session {
-    return Session.open(this.#pkcs11js, this.#module, token.handle, options);
+  openSession(token: HsmToken, options: Pkcs11SessionOptions = {}): Pkcs11Session {
+    return Pkcs11Session.open(this.#pkcs11js, this.#module, token.handle, options);
   }
 
   /**
@@ -144,9 +144,9 @@ export class Pkcs11Library {
    * another number afterwards: the token that comes back is the new one.
    * @param label 1 to 32 bytes of UTF-8, without a blank at its end or a control character.
    * @throws QuorateError `usage` (label), `pin-wrong` (the SO PIN of a token that had one), `pin-unusable`,
-   *   `hsm-token-ambiguous` (the new one cannot be told from another), and as `failureOf`.
+   *   `hsm-token-ambiguous` (the new one cannot be told from another), and as `toPkcs11Error`.
    */
-  initialiseToken(token: Token, label: string, pins: { readonly so: Secret; readonly user: Secret }): Token {
+  initialiseToken(token: HsmToken, label: string, pins: { readonly so: Secret; readonly user: Secret }): HsmToken {
     return initialiseIn(this, this.#module, token, label, pins);
   }
 
@@ -158,7 +158,8 @@ export class Pkcs11Library {
     try {
       this.#module.C_Finalize();
     } catch (error) {
-      if (answerOf(error)?.name !== 'CKR_CRYPTOKI_NOT_INITIALIZED') throw failureOf('C_Finalize', error);
+      if (readPkcs11ReturnValue(error)?.name !== 'CKR_CRYPTOKI_NOT_INITIALIZED')
+        throw toPkcs11Error('C_Finalize', error);
     }
     this.#owner = initialise(this.#module, this.path);
   }
@@ -182,7 +183,7 @@ export class Pkcs11Library {
  * @throws QuorateError `hsm-library-invalid` (no such file, not a library for this machine, not PKCS#11, or its
  *   initialisation failed), `program-missing` (pkcs11js).
  */
-export function openLibrary(path: string): Pkcs11Library {
+export function openPkcs11Library(path: string): Pkcs11Library {
   const pkcs11js = loadPkcs11js();
   const module = new pkcs11js.PKCS11();
   try {
@@ -193,7 +194,7 @@ export function openLibrary(path: string): Pkcs11Library {
   return new Pkcs11Library(path, pkcs11js, module, initialise(module, path));
 }
 
-function refuseBroken([first]: readonly BrokenSlot[]): void {
+function assertNoBrokenSlot([first]: readonly BrokenSlot[]): void {
   if (first === undefined) return;
   throw new QuorateError(first.code, `slot ${first.slot.toString()}: ${first.message}`, {
     hint: "quorate hsm tokens lists all slots. If this one still fails, see the vendor's log.",
@@ -206,7 +207,7 @@ function initialise(module: PKCS11, path: string): boolean {
     module.C_Initialize({ flags: OS_LOCKING, ...(libraryParameters === '' ? {} : { libraryParameters }) });
     return true;
   } catch (error) {
-    const name = answerOf(error)?.name ?? 'no CKR value';
+    const name = readPkcs11ReturnValue(error)?.name ?? 'no CKR value';
     if (name === 'CKR_CRYPTOKI_ALREADY_INITIALIZED') return false;
     throw new QuorateError('hsm-library-invalid', `${path} does not start (${name} from C_Initialize)`, {
       hint: "Check the library's configuration file and service: see the vendor's documentation.",
@@ -218,7 +219,7 @@ function initialise(module: PKCS11, path: string): boolean {
 function unloadable(path: string, error: unknown): QuorateError {
   const text = error instanceof Error ? error.message : '';
   const hint = 'Use the path of the PKCS#11 library (.so) that came with the HSM.';
-  const answer = answerOf(error);
+  const answer = readPkcs11ReturnValue(error);
   const why =
     answer !== undefined
       ? `it does not return its list of functions (${answer.name} from C_GetFunctionList)`
@@ -242,30 +243,30 @@ const LABEL_BYTES = 32;
 function initialiseIn(
   library: Pkcs11Library,
   module: PKCS11,
-  token: Token,
+  token: HsmToken,
   label: string,
   pins: { readonly so: Secret; readonly user: Secret },
-): Token {
+): HsmToken {
   const bytes = assertLabel(label);
   const before = library.slots().tokens;
   // The label is 32 bytes padded with blanks, without an end (PKCS#11 2.40, C_InitToken).
-  calling('C_InitToken', () =>
+  callPkcs11('C_InitToken', () =>
     module.C_InitToken(token.handle, pins.so.exposeText(), label + ' '.repeat(LABEL_BYTES - bytes)),
   );
-  const made = findMade(library, before, token, label);
-  const session = calling('C_OpenSession', () => module.C_OpenSession(made.handle, RW_SERIAL));
+  const made = findInitialisedToken(library, before, token, label);
+  const session = callPkcs11('C_OpenSession', () => module.C_OpenSession(made.handle, RW_SERIAL));
   try {
-    calling('C_Login', () => {
+    callPkcs11('C_Login', () => {
       module.C_Login(session, SO, pins.so.exposeText());
     });
-    calling('C_InitPIN', () => {
+    callPkcs11('C_InitPIN', () => {
       module.C_InitPIN(session, pins.user.exposeText());
     });
-    calling('C_Logout', () => {
+    callPkcs11('C_Logout', () => {
       module.C_Logout(session);
     });
   } finally {
-    calling('C_CloseSession', () => {
+    callPkcs11('C_CloseSession', () => {
       module.C_CloseSession(session);
     });
   }
@@ -290,8 +291,13 @@ function assertLabel(label: string): number {
 }
 
 /** The initialised token: in the slot it was in, or in one that it moved to (SoftHSM gives it a new number). */
-function findMade(library: Pkcs11Library, before: readonly Token[], token: Token, label: string): Token {
-  const look = (): Token[] => library.slots().tokens.filter((one) => one.flags.initialised && one.label === label);
+function findInitialisedToken(
+  library: Pkcs11Library,
+  before: readonly HsmToken[],
+  token: HsmToken,
+  label: string,
+): HsmToken {
+  const look = (): HsmToken[] => library.slots().tokens.filter((one) => one.flags.initialised && one.label === label);
   const same = look().find((one) => one.slot === token.slot);
   if (same !== undefined) return same;
   library.reinitialise();

@@ -14,14 +14,19 @@ export const GCM_TAG_BYTES = 16;
 const DATA_SPECIFIED = 1;
 
 /** Without a copy: what the caller wipes is what the token was given. */
-export const view = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+export const toBufferView = (bytes: Uint8Array): Buffer =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 /**
  * AES-GCM with the parameters of PKCS#11 2.40 errata 1, which have ulIvBits: tokens that want it refuse the older
  * struct. (Libraries older than that refuse this one, and pkcs11js 2.1.7 has no other: they take an RSA key.) `iv` is passed
  * as it is, not copied: a token that chooses the IV itself writes it there.
  */
-export function aesGcm({ CKM_AES_GCM, CK_PARAMS_AES_GCM_v240 }: Pkcs11js, iv: Buffer, aad: Uint8Array): Mechanism {
+export function buildAesGcmMechanism(
+  { CKM_AES_GCM, CK_PARAMS_AES_GCM_v240 }: Pkcs11js,
+  iv: Buffer,
+  aad: Uint8Array,
+): Mechanism {
   return {
     mechanism: CKM_AES_GCM,
     parameter: {
@@ -29,13 +34,13 @@ export function aesGcm({ CKM_AES_GCM, CK_PARAMS_AES_GCM_v240 }: Pkcs11js, iv: Bu
       iv,
       ivBits: iv.length * 8,
       tagBits: GCM_TAG_BYTES * 8,
-      ...(aad.length === 0 ? {} : { aad: view(aad) }),
+      ...(aad.length === 0 ? {} : { aad: toBufferView(aad) }),
     } as never,
   };
 }
 
 /** RSA-OAEP (PKCS #1 2.2) with an empty label. */
-export function rsaOaep(pkcs11js: Pkcs11js, hash: OaepHash): Mechanism {
+export function buildRsaOaepMechanism(pkcs11js: Pkcs11js, hash: OaepHash): Mechanism {
   const suffix = hash.slice(3);
   const constants = pkcs11js as unknown as Readonly<Record<string, number>>;
   return {
@@ -52,7 +57,7 @@ export function rsaOaep(pkcs11js: Pkcs11js, hash: OaepHash): Mechanism {
 let names: ReadonlyMap<number, string> | undefined;
 
 /** `CKM_AES_GCM` for 0x1087; `CKM 0x80000001` for what has no name here. */
-export function mechanismName(pkcs11js: Pkcs11js, type: number): string {
+export function formatMechanismName(pkcs11js: Pkcs11js, type: number): string {
   names ??= new Map(
     Object.entries(pkcs11js)
       .filter((entry): entry is [string, number] => entry[0].startsWith('CKM_') && typeof entry[1] === 'number')
@@ -64,7 +69,7 @@ export function mechanismName(pkcs11js: Pkcs11js, type: number): string {
 const base64url = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');
 
 /** The public half of an RSA pair, which is no secret. Both numbers are big-endian. */
-export function rsaPublicKey(modulus: Uint8Array, exponent: Uint8Array): KeyObject {
+export function createRsaPublicKey(modulus: Uint8Array, exponent: Uint8Array): KeyObject {
   return createPublicKey({ format: 'jwk', key: { kty: 'RSA', n: base64url(modulus), e: base64url(exponent) } });
 }
 

@@ -1,28 +1,32 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { refuseContentAsPath } from '../../core/files/file-faults.ts';
-import type { OpenOptions } from './session.ts';
+import { assertPathIsNotContent } from '../../core/files/file-faults.ts';
+import type { Pkcs11SessionOptions } from './session.ts';
 import type { Pkcs11Library } from './library.ts';
-import type { Token } from './token.ts';
+import type { HsmToken } from './token.ts';
 import {
-  type LibraryMethod,
-  packed,
+  type Pkcs11LibraryMethod,
+  serialiseSecrets,
   type ProcessUser,
-  type RemoteSession,
-  type Reply,
-  type Request,
-  type SessionMethod,
+  type IsolatedPkcs11Session,
+  type Pkcs11HostReply,
+  type Pkcs11HostRequest,
+  type Pkcs11SessionMethod,
 } from './wire.ts';
 
 /** A PKCS#11 library in a process of its own; methods as `Pkcs11Library` has them, with promises. */
-export type RemoteLibrary = {
-  readonly [K in LibraryMethod]: (...args: Parameters<Pkcs11Library[K]>) => Promise<ReturnType<Pkcs11Library[K]>>;
+export type IsolatedPkcs11Library = {
+  readonly [K in Pkcs11LibraryMethod]: (...args: Parameters<Pkcs11Library[K]>) => Promise<ReturnType<Pkcs11Library[K]>>;
 } & {
   readonly path: string;
   /** Opens a session for `use`, and closes it however that ends. */
-  withSession<T>(token: Token, options: OpenOptions, use: (session: RemoteSession) => Promise<T>): Promise<T>;
+  withSession<T>(
+    token: HsmToken,
+    options: Pkcs11SessionOptions,
+    use: (session: IsolatedPkcs11Session) => Promise<T>,
+  ): Promise<T>;
   /** The milliseconds that the last answer took in the library, without the way to its process and back. */
   lastDuration(): number;
   /** Ends the process. Safe to call twice. */
@@ -40,13 +44,13 @@ interface RemoteOptions {
   readonly openTimeout?: number;
 }
 
-/** `openRemote`, with the environment of the command where none is given. */
+/** `openIsolatedPkcs11Library`, with the environment of the command where none is given. */
 export type OpenPkcs11 = (
   path: string,
   options?: Partial<Pick<RemoteOptions, 'timeout' | 'openTimeout' | 'env' | 'user'>>,
-) => Promise<RemoteLibrary>;
+) => Promise<IsolatedPkcs11Library>;
 
-const LIBRARY_METHODS: readonly LibraryMethod[] = [
+const LIBRARY_METHODS: readonly Pkcs11LibraryMethod[] = [
   'info',
   'slots',
   'tokens',
@@ -57,7 +61,7 @@ const LIBRARY_METHODS: readonly LibraryMethod[] = [
   'reinitialise',
 ];
 
-const SESSION_METHODS: readonly SessionMethod[] = [
+const SESSION_METHODS: readonly Pkcs11SessionMethod[] = [
   'login',
   'findKeys',
   'findHandles',
@@ -86,21 +90,21 @@ const SLOW: ReadonlySet<string> = new Set([
   'generateRsa',
   'generateP256',
 ]);
-const DEFAULT_TIMEOUT = 60_000;
+const DEFAULT_TIMEOUT_MS = 60_000;
 const SLOW_FACTOR = 5;
 
 /** Variables that a vendor's library has no business with: logins, and what changes how Node runs. */
-const KEPT_BACK = /^(?:VAULT|BAO)_|^NODE_|^LD_(?:PRELOAD|AUDIT)$/;
+const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_|^NODE_|^LD_(?:PRELOAD|AUDIT)$/;
 
 /**
  * Loads a library in a process of its own, so that one that hangs or crashes fails the call and nothing else.
  * Every method throws as the one of `Pkcs11Library` or `Session`, and QuorateError `hsm-timeout` when no answer came
  * in time, `hsm-failed` when the process died in the call, `cancelled` when `signal` was aborted; after these the
  * process is gone. The PIN goes to it through a pipe.
- * @throws QuorateError as `openLibrary`.
+ * @throws QuorateError as `openPkcs11Library`.
  */
-export async function openRemote(path: string, options: RemoteOptions): Promise<RemoteLibrary> {
-  refuseContentAsPath(path);
+export async function openIsolatedPkcs11Library(path: string, options: RemoteOptions): Promise<IsolatedPkcs11Library> {
+  assertPathIsNotContent(path);
   const host = new Host(path, options);
   try {
     await host.ask('process', 'openLibrary', [path, options.user]);
@@ -110,7 +114,7 @@ export async function openRemote(path: string, options: RemoteOptions): Promise<
   }
   const methods = Object.fromEntries(
     LIBRARY_METHODS.map((method) => [method, (...args: unknown[]) => host.ask('library', method, args)]),
-  ) as Pick<RemoteLibrary, LibraryMethod>;
+  ) as Pick<IsolatedPkcs11Library, Pkcs11LibraryMethod>;
   return {
     ...methods,
     path,
@@ -118,7 +122,7 @@ export async function openRemote(path: string, options: RemoteOptions): Promise<
       const id = (await host.ask('library', 'openSession', [token, open])) as number;
       const session = Object.fromEntries(
         SESSION_METHODS.map((method) => [method, (...args: unknown[]) => host.ask(id, method, args)]),
-      ) as RemoteSession;
+      ) as IsolatedPkcs11Session;
       try {
         return await use(session);
       } finally {
@@ -152,21 +156,21 @@ class Host {
   #last = 0;
   #ended: QuorateError | undefined;
 
-  constructor(path: string, { env, signal, timeout = DEFAULT_TIMEOUT, openTimeout }: RemoteOptions) {
+  constructor(path: string, { env, signal, timeout = DEFAULT_TIMEOUT_MS, openTimeout }: RemoteOptions) {
     this.#path = path;
     this.#timeout = timeout;
     this.#openTimeout = openTimeout;
     this.#signal = signal;
     const file = import.meta.filename.endsWith('.ts') ? 'host.ts' : 'pkcs11-host.cjs';
     this.#child = fork(join(import.meta.dirname, file), [path], {
-      env: Object.fromEntries(Object.entries(env).filter(([name]) => !KEPT_BACK.test(name))),
+      env: Object.fromEntries(Object.entries(env).filter(([name]) => !WITHHELD_VARIABLES.test(name))),
       execArgv: [],
       serialization: 'advanced',
       // What libraries print is no result of ours, and may say why one does not start.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     this.#words = new PrintedText(this.#child, env);
-    this.#child.on('message', (reply: Reply) => {
+    this.#child.on('message', (reply: Pkcs11HostReply) => {
       this.#settle(reply);
     });
     this.#child.on('error', () => {
@@ -189,7 +193,7 @@ class Host {
     this.#fail(new QuorateError('cancelled', 'cancelled'));
   };
 
-  ask(on: Request['on'], method: string, args: readonly unknown[]): Promise<unknown> {
+  ask(on: Pkcs11HostRequest['on'], method: string, args: readonly unknown[]): Promise<unknown> {
     if (this.#signal.aborted) this.#abort();
     if (this.#ended !== undefined) return Promise.reject(this.#ended);
     const id = (this.#last += 1);
@@ -209,7 +213,7 @@ class Host {
       }, limit);
       this.#waiting.set(id, { method, timer, resolve, reject });
       const bytes: Uint8Array[] = [];
-      const request: Request = { id, on, method, args: args.map((arg) => packed(arg, bytes)) };
+      const request: Pkcs11HostRequest = { id, on, method, args: args.map((arg) => serialiseSecrets(arg, bytes)) };
       if (bytes.length > 0) this.#words.close();
       // The message is serialised when this returns.
       this.#child.send(request, () => undefined);
@@ -217,7 +221,7 @@ class Host {
     });
   }
 
-  #settle(reply: Reply): void {
+  #settle(reply: Pkcs11HostReply): void {
     const waiting = this.#waiting.get(reply.id);
     if (waiting === undefined) return;
     this.#waiting.delete(reply.id);
@@ -228,7 +232,7 @@ class Host {
       return;
     }
     const { code, message, hint } = reply.error;
-    waiting.reject(new QuorateError(code, message, defined({ hint })));
+    waiting.reject(new QuorateError(code, message, omitUndefined({ hint })));
   }
 
   #fail(error: QuorateError): void {
@@ -268,9 +272,9 @@ class Host {
 const PRINTED_BYTES = 4096;
 const PRINTED_LINES = 4;
 /** ms that the last words of a process that was ended have to arrive. */
-const PATIENCE = 500;
+const OUTPUT_DRAIN_TIMEOUT_MS = 500;
 /** Variables that a PIN may be in. */
-const SECRETIVE = /PIN|PASS|SECRET|TOKEN|KEY/i;
+const SECRET_VARIABLE_PATTERN = /PIN|PASS|SECRET|TOKEN|KEY/i;
 
 /**
  * What a vendor's library prints from its start until the first PIN: the reason why it does not start, mostly. Later it is
@@ -302,7 +306,7 @@ class PrintedText {
   async whole(): Promise<void> {
     const streams = [this.#child.stdout, this.#child.stderr];
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, PATIENCE);
+      const timer = setTimeout(resolve, OUTPUT_DRAIN_TIMEOUT_MS);
       const look = (): void => {
         if (!streams.every((stream) => stream === null || stream.closed)) return;
         clearTimeout(timer);
@@ -317,7 +321,7 @@ class PrintedText {
   /** The same error, with the library's last lines in its hint. */
   added(error: QuorateError): QuorateError {
     const secrets = Object.entries(this.#env).flatMap(([name, value = '']) =>
-      SECRETIVE.test(name) && value !== '' ? [value] : [],
+      SECRET_VARIABLE_PATTERN.test(name) && value !== '' ? [value] : [],
     );
     const lines = this.#text
       .split('\n')

@@ -2,14 +2,22 @@ import type { Handle, KeyPair, Mechanism, PKCS11 } from 'pkcs11js';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { Pkcs11js } from './addon.ts';
-import { deriveP256, pointP256, signP256 } from './elliptic.ts';
-import { answerOf, calling, failureOf } from './failure.ts';
-import { Gcm, type GcmText } from './gcm.ts';
-import { EXPONENT, generateAes, generateP256, generateRsa, type NewKey } from './generate.ts';
-import { describeKey, findKeys, findObjects, type KeyInfo, type KeyQuery, readAttribute, type Unread } from './keys.ts';
-import { encryptOaep, type OaepHash, rsaOaep, rsaPublicKey, view } from './mechanisms.ts';
+import { deriveP256, readP256Point, signP256 } from './elliptic.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { Pkcs11GcmCipher, type GcmCiphertext } from './gcm.ts';
+import { RSA_PUBLIC_EXPONENT, generateAes, generateP256, generateRsa, type HsmKeySpec } from './generate.ts';
+import {
+  describeKey,
+  findKeys,
+  findPkcs11Objects,
+  type Pkcs11KeyInfo,
+  type Pkcs11KeyQuery,
+  readAttribute,
+  type UnreadableAttributeReason,
+} from './keys.ts';
+import { encryptOaep, type OaepHash, buildRsaOaepMechanism, createRsaPublicKey, toBufferView } from './mechanisms.ts';
 
-export interface OpenOptions {
+export interface Pkcs11SessionOptions {
   /** A session that may make and destroy objects. */
   readonly write?: boolean;
 }
@@ -21,18 +29,18 @@ const USER = 1;
 
 /**
  * A session with a token, opened by `Pkcs11Library.openSession` and closed by its opener. One operation at a time.
- * Every method throws QuorateError as `failureOf` describes, so `hsm-session-lost` when the session has ended.
+ * Every method throws QuorateError as `toPkcs11Error` describes, so `hsm-session-lost` when the session has ended.
  */
-export class Session {
+export class Pkcs11Session {
   readonly #pkcs11js: Pkcs11js;
   readonly #module: PKCS11;
-  readonly #gcm: Gcm;
+  readonly #gcm: Pkcs11GcmCipher;
   readonly #open: () => Handle;
   #session: Handle | undefined;
 
   private constructor(pkcs11js: Pkcs11js, module: PKCS11, open: () => Handle) {
     this.#pkcs11js = pkcs11js;
-    this.#gcm = new Gcm(pkcs11js, {
+    this.#gcm = new Pkcs11GcmCipher(pkcs11js, {
       encrypt: (...call) => this.#encrypt(...call),
       decrypt: (...call) => this.#decrypt(...call),
     });
@@ -42,9 +50,14 @@ export class Session {
   }
 
   /** Use `Pkcs11Library.openSession`. */
-  static open(pkcs11js: Pkcs11js, module: PKCS11, slot: Handle, { write = false }: OpenOptions): Session {
-    const open = (flags: number): Handle => calling('C_OpenSession', () => module.C_OpenSession(slot, flags));
-    return new Session(pkcs11js, module, () => {
+  static open(
+    pkcs11js: Pkcs11js,
+    module: PKCS11,
+    slot: Handle,
+    { write = false }: Pkcs11SessionOptions,
+  ): Pkcs11Session {
+    const open = (flags: number): Handle => callPkcs11('C_OpenSession', () => module.C_OpenSession(slot, flags));
+    return new Pkcs11Session(pkcs11js, module, () => {
       if (write) return open(SERIAL | READ_WRITE);
       try {
         return open(SERIAL);
@@ -74,29 +87,29 @@ export class Session {
       this.#module.C_Login(session, USER, pin.exposeText());
       return 'now';
     } catch (error) {
-      if (answerOf(error)?.name === 'CKR_USER_ALREADY_LOGGED_IN') return 'already';
-      throw failureOf('C_Login', error);
+      if (readPkcs11ReturnValue(error)?.name === 'CKR_USER_ALREADY_LOGGED_IN') return 'already';
+      throw toPkcs11Error('C_Login', error);
     }
   }
 
   /** Keys in the token's order. Secret and private ones show only after a login. */
-  findKeys(query: KeyQuery = {}): KeyInfo[] {
+  findKeys(query: Pkcs11KeyQuery = {}): Pkcs11KeyInfo[] {
     return findKeys(this.#pkcs11js, this.#module, this.#handle, query).map((key) =>
       describeKey(this.#pkcs11js, this.#module, this.#handle, key),
     );
   }
 
   /** The handles of what `findKeys` would read whole: for tokens that hold many keys. */
-  findHandles(query: KeyQuery = {}): Handle[] {
+  findHandles(query: Pkcs11KeyQuery = {}): Handle[] {
     return findKeys(this.#pkcs11js, this.#module, this.#handle, query);
   }
 
   /** How many objects of any kind this session sees; before a login only the public ones. */
   countObjects(): number {
-    return findObjects(this.#module, this.#handle, []).length;
+    return findPkcs11Objects(this.#module, this.#handle, []).length;
   }
 
-  describeKey(key: Pick<KeyInfo, 'handle'>): KeyInfo {
+  describeKey(key: Pick<Pkcs11KeyInfo, 'handle'>): Pkcs11KeyInfo {
     return describeKey(this.#pkcs11js, this.#module, this.#handle, key.handle);
   }
 
@@ -104,7 +117,7 @@ export class Session {
    * Asks for the value of a secret key (CKA_VALUE) or the private exponent of an RSA key: what must never be had.
    * A value that is handed out is wiped at once; only that it was is told.
    */
-  tryToReadValue(key: Pick<KeyInfo, 'handle' | 'class'>): Unread | 'readable' {
+  tryToReadValue(key: Pick<Pkcs11KeyInfo, 'handle' | 'class'>): UnreadableAttributeReason | 'readable' {
     const { CKA_VALUE, CKA_PRIVATE_EXPONENT } = this.#pkcs11js;
     const type = key.class === 'private' ? CKA_PRIVATE_EXPONENT : CKA_VALUE;
     const value = readAttribute(this.#module, this.#handle, key.handle, type);
@@ -114,16 +127,16 @@ export class Session {
   }
 
   /** The modulus of an RSA key, big-endian; undefined for other keys. Equal on both keys of a pair. */
-  modulus(key: Pick<KeyInfo, 'handle'>): Uint8Array | undefined {
+  modulus(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
     return this.#number(key, this.#pkcs11js.CKA_MODULUS);
   }
 
   /** The public exponent of an RSA key, big-endian; undefined for other keys, and for private ones that do not tell. */
-  publicExponent(key: Pick<KeyInfo, 'handle'>): Uint8Array | undefined {
+  publicExponent(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
     return this.#number(key, this.#pkcs11js.CKA_PUBLIC_EXPONENT);
   }
 
-  #number({ handle }: Pick<KeyInfo, 'handle'>, type: number): Uint8Array | undefined {
+  #number({ handle }: Pick<Pkcs11KeyInfo, 'handle'>, type: number): Uint8Array | undefined {
     const value = readAttribute(this.#module, this.#handle, handle, type);
     return typeof value === 'string' || value.length === 0 ? undefined : value;
   }
@@ -132,34 +145,34 @@ export class Session {
    * An AES key that stays on the token (sensitive, never extractable, private) and can encrypt and decrypt, nothing
    * else. Needs a session with `write` and a login. It does not look whether the label or id is taken.
    */
-  generateAes(key: NewKey): KeyInfo {
+  generateAes(key: HsmKeySpec): Pkcs11KeyInfo {
     return this.describeKey({ handle: generateAes(this.#pkcs11js, this.#module, this.#handle, key) });
   }
 
   /** An RSA pair on the token: the public key only encrypts, the private one (as `generateAes`) only decrypts. */
-  generateRsa(key: NewKey): { readonly public: KeyInfo; readonly private: KeyInfo } {
+  generateRsa(key: HsmKeySpec): { readonly public: Pkcs11KeyInfo; readonly private: Pkcs11KeyInfo } {
     return this.#pair(generateRsa(this.#pkcs11js, this.#module, this.#handle, key));
   }
 
   /** A pair on the curve P-256: the private key (as `generateAes`) only signs, or only agrees on secrets (ECDH). */
   generateP256(
-    key: Omit<NewKey, 'bits'>,
+    key: Omit<HsmKeySpec, 'bits'>,
     use: 'sign' | 'derive',
-  ): { readonly public: KeyInfo; readonly private: KeyInfo } {
+  ): { readonly public: Pkcs11KeyInfo; readonly private: Pkcs11KeyInfo } {
     return this.#pair(generateP256(this.#pkcs11js, this.#module, this.#handle, key, use));
   }
 
-  #pair({ publicKey, privateKey }: KeyPair): { readonly public: KeyInfo; readonly private: KeyInfo } {
+  #pair({ publicKey, privateKey }: KeyPair): { readonly public: Pkcs11KeyInfo; readonly private: Pkcs11KeyInfo } {
     return { public: this.describeKey({ handle: publicKey }), private: this.describeKey({ handle: privateKey }) };
   }
 
   /** The point of a public key on P-256, 65 bytes uncompressed; undefined for other keys. */
-  pointP256(key: Pick<KeyInfo, 'handle'>): Uint8Array | undefined {
-    return pointP256(this.#pkcs11js, this.#module, this.#handle, key.handle);
+  pointP256(key: Pick<Pkcs11KeyInfo, 'handle'>): Uint8Array | undefined {
+    return readP256Point(this.#pkcs11js, this.#module, this.#handle, key.handle);
   }
 
   /** ECDSA with a private key on P-256. @param digest SHA-256, 32 bytes. @returns r and s, 64 bytes. */
-  signP256(key: Pick<KeyInfo, 'handle'>, digest: Uint8Array): Uint8Array {
+  signP256(key: Pick<Pkcs11KeyInfo, 'handle'>, digest: Uint8Array): Uint8Array {
     return signP256(this.#pkcs11js, this.#module, this.#handle, key.handle, digest);
   }
 
@@ -167,12 +180,12 @@ export class Session {
    * ECDH with a private key on P-256. @param point of the other side, 65 bytes uncompressed.
    * @returns the x-coordinate of what both have in common, 32 bytes, which the caller wipes.
    */
-  deriveP256(key: Pick<KeyInfo, 'handle'>, point: Uint8Array): Uint8Array {
+  deriveP256(key: Pick<Pkcs11KeyInfo, 'handle'>, point: Uint8Array): Uint8Array {
     return deriveP256(this.#pkcs11js, this.#module, this.#handle, key.handle, point);
   }
 
-  destroyKey(key: Pick<KeyInfo, 'handle'>): void {
-    calling('C_DestroyObject', () => {
+  destroyKey(key: Pick<Pkcs11KeyInfo, 'handle'>): void {
+    callPkcs11('C_DestroyObject', () => {
       this.#module.C_DestroyObject(this.#handle, key.handle);
     });
   }
@@ -182,7 +195,7 @@ export class Session {
    * that is returned. @param plaintext 1 byte or more; the caller's to wipe.
    * @throws QuorateError also `hsm-failed` when what came back is not as long as AES-GCM makes it.
    */
-  encryptGcm(key: Pick<KeyInfo, 'handle'>, plaintext: Uint8Array, aad: Uint8Array = NO_BYTES): GcmText {
+  encryptGcm(key: Pick<Pkcs11KeyInfo, 'handle'>, plaintext: Uint8Array, aad: Uint8Array = NO_BYTES): GcmCiphertext {
     return this.#gcm.encrypt(key.handle, plaintext, aad);
   }
 
@@ -190,7 +203,7 @@ export class Session {
    * Undoes `encryptGcm`; the caller wipes the result.
    * @throws QuorateError `hsm-decryption-failed` when text, IV, additional data or key are not those of the encryption.
    */
-  decryptGcm(key: Pick<KeyInfo, 'handle'>, text: GcmText, aad: Uint8Array = NO_BYTES): Uint8Array {
+  decryptGcm(key: Pick<Pkcs11KeyInfo, 'handle'>, text: GcmCiphertext, aad: Uint8Array = NO_BYTES): Uint8Array {
     return this.#gcm.decrypt(key.handle, text, aad);
   }
 
@@ -198,17 +211,18 @@ export class Session {
    * RSA-OAEP with a public key of the token, or what a private one tells of it. Not by the token, unless told so: many only decrypt.
    * @param plaintext 1 byte or more, at most the modulus's bytes - 2 * hash - 2.
    */
-  encryptOaep(key: KeyInfo, plaintext: Uint8Array, hash: OaepHash, { onToken = false } = {}): Uint8Array {
-    if (onToken) return this.#encrypt(rsaOaep(this.#pkcs11js, hash), key.handle, plaintext, (key.bits ?? 8192) / 8);
+  encryptOaep(key: Pkcs11KeyInfo, plaintext: Uint8Array, hash: OaepHash, { onToken = false } = {}): Uint8Array {
+    if (onToken)
+      return this.#encrypt(buildRsaOaepMechanism(this.#pkcs11js, hash), key.handle, plaintext, (key.bits ?? 8192) / 8);
     const modulus = this.modulus(key);
     if (modulus === undefined)
       throw new QuorateError('hsm-key-unfit', 'the token does not reveal the modulus of the key');
-    return encryptOaep(rsaPublicKey(modulus, this.publicExponent(key) ?? EXPONENT), plaintext, hash);
+    return encryptOaep(createRsaPublicKey(modulus, this.publicExponent(key) ?? RSA_PUBLIC_EXPONENT), plaintext, hash);
   }
 
   /** Undoes `encryptOaep` with the private key; the caller wipes the result. @throws as `decryptGcm`. */
-  decryptOaep(key: KeyInfo, ciphertext: Uint8Array, hash: OaepHash): Uint8Array {
-    return this.#decrypt(rsaOaep(this.#pkcs11js, hash), key.handle, ciphertext, ciphertext.length);
+  decryptOaep(key: Pkcs11KeyInfo, ciphertext: Uint8Array, hash: OaepHash): Uint8Array {
+    return this.#decrypt(buildRsaOaepMechanism(this.#pkcs11js, hash), key.handle, ciphertext, ciphertext.length);
   }
 
   /**
@@ -219,13 +233,13 @@ export class Session {
     try {
       this.#module[call](this.#handle, mechanism, key);
     } catch (error) {
-      if (answerOf(error)?.name !== 'CKR_OPERATION_ACTIVE') throw failureOf(call, error);
+      if (readPkcs11ReturnValue(error)?.name !== 'CKR_OPERATION_ACTIVE') throw toPkcs11Error(call, error);
       const stuck = this.#handle;
       this.#session = this.#open();
-      calling('C_CloseSession', () => {
+      callPkcs11('C_CloseSession', () => {
         this.#module.C_CloseSession(stuck);
       });
-      calling(call, () => {
+      callPkcs11(call, () => {
         this.#module[call](this.#handle, mechanism, key);
       });
     }
@@ -233,7 +247,9 @@ export class Session {
 
   #encrypt(mechanism: Mechanism, key: Handle, plaintext: Uint8Array, room: number): Uint8Array {
     this.#begin('C_EncryptInit', mechanism, key);
-    const made = calling('C_Encrypt', () => this.#module.C_Encrypt(this.#handle, view(plaintext), Buffer.alloc(room)));
+    const made = callPkcs11('C_Encrypt', () =>
+      this.#module.C_Encrypt(this.#handle, toBufferView(plaintext), Buffer.alloc(room)),
+    );
     return new Uint8Array(made);
   }
 
@@ -241,7 +257,9 @@ export class Session {
     this.#begin('C_DecryptInit', mechanism, key);
     const buffer = Buffer.alloc(room);
     try {
-      return new Uint8Array(calling('C_Decrypt', () => this.#module.C_Decrypt(this.#handle, view(ciphertext), buffer)));
+      return new Uint8Array(
+        callPkcs11('C_Decrypt', () => this.#module.C_Decrypt(this.#handle, toBufferView(ciphertext), buffer)),
+      );
     } finally {
       buffer.fill(0);
     }

@@ -1,6 +1,6 @@
 import type { Handle, PKCS11 } from 'pkcs11js';
 import { QuorateError, type ErrorCode } from '../../core/errors.ts';
-import { calling } from './failure.ts';
+import { callPkcs11 } from './failure.ts';
 
 /** The flags of a token (CKF_* of CK_TOKEN_INFO, PKCS#11 2.40 section 3.2). */
 const TOKEN_FLAGS = {
@@ -42,19 +42,19 @@ interface TokenInfo {
 }
 
 /** A slot with the token in it. Holds no session; `handle` is only for the library that it came from. */
-export interface Token extends TokenInfo {
+export interface HsmToken extends TokenInfo {
   readonly handle: Handle;
 }
 
 /** Which token is meant. Several of these must all fit; none at all fits the only initialised token. */
-export interface TokenChoice {
+export interface HsmTokenSelector {
   readonly label?: string;
   readonly slot?: bigint;
   readonly serial?: string;
 }
 
 /** A CK_ULONG as pkcs11js hands it out: 4 or 8 bytes in the machine's order, which is little-endian where Node runs. */
-export function ulongOf(handle: Uint8Array): bigint {
+export function decodeUlong(handle: Uint8Array): bigint {
   let value = 0n;
   for (const byte of handle.toReversed()) value = (value << 8n) | BigInt(byte);
   return value;
@@ -66,17 +66,17 @@ export function parseSlot(text: string): bigint | undefined {
 }
 
 /** Texts of PKCS#11 are padded. */
-export const trimmed = (text: string): string => text.replace(/[\0 ]+$/, '');
+export const trimPkcs11Padding = (text: string): string => text.replace(/[\0 ]+$/, '');
 /** CK_VERSION. */
-export const version = ({ major, minor }: { readonly major: number; readonly minor: number }): string =>
+export const formatPkcs11Version = ({ major, minor }: { readonly major: number; readonly minor: number }): string =>
   `${major}.${minor}`;
 
 /** Whether a number is one: CK_UNAVAILABLE_INFORMATION has all bits set. */
-const isTold = (number: number): boolean => number < 2 ** 32 - 1;
+const isAvailable = (number: number): boolean => number < 2 ** 32 - 1;
 
-/** Reads CK_TOKEN_INFO of one slot. @throws as `failureOf`, `hsm-token-missing` when there is none in it. */
-export function readToken(module: PKCS11, handle: Handle): Token {
-  const info = calling('C_GetTokenInfo', () => module.C_GetTokenInfo(handle));
+/** Reads CK_TOKEN_INFO of one slot. @throws as `toPkcs11Error`, `hsm-token-missing` when there is none in it. */
+export function readHsmTokenInfo(module: PKCS11, handle: Handle): HsmToken {
+  const info = callPkcs11('C_GetTokenInfo', () => module.C_GetTokenInfo(handle));
   const told = Object.fromEntries(
     Object.entries(TOKEN_FLAGS).map(([name, bit]) => [name, (info.flags & bit) !== 0]),
   ) as Record<TokenFlag, boolean>;
@@ -84,22 +84,22 @@ export function readToken(module: PKCS11, handle: Handle): Token {
   const flags = { ...told, initialised: told.initialised || told.userPinSet };
   return {
     handle,
-    slot: ulongOf(handle),
+    slot: decodeUlong(handle),
     // What an uninitialised token has for a label means nothing.
-    label: flags.initialised ? trimmed(info.label) : '',
-    manufacturer: trimmed(info.manufacturerID),
-    model: trimmed(info.model),
-    serial: trimmed(info.serialNumber),
-    hardware: version(info.hardwareVersion),
-    firmware: version(info.firmwareVersion),
+    label: flags.initialised ? trimPkcs11Padding(info.label) : '',
+    manufacturer: trimPkcs11Padding(info.manufacturerID),
+    model: trimPkcs11Padding(info.model),
+    serial: trimPkcs11Padding(info.serialNumber),
+    hardware: formatPkcs11Version(info.hardwareVersion),
+    firmware: formatPkcs11Version(info.firmwareVersion),
     flags,
-    minPinLength: isTold(info.minPinLen) ? info.minPinLen : 0,
-    maxPinLength: isTold(info.maxPinLen) && info.maxPinLen > 0 ? info.maxPinLen : Infinity,
+    minPinLength: isAvailable(info.minPinLen) ? info.minPinLen : 0,
+    maxPinLength: isAvailable(info.maxPinLen) && info.maxPinLen > 0 ? info.maxPinLen : Infinity,
   };
 }
 
 /** `label "seal", slot 3`, for messages. */
-function describeChoice({ label, slot, serial }: TokenChoice): string {
+function describeChoice({ label, slot, serial }: HsmTokenSelector): string {
   const parts = [
     ...(label === undefined ? [] : [`label "${label}"`]),
     ...(slot === undefined ? [] : [`slot ${slot.toString()}`]),
@@ -112,7 +112,7 @@ function describeChoice({ label, slot, serial }: TokenChoice): string {
  * The one token of `tokens` that is meant.
  * @throws QuorateError `hsm-token-missing` when none fits, `hsm-token-ambiguous` when several do.
  */
-export function chooseToken(tokens: readonly Token[], choice: TokenChoice): Token {
+export function selectHsmToken(tokens: readonly HsmToken[], choice: HsmTokenSelector): HsmToken {
   const { label, slot, serial } = choice;
   const named = label !== undefined || slot !== undefined || serial !== undefined;
   const fitting = tokens.filter(
@@ -125,7 +125,9 @@ export function chooseToken(tokens: readonly Token[], choice: TokenChoice): Toke
   const [token, ...others] = fitting;
   const what = named ? `token with ${describeChoice(choice)}` : 'initialised token';
   if (token === undefined) {
-    throw new QuorateError('hsm-token-missing', `there is no ${what}`, { hint: othersThere(tokens, choice) });
+    throw new QuorateError('hsm-token-missing', `there is no ${what}`, {
+      hint: describeAvailableTokens(tokens, choice),
+    });
   }
   if (others.length > 0) {
     throw new QuorateError('hsm-token-ambiguous', `there are ${fitting.length} tokens, not one: ${what}`, {
@@ -136,7 +138,7 @@ export function chooseToken(tokens: readonly Token[], choice: TokenChoice): Toke
 }
 
 /** What there is in place of the token that is meant. */
-function othersThere(tokens: readonly Token[], { label, slot }: TokenChoice): string {
+function describeAvailableTokens(tokens: readonly HsmToken[], { label, slot }: HsmTokenSelector): string {
   if (slot !== undefined) {
     return 'quorate hsm tokens lists the slots. Their numbers can change, unlike labels and serial numbers.';
   }
@@ -153,14 +155,14 @@ function othersThere(tokens: readonly Token[], { label, slot }: TokenChoice): st
 /** A slot whose token does not say what it is. */
 export interface BrokenSlot {
   readonly slot: bigint;
-  /** As `failureOf`. */
+  /** As `toPkcs11Error`. */
   readonly code: ErrorCode;
   /** Without the slot. */
   readonly message: string;
 }
 
 /** What is in the slots of a library. */
-export interface Slots {
-  readonly tokens: readonly Token[];
+export interface Pkcs11SlotList {
+  readonly tokens: readonly HsmToken[];
   readonly broken: readonly BrokenSlot[];
 }

@@ -2,14 +2,14 @@ import { mkdtemp, realpath } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
-import { EXIT, type Exit, QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
-import type { Context } from '../../cli/context.ts';
-import type { Flavour } from '../../vault/flavour.ts';
-import type { Rehearsal } from '../rehearse.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import type { ServerProduct } from '../../vault/flavour.ts';
+import type { RehearsalResult } from '../rehearse.ts';
 import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
-import type { MadeUpSeal } from '../seal.ts';
-import { ceremonyTools, quorateBuild } from '../../ceremony/commands/ceremony-setting.ts';
+import type { SoftHsmSeal } from '../seal.ts';
+import { createCeremonyTools, readQuorateBuildInfo } from '../../ceremony/commands/ceremony-setting.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 
@@ -92,14 +92,14 @@ export const command = defineCommand({
     if (values.interactive === true && !context.prompts.interactive) {
       throw new QuorateError('terminal-needed', '--interactive needs a terminal');
     }
-    const [{ rehearse }, { loadAgenda, needsAutoUnseal }, { chooseServer }] = await Promise.all([
+    const [{ rehearse }, { loadRehearsalPlan, needsAutoUnseal }, { chooseServerBinary }] = await Promise.all([
       import('../rehearse.ts'),
       import('../agenda.ts'),
       import('../server-choice.ts'),
     ]);
     const [file] = args;
-    const agenda = await loadAgenda(
-      file === undefined ? undefined : { text: await readText(resolve(cwd, file)), file },
+    const agenda = await loadRehearsalPlan(
+      file === undefined ? undefined : { text: await readTextFile(resolve(cwd, file)), file },
     );
     if (values.seal !== undefined && agenda.ceremony?.ceremony === 'migrate-seal') {
       throw new QuorateError('usage', '--seal cannot be used with a migrate-seal script, which specifies its seals', {
@@ -113,17 +113,17 @@ export const command = defineCommand({
         hint: 'Use --seal transit to rehearse auto-unseal on Vault.',
       });
     }
-    const wanted = isHsm ? 'openbao' : (values.server as Flavour | undefined);
-    const server = await chooseServer(programs, context.env, wanted, agenda);
+    const wanted = isHsm ? 'openbao' : (values.server as ServerProduct | undefined);
+    const server = await chooseServerBinary(programs, context.env, wanted, agenda);
     const directory = await chooseDirectory(cwd, values.directory);
-    const { createRoom } = await import('../../ceremony/commands/room.ts');
+    const { createTerminalParticipants } = await import('../../ceremony/commands/room.ts');
     const started = Date.now();
     const rehearsal = await rehearse({
       directory,
       agenda,
       server,
       programs,
-      tools: await ceremonyTools(context),
+      tools: await createCeremonyTools(context),
       policy: await context.policy(),
       connect: (configFile) => context.peersOf(configFile, 'rehearsal'),
       login: async (peer, { roleId, secretIdFile }) => {
@@ -136,13 +136,15 @@ export const command = defineCommand({
         // It ends with the cluster, which is gone when the command ends.
         return (await context.login(peer, auth, { lasting: true })).session;
       },
-      quorate: await quorateBuild(),
+      quorate: await readQuorateBuildInfo(),
       say: output.say,
       progress: (title, work) => output.progress(title, work),
       signal,
       keep: values.keep === true,
       seal: seal === 'shamir' || seal === 'transit' ? seal : sealMaker(context, seal),
-      ...(values.interactive === true ? { play: (homes) => createRoom(context, programs, { homes }) } : {}),
+      ...(values.interactive === true
+        ? { play: (homes) => createTerminalParticipants(context, programs, { homes }) }
+        : {}),
     });
     output.result({ ...rehearsal }, () => lines(rehearsal, Date.now() - started));
     return rehearsal.verified ? EXIT.done : EXIT.unverified;
@@ -167,33 +169,38 @@ interface ScenarioValues {
   readonly keep?: boolean;
 }
 
-async function runWalletScenario(context: Context, values: ScenarioValues): Promise<Exit> {
-  const [{ rehearseWallet }, { renderSummary }] = await Promise.all([
+async function runWalletScenario(context: CommandContext, values: ScenarioValues): Promise<ExitStatus> {
+  const [{ rehearseWallet }, { renderWalletRehearsalSummary }] = await Promise.all([
     import('../wallet/rehearse.ts'),
     import('../wallet/summary.ts'),
   ]);
-  return runAndReport(context, values, rehearseWallet, renderSummary);
+  return runAndReport(context, values, rehearseWallet, renderWalletRehearsalSummary);
 }
 
-async function runDatabaseScenario(context: Context, values: ScenarioValues): Promise<Exit> {
-  const [{ rehearseDatabase }, { renderSummary }, { findPostgres }] = await Promise.all([
+async function runDatabaseScenario(context: CommandContext, values: ScenarioValues): Promise<ExitStatus> {
+  const [{ rehearseDatabase }, { renderDatabaseRehearsalSummary }, { findPostgres }] = await Promise.all([
     import('../database/rehearse.ts'),
     import('../database/summary.ts'),
     import('../database/find-postgres.ts'),
   ]);
   const binaries = await findPostgres(context.env);
-  return runAndReport(context, values, (options) => rehearseDatabase({ ...options, binaries }), renderSummary);
+  return runAndReport(
+    context,
+    values,
+    (options) => rehearseDatabase({ ...options, binaries }),
+    renderDatabaseRehearsalSummary,
+  );
 }
 
 async function runAndReport<Result extends ScenarioResult>(
-  context: Context,
+  context: CommandContext,
   values: ScenarioValues,
   rehearse: (options: ScenarioOptions) => Promise<Result>,
   renderSummary: (result: Result, elapsedMs: number) => string[],
-): Promise<Exit> {
+): Promise<ExitStatus> {
   const { output, env, signal } = context;
-  const [{ chooseServer }, programs] = await Promise.all([import('../server-choice.ts'), context.programs()]);
-  const server = await chooseServer(programs, env, values.server as Flavour | undefined);
+  const [{ chooseServerBinary }, programs] = await Promise.all([import('../server-choice.ts'), context.programs()]);
+  const server = await chooseServerBinary(programs, env, values.server as ServerProduct | undefined);
   const started = Date.now();
   const rehearsal = await rehearse({
     directory: await chooseDirectory(context.cwd, values.directory),
@@ -209,17 +216,20 @@ async function runAndReport<Result extends ScenarioResult>(
 }
 
 /** Ends a kept cluster. What people have put into its folder since is theirs: it goes only when they say so. */
-async function stop(context: Context, folder: string): Promise<void> {
+async function stop(context: CommandContext, folder: string): Promise<void> {
   const { output, prompts } = context;
-  const [{ stopKept, removeFiles }, { run }] = await Promise.all([import('../kept.ts'), context.programs()]);
+  const [{ stopRunningRehearsal, removeFilesAndEmptyFolders }, { run }] = await Promise.all([
+    import('../kept.ts'),
+    context.programs(),
+  ]);
   const standing = await realpath(context.cwd);
-  const { stopped, left } = await stopKept(folder, run, standing);
+  const { stopped, left } = await stopRunningRehearsal(folder, run, standing);
   let rest = left;
   if (rest.length > 0 && prompts.interactive) {
     output.say(`These files in ${folder} were not created by the rehearsal:`);
     for (const line of shortened(rest)) output.say(line);
     if (await prompts.confirm('Delete them as well?')) {
-      await removeFiles(folder, rest, standing);
+      await removeFilesAndEmptyFolders(folder, rest, standing);
       rest = [];
     }
   }
@@ -230,37 +240,34 @@ async function stop(context: Context, folder: string): Promise<void> {
   ]);
 }
 
-const SHOWN = 10;
+const MAX_LISTED_FILES = 10;
 
 /** Files, and folders for what lies deeper. */
 function shortened(files: readonly string[]): string[] {
   const names = [...new Set(files.map((file) => file.replace(/^([^/]+\/[^/]+\/).*$/, '$1')))];
-  const more = names.length - SHOWN;
-  return [...names.slice(0, SHOWN).map((name) => `  ${name}`), ...(more > 0 ? [`  and ${more} more`] : [])];
+  const more = names.length - MAX_LISTED_FILES;
+  return [...names.slice(0, MAX_LISTED_FILES).map((name) => `  ${name}`), ...(more > 0 ? [`  and ${more} more`] : [])];
 }
 
-function sealMaker(context: Context, kind: string): (folder: string) => Promise<MadeUpSeal> {
+function sealMaker(context: CommandContext, kind: string): (folder: string) => Promise<SoftHsmSeal> {
   return async (folder) => {
-    const [{ makeSeal }, { installPlugin, pluginStanza }, { librariesHere }] = await Promise.all([
-      import('../seal.ts'),
-      import('../../hsm/kms/install.ts'),
-      import('../../hsm/places.ts'),
-    ]);
-    const softHsm = librariesHere().find(({ vendor }) => vendor === 'SoftHSM');
+    const [{ createSoftHsmSeal }, { installPlugin, renderPluginStanza }, { findInstalledPkcs11Libraries }] =
+      await Promise.all([import('../seal.ts'), import('../../hsm/kms/install.ts'), import('../../hsm/places.ts')]);
+    const softHsm = findInstalledPkcs11Libraries().find(({ vendor }) => vendor === 'SoftHSM');
     if (softHsm === undefined) {
       throw new QuorateError('program-missing', 'a rehearsal with an HSM needs SoftHSM, which is not installed', {
         hint: 'Install softhsm2 (Debian, Ubuntu) or softhsm (Fedora, Alpine, Homebrew).',
       });
     }
-    return makeSeal(kind === 'pkcs11' ? 'pkcs11' : '2-of-3', folder, {
+    return createSoftHsmSeal(kind === 'pkcs11' ? 'pkcs11' : '2-of-3', folder, {
       open: createPkcs11Opener(context),
       module: softHsm.path,
-      install: async (plugins) => pluginStanza(await installPlugin({ folder: plugins, node: process.execPath })),
+      install: async (plugins) => renderPluginStanza(await installPlugin({ folder: plugins, node: process.execPath })),
     });
   };
 }
 
-function lines(rehearsal: Rehearsal, milliseconds: number): string[] {
+function lines(rehearsal: RehearsalResult, milliseconds: number): string[] {
   const { directory, ceremony, record, initRecord, unsealRecord, report, verified, kept, shares, threshold } =
     rehearsal;
   const ofInit =
@@ -288,7 +295,7 @@ function lines(rehearsal: Rehearsal, milliseconds: number): string[] {
   ];
 }
 
-function practiceLines({ directory, custodians }: Rehearsal): string[] {
+function practiceLines({ directory, custodians }: RehearsalResult): string[] {
   const [first] = custodians;
   const inside = (path: string): string => `'${relative(directory, path)}'`;
   return [

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { delimiter, isAbsolute, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { isProgram } from '../../core/programs/bao.ts';
+import { isExecutableFile } from '../../core/programs/bao.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
 /** A folder needs all of them: Debian and Homebrew's libpq put only some on PATH. */
@@ -24,7 +24,7 @@ export async function findPostgres(env: Environment, root = '/'): Promise<string
   const onPath = (env['PATH'] ?? '').split(delimiter).filter((folder) => isAbsolute(folder));
   // Red Hat's own packages install into /usr/bin.
   for (const folder of [...onPath, ...packaged.flat(), join(root, 'usr/bin')]) {
-    const found = await Promise.all(PROGRAMS.map((name) => isProgram(join(folder, name))));
+    const found = await Promise.all(PROGRAMS.map((name) => isExecutableFile(join(folder, name))));
     if (found.every(Boolean)) return folder;
   }
   throw new QuorateError('program-missing', "cannot find PostgreSQL's programs initdb, postgres and psql", {

@@ -6,12 +6,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
 import { locateOpenFolder } from '../../core/platform/descriptors.ts';
-import type { RunProgram } from '../../core/programs/run.ts';
-import { markPostgres } from '../kept.ts';
-import { freePorts } from '../ports.ts';
+import type { SubprocessRunner } from '../../core/programs/run.ts';
+import { buildPostgresMarkerArgument } from '../kept.ts';
+import { reserveFreePorts } from '../ports.ts';
 import { createCancelledError } from '../scenario/shell.ts';
-import { describeServerFailure, isRunning, openGate, START_GATE } from '../server-process.ts';
-import { Watchdog } from '../watchdog.ts';
+import {
+  describeServerFailure,
+  isChildProcessRunning,
+  startGuardedProcess,
+  DELAYED_START_SCRIPT,
+} from '../server-process.ts';
+import { CleanupWatchdog } from '../watchdog.ts';
 
 const DATA_FOLDER = 'data';
 const LOG_FILE = 'server.log';
@@ -33,7 +38,7 @@ interface PostgresOptions {
   /** A new folder for its data and its log. */
   readonly folder: string;
   readonly superuser: { readonly name: string; readonly password: string };
-  readonly run: RunProgram;
+  readonly run: SubprocessRunner;
   readonly signal: AbortSignal;
 }
 
@@ -47,14 +52,14 @@ export class TemporaryPostgres {
   readonly port: number;
   readonly #options: PostgresOptions;
   readonly #account: Account | undefined;
-  readonly #watchdog: Watchdog;
+  readonly #watchdog: CleanupWatchdog;
   #child: ChildProcess | undefined;
 
   /** @throws QuorateError `program-failed` with the end of the log; `cancelled`. Then no process is left. */
   static async start(options: PostgresOptions): Promise<TemporaryPostgres> {
     const account = process.geteuid?.() === 0 ? await findUnprivilegedAccount(options.run) : undefined;
-    const [port = 0] = await freePorts(1);
-    const postgres = new TemporaryPostgres(options, port, account, await Watchdog.start(STOP_SIGNAL));
+    const [port = 0] = await reserveFreePorts(1);
+    const postgres = new TemporaryPostgres(options, port, account, await CleanupWatchdog.start(STOP_SIGNAL));
     try {
       await postgres.#initialise();
       await postgres.#serve();
@@ -65,7 +70,7 @@ export class TemporaryPostgres {
     }
   }
 
-  private constructor(options: PostgresOptions, port: number, account: Account | undefined, watchdog: Watchdog) {
+  private constructor(options: PostgresOptions, port: number, account: Account | undefined, watchdog: CleanupWatchdog) {
     this.port = port;
     this.#options = options;
     this.#account = account;
@@ -75,7 +80,7 @@ export class TemporaryPostgres {
   /** Stops the server and deletes its data. The log stays. */
   async discard(): Promise<void> {
     const child = this.#child;
-    if (child?.pid !== undefined && isRunning(child)) {
+    if (child?.pid !== undefined && isChildProcessRunning(child)) {
       const group = -child.pid;
       const exited = once(child, 'exit');
       const timer = setTimeout(() => process.kill(group, 'SIGKILL'), STOP_TIMEOUT_MS);
@@ -87,7 +92,7 @@ export class TemporaryPostgres {
     await rm(join(this.#options.folder, DATA_FOLDER), { recursive: true, force: true });
   }
 
-  /** Lets the server outlive this process. Call `writeKept` first, or nothing can stop it. */
+  /** Lets the server outlive this process. Call `writeRehearsalStateFile` first, or nothing can stop it. */
   releaseWatchdog(): Promise<void> {
     return this.#watchdog.release();
   }
@@ -107,7 +112,7 @@ export class TemporaryPostgres {
         `--pwfile=${this.#locate(PASSWORD_FILE)}`,
         ...['--auth=scram-sha-256', '--encoding=UTF8', '--no-locale', '--no-sync'],
       ]);
-      await this.#waitUntil(() => !isRunning(initdb));
+      await this.#waitUntil(() => !isChildProcessRunning(initdb));
       if (initdb.exitCode !== 0) throw await this.#describeFailure('could not be initialised');
     } finally {
       await rm(passwordFile, { force: true });
@@ -122,10 +127,10 @@ export class TemporaryPostgres {
       // The default socket folder belongs to the machine's own PostgreSQL.
       '--unix_socket_directories=',
       '--fsync=off',
-      markPostgres(folder),
+      buildPostgresMarkerArgument(folder),
     ]);
     await this.#waitUntil(async () => {
-      if (!isRunning(server)) throw await this.#describeFailure('exited while starting');
+      if (!isChildProcessRunning(server)) throw await this.#describeFailure('exited while starting');
       // Unlike an open port, the log cannot belong to another server. readText would refuse a file that is growing.
       return (await readFile(join(folder, LOG_FILE), 'utf8')).includes('ready to accept connections');
     });
@@ -137,7 +142,7 @@ export class TemporaryPostgres {
     const inherited = await open(folder, 'r');
     const command = [join(binaries, program), '-D', this.#locate(DATA_FOLDER), ...args];
     try {
-      const child = spawn('/bin/sh', ['-c', START_GATE, 'quorate-postgres', ...command], {
+      const child = spawn('/bin/sh', ['-c', DELAYED_START_SCRIPT, 'quorate-postgres', ...command], {
         ...this.#account,
         cwd: '/',
         // The user's PG* variables would change the server, and a locale would translate the log.
@@ -147,7 +152,7 @@ export class TemporaryPostgres {
       });
       this.#child = child;
       // The whole group, because initdb has child processes.
-      await openGate(child, `PostgreSQL's ${program}`, (pid) => this.#watchdog.guard([-pid]));
+      await startGuardedProcess(child, `PostgreSQL's ${program}`, (pid) => this.#watchdog.guard([-pid]));
       return child;
     } finally {
       await Promise.all([log.close(), inherited.close()]);
@@ -175,7 +180,7 @@ export class TemporaryPostgres {
 }
 
 /** Prefers `nobody`, because `postgres` can read the data of the machine's real databases. */
-async function findUnprivilegedAccount(run: RunProgram): Promise<Account> {
+async function findUnprivilegedAccount(run: SubprocessRunner): Promise<Account> {
   for (const name of ['nobody', 'postgres']) {
     const [uid, gid] = await Promise.all(
       ['-u', '-g'].map(async (option) => {

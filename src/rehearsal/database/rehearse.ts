@@ -1,20 +1,26 @@
 import { join } from 'node:path';
-import { FLAVOUR_NAMES } from '../../vault/flavour.ts';
-import { writeKept } from '../kept.ts';
+import { SERVER_PRODUCT_NAMES } from '../../vault/flavour.ts';
+import { writeRehearsalStateFile } from '../kept.ts';
 import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
 import { BIN_FOLDER } from '../scenario/shell.ts';
-import { FILES, FOLDERS, generatePassword, SUPERUSER, writeFiles } from './files.ts';
+import {
+  DATABASE_REHEARSAL_FILES,
+  DATABASE_REHEARSAL_FOLDERS,
+  generatePassword,
+  POSTGRES_SUPERUSER,
+  writeDatabaseRehearsalFiles,
+} from './files.ts';
 import { TemporaryPostgres } from './postgres.ts';
 import {
   checkLoginRefused,
   checkUserDropped,
-  createAccount,
+  createDatabaseAdminUser,
   createDatabase,
-  type JobResult,
-  NEXT_COMMANDS,
-  runJob,
-  setUpServer,
+  type DatabaseJobResult,
+  SUGGESTED_DATABASE_COMMANDS,
+  runDatabaseJob,
+  configureDatabaseEngine,
 } from './steps.ts';
 
 interface DatabaseOptions extends ScenarioOptions {
@@ -22,7 +28,7 @@ interface DatabaseOptions extends ScenarioOptions {
   readonly binaries: string;
 }
 
-export interface DatabaseRehearsal extends ScenarioResult, JobResult {
+export interface DatabaseRehearsal extends ScenarioResult, DatabaseJobResult {
   readonly scenario: 'database';
   /** Whether the job's user is absent from `pg_roles` afterwards. */
   readonly userDropped: boolean;
@@ -37,10 +43,10 @@ export interface DatabaseRehearsal extends ScenarioResult, JobResult {
  */
 export function rehearseDatabase(options: DatabaseOptions): Promise<DatabaseRehearsal> {
   return runScenario(options, {
-    servers: `${FLAVOUR_NAMES[options.server.flavour]} and PostgreSQL`,
+    servers: `${SERVER_PRODUCT_NAMES[options.server.flavour]} and PostgreSQL`,
     links: { [join(BIN_FOLDER, 'psql')]: join(options.binaries, 'psql') },
     // Before version 15, psql ignores HOME and would read the user's own files.
-    variables: { PGSERVICEFILE: FILES.services, PSQLRC: '/dev/null' },
+    variables: { PGSERVICEFILE: DATABASE_REHEARSAL_FILES.services, PSQLRC: '/dev/null' },
     perform: (run) => perform(options, run),
   });
 }
@@ -49,30 +55,30 @@ async function perform(
   { server, binaries, run, keep }: DatabaseOptions,
   { directory, transcript, log, signal, onDiscard }: ScenarioRun,
 ): Promise<DatabaseRehearsal> {
-  const folder = join(directory, FOLDERS.postgres);
-  const superuser = { name: SUPERUSER, password: generatePassword() };
+  const folder = join(directory, DATABASE_REHEARSAL_FOLDERS.postgres);
+  const superuser = { name: POSTGRES_SUPERUSER, password: generatePassword() };
   const starting = [
-    startUnsealedServer(join(directory, FOLDERS.server), server, signal),
+    startUnsealedServer(join(directory, DATABASE_REHEARSAL_FOLDERS.server), server, signal),
     TemporaryPostgres.start({ binaries, folder, superuser, run, signal }),
   ] as const;
   for (const one of starting) onDiscard(async () => (await one).discard());
   const [cluster, postgres] = await Promise.all(starting);
-  await writeFiles(directory, {
+  await writeDatabaseRehearsalFiles(directory, {
     serverAddress: cluster.peers[0]?.address ?? '',
     postgresPort: postgres.port,
     superuserPassword: superuser.password,
   });
 
   await createDatabase(transcript);
-  await createAccount(transcript);
-  await setUpServer(transcript, cluster, directory);
-  const { username, proved } = await runJob(transcript);
+  await createDatabaseAdminUser(transcript);
+  await configureDatabaseEngine(transcript, cluster, directory);
+  const { username, proved } = await runDatabaseJob(transcript);
   const userDropped = await checkUserDropped(transcript, username);
   const loginRefused = await checkLoginRefused(transcript, username);
 
   if (keep) {
-    const peers = cluster.listRunning().map((peer) => ({ ...peer, name: FLAVOUR_NAMES[server.flavour] }));
-    await writeKept({ folder: directory, peers, gnupgHomes: [], postgres: folder });
+    const peers = cluster.listRunning().map((peer) => ({ ...peer, name: SERVER_PRODUCT_NAMES[server.flavour] }));
+    await writeRehearsalStateFile({ folder: directory, peers, gnupgHomes: [], postgres: folder });
     await Promise.all([cluster.releaseWatchdog(), postgres.releaseWatchdog()]);
   }
   return {
@@ -87,6 +93,6 @@ async function perform(
     log,
     verified: proved && userDropped && loginRefused,
     kept: keep,
-    next: keep ? NEXT_COMMANDS : [],
+    next: keep ? SUGGESTED_DATABASE_COMMANDS : [],
   };
 }

@@ -2,7 +2,7 @@ import { renderScenarioSummary } from '../scenario/summary.ts';
 import type { DatabaseRehearsal } from './rehearse.ts';
 
 /** Renders the result of a database rehearsal for people. */
-export function renderSummary(rehearsal: DatabaseRehearsal, elapsedMs: number): string[] {
+export function renderDatabaseRehearsalSummary(rehearsal: DatabaseRehearsal, elapsedMs: number): string[] {
   const { username, proved, userDropped, loginRefused } = rehearsal;
   return renderScenarioSummary(rehearsal, elapsedMs, {
     success: 'the job queried PostgreSQL, and its user is gone',

@@ -7,7 +7,7 @@ const WORD = String.raw`(?:'[^']*'|\\.|[^\s'])+`;
 const UNIT = new RegExp(String.raw`-- ${WORD} ${WORD}|--[a-z-]+ (?![-|&])${WORD}|${WORD}`, 'g');
 
 /** Quotes a value for a POSIX shell, if it needs that. */
-export function quoteWord(value: string): string {
+export function quoteShellArgument(value: string): string {
   return /^[\w@%+=:,./-]+$/.test(value) ? value : `'${value.replaceAll("'", String.raw`'\''`)}'`;
 }
 

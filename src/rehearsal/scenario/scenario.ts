@@ -1,20 +1,20 @@
 import { delimiter, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { hangingLines } from '../../core/layout.ts';
-import type { RunProgram } from '../../core/programs/run.ts';
-import type { Flavour } from '../../vault/flavour.ts';
-import { emptyFolder } from '../layout.ts';
-import type { ServerChoice } from '../server-choice.ts';
-import { createCancelledError, Shell, type ShellExtras } from './shell.ts';
-import { type RehearsedStep, Transcript } from './transcript.ts';
+import { wrapWithHangingIndent } from '../../core/layout.ts';
+import type { SubprocessRunner } from '../../core/programs/run.ts';
+import type { ServerProduct } from '../../vault/flavour.ts';
+import { ensureEmptyFolder } from '../layout.ts';
+import type { ServerBinary } from '../server-choice.ts';
+import { createCancelledError, ScenarioShell, type ScenarioShellOptions } from './shell.ts';
+import { type RehearsedStep, ScenarioTranscript } from './transcript.ts';
 
 const LOG_FILE = 'commands.log';
 
 export interface ScenarioOptions {
   /** A new or empty folder. Everything is written there. */
   readonly directory: string;
-  readonly server: ServerChoice;
-  readonly run: RunProgram;
+  readonly server: ServerBinary;
+  readonly run: SubprocessRunner;
   /** The user's PATH, for standard programs such as gpg. */
   readonly searchPath: string | undefined;
   readonly keep: boolean;
@@ -22,7 +22,7 @@ export interface ScenarioOptions {
   readonly signal: AbortSignal;
 }
 
-export interface NextCommands {
+export interface SuggestedCommands {
   readonly title: string;
   /** For one shell in the rehearsal's folder, in this order. */
   readonly commands: readonly string[];
@@ -31,19 +31,19 @@ export interface NextCommands {
 /** The fields that every scenario's result has. */
 export interface ScenarioResult {
   readonly directory: string;
-  readonly server: Flavour;
+  readonly server: ServerProduct;
   readonly steps: readonly RehearsedStep[];
   readonly log: string;
   /** Whether all checks of the scenario passed. */
   readonly verified: boolean;
   readonly kept: boolean;
   /** Empty unless the servers are kept. */
-  readonly next: readonly NextCommands[];
+  readonly next: readonly SuggestedCommands[];
 }
 
 export interface ScenarioRun {
   readonly directory: string;
-  readonly transcript: Transcript;
+  readonly transcript: ScenarioTranscript;
   readonly log: string;
   /** Aborted by Ctrl-C, and also after a failure, to stop the work that runs beside the failed command. */
   readonly signal: AbortSignal;
@@ -51,7 +51,7 @@ export interface ScenarioRun {
   readonly onDiscard: (cleanUp: () => Promise<unknown>) => void;
 }
 
-interface Scenario<Result> extends ShellExtras {
+interface Scenario<Result> extends ScenarioShellOptions {
   /** Completes "Starting ...". */
   readonly servers: string;
   readonly perform: (run: ScenarioRun) => Promise<Result>;
@@ -67,16 +67,16 @@ export async function runScenario<Result>(options: ScenarioOptions, scenario: Sc
       hint: 'Choose another folder with --directory.',
     });
   }
-  const directory = await emptyFolder(options.directory);
-  for (const line of hangingLines('', `Starting ${scenario.servers} in ${directory}`)) options.say(line);
+  const directory = await ensureEmptyFolder(options.directory);
+  for (const line of wrapWithHangingIndent('', `Starting ${scenario.servers} in ${directory}`)) options.say(line);
 
   const finished = new AbortController();
   const signal = AbortSignal.any([options.signal, finished.signal]);
-  const shell = await Shell.open(directory, scenario, options.searchPath);
+  const shell = await ScenarioShell.open(directory, scenario, options.searchPath);
   // Closing the shell makes the step in progress fail. The `finally` below reports a failure to close.
   signal.addEventListener('abort', () => void shell.close().catch(() => undefined));
   const log = join(directory, LOG_FILE);
-  const transcript = new Transcript(shell, log, options.say);
+  const transcript = new ScenarioTranscript(shell, log, options.say);
   const cleanUps: (() => Promise<unknown>)[] = [];
   let kept = false;
   try {

@@ -4,32 +4,32 @@ import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/connect.ts';
-import { partOf } from '../../vault/responses.ts';
-import { startCluster, type ThrowawayCluster } from '../cluster.ts';
-import type { ServerChoice } from '../server-choice.ts';
-import { openSinglePeer } from '../single-peer.ts';
+import { getResponseSection } from '../../vault/responses.ts';
+import { startThrowawayCluster, type ThrowawayCluster } from '../cluster.ts';
+import type { ServerBinary } from '../server-choice.ts';
+import { initialiseAndUnsealPeer } from '../single-peer.ts';
 
 /** In the folder of the cluster. */
 export const OPERATOR_TOKEN_FILE = 'operator.token';
 
 /**
  * Starts and unseals a cluster of one peer, and writes a root token for the operator into its folder.
- * @throws QuorateError as `startCluster`; then no server is left.
+ * @throws QuorateError as `startThrowawayCluster`; then no server is left.
  */
 export async function startUnsealedServer(
   folder: string,
-  server: ServerChoice,
+  server: ServerBinary,
   signal: AbortSignal,
 ): Promise<ThrowawayCluster> {
-  const cluster = await startCluster({ ...server, folder, peers: 1, signal });
+  const cluster = await startThrowawayCluster({ ...server, folder, peers: 1, signal });
   const peer = connectPeer({ name: folder, address: cluster.peers[0]?.address ?? '', ca: cluster.caFile });
   try {
     // The scenario writes its own quorate.yaml, and a second file would mislead.
     await rm(cluster.configFile);
-    const session = await openSinglePeer(peer, signal);
+    const session = await initialiseAndUnsealPeer(peer, signal);
     const created = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['root'] });
     session.close();
-    const token = partOf(created, 'auth')['client_token'];
+    const token = getResponseSection(created, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the temporary server issued no token');
     await writeExclusive(join(cluster.folder, OPERATOR_TOKEN_FILE), token);
     return cluster;

@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { Watchdog } from '../watchdog.ts';
+import { CleanupWatchdog } from '../watchdog.ts';
 
 /** The folder with links to this quorate and this Node. It comes first on the commands' PATH. */
 export const BIN_FOLDER = 'bin';
@@ -13,13 +13,13 @@ export const BIN_FOLDER = 'bin';
 /** Waits for a line, so that no command starts before the watchdog knows its process group. */
 const GATE = 'read -r go || exit; exec </dev/null';
 
-export interface ShellExtras {
+export interface ScenarioShellOptions {
   /** The targets of more links, by their path in the rehearsal's folder. */
   readonly links: Readonly<Record<string, string>>;
   readonly variables?: Readonly<Record<string, string>>;
 }
 
-export interface Outcome {
+export interface ShellCommandResult {
   /** Null if a signal terminated the command. */
   readonly status: number | null;
   readonly stdout: string;
@@ -30,19 +30,19 @@ export interface Outcome {
  * Runs command lines in the rehearsal's folder with `/bin/sh`, so that the printed lines are the ones that run. Each gets
  * a separate process group, because a pipeline must be killed as a whole.
  */
-export class Shell {
+export class ScenarioShell {
   readonly #directory: string;
   readonly #env: Readonly<Record<string, string>>;
-  readonly #watchdog: Watchdog;
+  readonly #watchdog: CleanupWatchdog;
   readonly #running = new Map<ChildProcess, Promise<unknown>>();
   #closing: Promise<void> | undefined;
 
   /** Links this quorate, this Node and the scenario's programs into the folder. Links also work on a `noexec` mount. */
   static async open(
     directory: string,
-    { links, variables }: ShellExtras,
+    { links, variables }: ScenarioShellOptions,
     searchPath = '/usr/bin:/bin',
-  ): Promise<Shell> {
+  ): Promise<ScenarioShell> {
     const bin = join(directory, BIN_FOLDER);
     await mkdir(bin);
     await symlink(join(PACKAGE_FOLDER, 'bin', 'quorate'), join(bin, 'quorate'));
@@ -57,17 +57,17 @@ export class Shell {
       QUORATE_NODE: process.execPath,
       QUORATE_REHEARSAL: '1',
     };
-    return new Shell(directory, env, await Watchdog.start());
+    return new ScenarioShell(directory, env, await CleanupWatchdog.start());
   }
 
-  private constructor(directory: string, env: Readonly<Record<string, string>>, watchdog: Watchdog) {
+  private constructor(directory: string, env: Readonly<Record<string, string>>, watchdog: CleanupWatchdog) {
     this.#directory = directory;
     this.#env = env;
     this.#watchdog = watchdog;
   }
 
   /** @throws QuorateError `cancelled` once the shell is closed; `program-failed` if no process can be started. */
-  async run(command: string): Promise<Outcome> {
+  async run(command: string): Promise<ShellCommandResult> {
     this.#assertOpen();
     const child = spawn('/bin/sh', ['-c', `${GATE}\n${command}`], {
       cwd: this.#directory,

@@ -1,5 +1,5 @@
 import { relative } from 'node:path';
-import { quoteWord, wrapCommand } from './command-line.ts';
+import { quoteShellArgument, wrapCommand } from './command-line.ts';
 import type { ScenarioResult } from './scenario.ts';
 import { BIN_FOLDER } from './shell.ts';
 
@@ -37,7 +37,7 @@ export function renderScenarioSummary(result: ScenarioResult, elapsedMs: number,
 
 /** Renders the suggestions for a kept rehearsal as a shell script. */
 function renderNextCommands({ directory, next }: ScenarioResult, servers: string): string[] {
-  const folder = quoteWord(directory);
+  const folder = quoteShellArgument(directory);
   const groups = [
     { title: `The ${servers} are running`, commands: [`cd ${folder}`, `export PATH="$PWD/${BIN_FOLDER}:$PATH"`] },
     ...next,

@@ -1,8 +1,8 @@
 import { appendFile } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
-import { hangingLines, wrapLines } from '../../core/layout.ts';
+import { wrapWithHangingIndent, wrapLines } from '../../core/layout.ts';
 import { wrapCommand } from './command-line.ts';
-import type { Outcome, Shell } from './shell.ts';
+import type { ShellCommandResult, ScenarioShell } from './shell.ts';
 
 const INDENT = '    ';
 const MAX_QUOTED_LINES = 8;
@@ -16,13 +16,13 @@ export interface RehearsedStep {
 }
 
 /** Prints the numbered steps and their commands, runs the commands, and writes their output to a log. */
-export class Transcript {
+export class ScenarioTranscript {
   readonly steps: RehearsedStep[] = [];
-  readonly #shell: Pick<Shell, 'run'>;
+  readonly #shell: Pick<ScenarioShell, 'run'>;
   readonly #logFile: string;
   readonly #say: (line: string) => void;
 
-  constructor(shell: Pick<Shell, 'run'>, logFile: string, say: (line: string) => void) {
+  constructor(shell: Pick<ScenarioShell, 'run'>, logFile: string, say: (line: string) => void) {
     this.#shell = shell;
     this.#logFile = logFile;
     this.#say = say;
@@ -31,7 +31,7 @@ export class Transcript {
   beginStep(id: string, title: string): void {
     this.steps.push({ id, title, commands: [] });
     this.#say('');
-    for (const line of hangingLines(`${this.steps.length}.`.padEnd(INDENT.length), title)) this.#say(line);
+    for (const line of wrapWithHangingIndent(`${this.steps.length}.`.padEnd(INDENT.length), title)) this.#say(line);
   }
 
   note(text: string): void {
@@ -46,7 +46,7 @@ export class Transcript {
   }
 
   /** Runs a command whose exit status the caller evaluates. */
-  async attempt(by: string, command: string): Promise<Outcome> {
+  async attempt(by: string, command: string): Promise<ShellCommandResult> {
     const entry: RehearsedStep['commands'][number] = { by, command, status: null };
     this.steps.at(-1)?.commands.push(entry);
     for (const line of wrapCommand(command, `${INDENT}${by}$ `, INDENT.repeat(2))) this.#say(line);
@@ -58,7 +58,7 @@ export class Transcript {
     return outcome;
   }
 
-  describeFailure(problem: string, { status, stdout, stderr }: Outcome): QuorateError {
+  describeFailure(problem: string, { status, stdout, stderr }: ShellCommandResult): QuorateError {
     const output = `${stdout}${stderr}`.trim().split('\n').slice(-MAX_QUOTED_LINES);
     const exit = status === null ? 'was killed' : `exit status ${status}`;
     return new QuorateError('program-failed', `step ${this.steps.length} of the rehearsal: ${problem} (${exit})`, {

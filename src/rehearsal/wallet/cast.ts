@@ -1,6 +1,6 @@
 /* The names in the wallet rehearsal. Paths are relative to its folder, and short, because users read them in commands. */
 
-export const WALLET = 'treasury';
+export const REHEARSAL_WALLET_NAME = 'treasury';
 
 export interface RehearsalNode {
   /** Also the name of the node's folder. */
@@ -11,15 +11,15 @@ export interface RehearsalNode {
 }
 
 /** The node that is lost and restored. */
-export const NORTH: RehearsalNode = { name: 'north', region: 'eu', custodians: ['Anna', 'Bert', 'Cora'] };
+export const NORTH_NODE: RehearsalNode = { name: 'north', region: 'eu', custodians: ['Anna', 'Bert', 'Cora'] };
 const SOUTH: RehearsalNode = { name: 'south', region: 'us', custodians: ['Dora', 'Emil', 'Finn'] };
-export const NODES = [NORTH, SOUTH] as const;
+export const REHEARSAL_NODES = [NORTH_NODE, SOUTH] as const;
 export const BACKUP_THRESHOLD = 2;
 
 /** Sets up the clusters, relays the nodes' statements, and is the administrator of the restore. */
-export const OPERATOR = 'Olga';
+export const REHEARSAL_OPERATOR_NAME = 'Olga';
 
-export const FOLDERS = {
+export const WALLET_REHEARSAL_FOLDERS = {
   people: 'people',
   backups: 'backups',
   /** The example node's network: one subfolder for each protocol run. */
@@ -28,7 +28,7 @@ export const FOLDERS = {
   records: 'records',
 } as const;
 
-export const FILES = {
+export const WALLET_REHEARSAL_FILES = {
   program: 'frost-node.cjs',
   allowedSigners: 'allowed_signers',
 } as const;

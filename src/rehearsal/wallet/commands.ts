@@ -1,20 +1,26 @@
 import { relative } from 'node:path';
-import type { MadeUpCustodian } from '../custodians.ts';
-import { shownPath } from '../../core/layout.ts';
-import { FILES, FOLDERS, NODES, type RehearsalNode, WALLET } from './cast.ts';
-import { quoteWord } from '../scenario/command-line.ts';
+import type { SimulatedCustodian } from '../custodians.ts';
+import { formatRelativePath } from '../../core/layout.ts';
+import {
+  WALLET_REHEARSAL_FILES,
+  WALLET_REHEARSAL_FOLDERS,
+  REHEARSAL_NODES,
+  type RehearsalNode,
+  REHEARSAL_WALLET_NAME,
+} from './cast.ts';
+import { quoteShellArgument } from '../scenario/command-line.ts';
 
 /* The command lines that both the steps and the suggestions after --keep are made of. */
 
 /** Only a stalled run waits this long. */
 const WAIT = '--wait 120';
-const PROGRAM = `node ${FILES.program}`;
+const PROGRAM = `node ${WALLET_REHEARSAL_FILES.program}`;
 
-export const RELAY_COMMAND = `quorate shares refresh ${WALLET} --next ${WAIT}`;
+export const REFRESH_RELAY_COMMAND = `quorate shares refresh ${REHEARSAL_WALLET_NAME} --next ${WAIT}`;
 
 /** Builds a command that runs on a node. The nodes share one machine here, so each names its folder. */
 export function buildNodeCommand(command: string, { name }: RehearsalNode): string {
-  return `quorate ${command} ${WALLET} --node ${name} --home ${name}`;
+  return `quorate ${command} ${REHEARSAL_WALLET_NAME} --node ${name} --home ${name}`;
 }
 
 export function buildBootCommand(node: RehearsalNode, programArguments: string): string {
@@ -22,16 +28,16 @@ export function buildBootCommand(node: RehearsalNode, programArguments: string):
 }
 
 export function buildKeygenCommand(node: RehearsalNode): string {
-  const nodes = `--node ${node.name} --nodes ${NODES.map(({ name }) => name).join(',')} --threshold ${NODES.length}`;
-  return pipeToStore(`${PROGRAM} keygen ${nodes} --mailbox ${FOLDERS.mail}/keygen`, node);
+  const nodes = `--node ${node.name} --nodes ${REHEARSAL_NODES.map(({ name }) => name).join(',')} --threshold ${REHEARSAL_NODES.length}`;
+  return pipeToStore(`${PROGRAM} keygen ${nodes} --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/keygen`, node);
 }
 
 export function buildRefreshCommand(node: RehearsalNode, mailbox: string): string {
-  return pipeToStore(buildBootCommand(node, `refresh --mailbox ${FOLDERS.mail}/${mailbox}`), node);
+  return pipeToStore(buildBootCommand(node, `refresh --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`), node);
 }
 
 export function buildSignCommand(node: RehearsalNode, message: string, mailbox: string): string {
-  return buildBootCommand(node, `sign ${message} --mailbox ${FOLDERS.mail}/${mailbox}`);
+  return buildBootCommand(node, `sign ${message} --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`);
 }
 
 function pipeToStore(command: string, node: RehearsalNode): string {
@@ -39,10 +45,10 @@ function pipeToStore(command: string, node: RehearsalNode): string {
 }
 
 /** Builds the assignment that selects a person's OpenPGP key, in place of their own machine. */
-export function selectKeyring(directory: string, { gnupgHome }: MadeUpCustodian): string {
-  return `GNUPGHOME=${quoteWord(shownPath(directory, gnupgHome))}`;
+export function buildGnupgHomeAssignment(directory: string, { gnupgHome }: SimulatedCustodian): string {
+  return `GNUPGHOME=${quoteShellArgument(formatRelativePath(directory, gnupgHome))}`;
 }
 
-export function buildSignerOptions(directory: string, { name, sshKeyFile }: MadeUpCustodian): string {
+export function buildSignerOptions(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
   return `--as ${name} --key ${relative(directory, sshKeyFile)}`;
 }

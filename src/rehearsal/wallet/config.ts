@@ -1,10 +1,10 @@
 import { relative } from 'node:path';
 import { renderYaml } from '../../core/documents/document.ts';
-import { type MadeUpCustodian, personNamed } from '../custodians.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../custodians.ts';
 import { CA_FILE } from '../layout.ts';
 import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
 import { REHEARSAL_CLUSTER } from '../script.ts';
-import { BACKUP_THRESHOLD, FOLDERS, type RehearsalNode, WALLET } from './cast.ts';
+import { BACKUP_THRESHOLD, WALLET_REHEARSAL_FOLDERS, type RehearsalNode, REHEARSAL_WALLET_NAME } from './cast.ts';
 
 export interface EnrolledNode extends RehearsalNode {
   /** The address of its cluster. */
@@ -16,10 +16,10 @@ export interface EnrolledNode extends RehearsalNode {
 export function renderWalletConfig(
   directory: string,
   nodes: readonly EnrolledNode[],
-  people: readonly MadeUpCustodian[],
+  people: readonly SimulatedCustodian[],
 ): string {
   const describeCustodian = (name: string): object => {
-    const { pgpFile, fingerprint, sshFingerprint } = personNamed(people, name);
+    const { pgpFile, fingerprint, sshFingerprint } = getSimulatedCustodian(people, name);
     return { name, pgp: { file: relative(directory, pgpFile), fingerprint }, ssh: { fingerprint: sshFingerprint } };
   };
   const describeNode = (node: EnrolledNode): object => ({
@@ -31,14 +31,14 @@ export function renderWalletConfig(
     'role': { 'method': 'approle', 'secret-id-uses': 0, 'secret-id-ttl': '0s' },
     'backup': {
       threshold: BACKUP_THRESHOLD,
-      copies: [`${FOLDERS.backups}/${node.name}`],
+      copies: [`${WALLET_REHEARSAL_FOLDERS.backups}/${node.name}`],
       custodians: node.custodians.map(describeCustodian),
     },
   });
   const config = {
     clusters: Object.fromEntries(nodes.map((node) => [nameCluster(node), describeCluster(node)])),
     wallets: {
-      [WALLET]: {
+      [REHEARSAL_WALLET_NAME]: {
         threshold: nodes.length,
         nodes: Object.fromEntries(nodes.map((node) => [node.name, describeNode(node)])),
       },

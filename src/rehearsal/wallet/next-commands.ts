@@ -1,32 +1,45 @@
-import { pieceName } from '../../config/wallet-backup.ts';
-import { type MadeUpCustodian, personNamed } from '../custodians.ts';
-import type { NextCommands } from '../scenario/scenario.ts';
-import { NODES, NORTH, WALLET } from './cast.ts';
-import { buildNodeCommand, buildRefreshCommand, buildSignCommand, RELAY_COMMAND, selectKeyring } from './commands.ts';
+import { slugifyCustodianName } from '../../config/wallet-backup.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../custodians.ts';
+import type { SuggestedCommands } from '../scenario/scenario.ts';
+import { REHEARSAL_NODES, NORTH_NODE, REHEARSAL_WALLET_NAME } from './cast.ts';
+import {
+  buildNodeCommand,
+  buildRefreshCommand,
+  buildSignCommand,
+  REFRESH_RELAY_COMMAND,
+  buildGnupgHomeAssignment,
+} from './commands.ts';
 
 /** Suggests commands for a kept rehearsal. `backup` is the folder of north's backup. */
-export function suggestCommands(directory: string, people: readonly MadeUpCustodian[], backup: string): NextCommands[] {
-  const [first, second] = NORTH.custodians;
-  const keyring = (name: string): string => selectKeyring(directory, personNamed(people, name));
-  const piece = (name: string): string => `${backup}/pieces/${pieceName(name)}.pgp`;
+export function suggestCommands(
+  directory: string,
+  people: readonly SimulatedCustodian[],
+  backup: string,
+): SuggestedCommands[] {
+  const [first, second] = NORTH_NODE.custodians;
+  const keyring = (name: string): string => buildGnupgHomeAssignment(directory, getSimulatedCustodian(people, name));
+  const piece = (name: string): string => `${backup}/pieces/${slugifyCustodianName(name)}.pgp`;
   // gpg reads one key ring, so the first custodian decrypts into a pipe.
   const trial =
     `${keyring(first)} gpg --quiet --decrypt ${piece(first)} | ${keyring(second)} ` +
-    `${buildNodeCommand('shares restore', NORTH)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
+    `${buildNodeCommand('shares restore', NORTH_NODE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
   return [
     {
       title: "Show the wallet's epochs, and which failures it can survive",
-      commands: [`quorate shares status ${WALLET}`],
+      commands: [`quorate shares status ${REHEARSAL_WALLET_NAME}`],
     },
-    { title: "Verify a node's share and its backup", commands: [buildNodeCommand('shares verify', NORTH)] },
+    { title: "Verify a node's share and its backup", commands: [buildNodeCommand('shares verify', NORTH_NODE)] },
     {
       title: 'Sign a message',
-      commands: runAtOnce(NODES.map((node) => buildSignCommand(node, 'c0ffee', 'next-sign'))),
+      commands: runAtOnce(REHEARSAL_NODES.map((node) => buildSignCommand(node, 'c0ffee', 'next-sign'))),
     },
     { title: 'Try a restore, which stores nothing', commands: [trial] },
     {
       title: 'Refresh the shares, as you should after every restore',
-      commands: runAtOnce([...NODES.map((node) => buildRefreshCommand(node, 'next-refresh')), RELAY_COMMAND]),
+      commands: runAtOnce([
+        ...REHEARSAL_NODES.map((node) => buildRefreshCommand(node, 'next-refresh')),
+        REFRESH_RELAY_COMMAND,
+      ]),
     },
   ];
 }

@@ -1,14 +1,22 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signerName } from '../../ceremony/record/participants.ts';
-import { invitationWords, parseInvitation } from '../../ceremony/remote/invitation.ts';
+import { toSignerName } from '../../ceremony/record/participants.ts';
+import { deriveVerificationWords, parseInvitation } from '../../ceremony/remote/invitation.ts';
 import { EXIT } from '../../core/errors.ts';
-import { readText, writeExclusive } from '../../core/files/files.ts';
-import { personNamed } from '../custodians.ts';
-import { BACKUP_THRESHOLD, FILES, FOLDERS, NODES, NORTH, OPERATOR, WALLET } from './cast.ts';
-import { buildNodeCommand, buildSignCommand, buildSignerOptions, selectKeyring } from './commands.ts';
-import type { Scene } from './scene.ts';
+import { readTextFile, writeExclusive } from '../../core/files/files.ts';
+import { getSimulatedCustodian } from '../custodians.ts';
+import {
+  BACKUP_THRESHOLD,
+  WALLET_REHEARSAL_FILES,
+  WALLET_REHEARSAL_FOLDERS,
+  REHEARSAL_NODES,
+  NORTH_NODE,
+  REHEARSAL_OPERATOR_NAME,
+  REHEARSAL_WALLET_NAME,
+} from './cast.ts';
+import { buildNodeCommand, buildSignCommand, buildSignerOptions, buildGnupgHomeAssignment } from './commands.ts';
+import type { WalletScenarioContext } from './scene.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import { enrollNode } from './wallet-steps.ts';
 
@@ -16,13 +24,13 @@ import { enrollNode } from './wallet-steps.ts';
 
 const POLL_INTERVAL_MS = 50;
 /** Not the pair that drilled: any two custodians will do. */
-const RESTORING_CUSTODIANS = NORTH.custodians.slice(-BACKUP_THRESHOLD);
+const RESTORING_CUSTODIANS = NORTH_NODE.custodians.slice(-BACKUP_THRESHOLD);
 
-export async function destroyNode({ directory, transcript }: Scene): Promise<void> {
-  transcript.beginStep('loss', `Destroy ${NORTH.name} with all its keys, and try to sign`);
-  await transcript.run(NORTH.name, `rm -r ${NORTH.name}`);
+export async function destroyNode({ directory, transcript }: WalletScenarioContext): Promise<void> {
+  transcript.beginStep('loss', `Destroy ${NORTH_NODE.name} with all its keys, and try to sign`);
+  await transcript.run(NORTH_NODE.name, `rm -r ${NORTH_NODE.name}`);
   const errors = await Promise.all(
-    NODES.map(async (node) => {
+    REHEARSAL_NODES.map(async (node) => {
       const outcome = await transcript.attempt(node.name, `${buildSignCommand(node, '00', 'loss')} --timeout 1`);
       // A long message continues on indented lines.
       const [, error] = /^error:? +(.*(?:\n +.*)*)/m.exec(outcome.stderr) ?? [];
@@ -36,67 +44,78 @@ export async function destroyNode({ directory, transcript }: Scene): Promise<voi
   transcript.note('The wallet cannot sign. Without a backup, its funds would be lost.');
 }
 
-export async function replaceSigningKey(scene: Scene): Promise<void> {
+export async function replaceSigningKey(scene: WalletScenarioContext): Promise<void> {
   const { transcript } = scene;
-  transcript.beginStep('replace-key', `Give the new ${NORTH.name} a signing key, pin it, and update the stores`);
-  const key = await enrollNode(scene, NORTH);
-  await transcript.run(OPERATOR, `quorate shares replace-key ${WALLET} --node ${NORTH.name} --key ${key} --yes`);
-  await transcript.run(OPERATOR, `quorate shares refresh ${WALLET}`);
+  transcript.beginStep('replace-key', `Give the new ${NORTH_NODE.name} a signing key, pin it, and update the stores`);
+  const key = await enrollNode(scene, NORTH_NODE);
+  await transcript.run(
+    REHEARSAL_OPERATOR_NAME,
+    `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${NORTH_NODE.name} --key ${key} --yes`,
+  );
+  await transcript.run(REHEARSAL_OPERATOR_NAME, `quorate shares refresh ${REHEARSAL_WALLET_NAME}`);
 }
 
 /** @returns the folder of the ceremony's record, relative to the rehearsal's. */
-export async function restoreShare(scene: Scene, backup: string): Promise<string> {
+export async function rehearseShareRestore(scene: WalletScenarioContext, backup: string): Promise<string> {
   const { directory, transcript } = scene;
   transcript.beginStep('restore', 'Restore the share in a recorded ceremony, with two remote custodians');
-  const options = `--backup ${backup} --remote ${FOLDERS.handover} --as ${OPERATOR}`;
+  const options = `--backup ${backup} --remote ${WALLET_REHEARSAL_FOLDERS.handover} --as ${REHEARSAL_OPERATOR_NAME}`;
   await Promise.all([
-    transcript.run(NORTH.name, `${buildNodeCommand('shares restore', NORTH)} ${options}`),
+    transcript.run(NORTH_NODE.name, `${buildNodeCommand('shares restore', NORTH_NODE)} ${options}`),
     handOverPieces(scene),
   ]);
-  const [name = ''] = await readdir(join(directory, FOLDERS.records));
-  return join(FOLDERS.records, name);
+  const [name = ''] = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.records));
+  return join(WALLET_REHEARSAL_FOLDERS.records, name);
 }
 
-async function handOverPieces(scene: Scene): Promise<void> {
+async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
   const { directory, people, transcript } = scene;
   const invitation = await waitForInvitation(scene);
-  const words = invitationWords(parseInvitation((await readText(join(directory, invitation))).trim())).join(' ');
-  transcript.note(`The restore waits. ${OPERATOR} sends the invitation, and reads its words aloud.`);
+  const words = deriveVerificationWords(parseInvitation((await readTextFile(join(directory, invitation))).trim())).join(
+    ' ',
+  );
+  transcript.note(`The restore waits. ${REHEARSAL_OPERATOR_NAME} sends the invitation, and reads its words aloud.`);
   const receipts = await Promise.all(
     RESTORING_CUSTODIANS.map(async (name) => {
-      const person = personNamed(people, name);
+      const person = getSimulatedCustodian(people, name);
       const receipt = `${name}.receipt`;
       const options = `${buildSignerOptions(directory, person)} --receipt ${receipt} --words "${words}"`;
-      await transcript.run(name, `${selectKeyring(directory, person)} quorate ceremony join ${invitation} ${options}`);
+      await transcript.run(
+        name,
+        `${buildGnupgHomeAssignment(directory, person)} quorate ceremony join ${invitation} ${options}`,
+      );
       return receipt;
     }),
   );
-  await transcript.run(OPERATOR, `mv ${receipts.join(' ')} ${FOLDERS.handover}/`);
+  await transcript.run(REHEARSAL_OPERATOR_NAME, `mv ${receipts.join(' ')} ${WALLET_REHEARSAL_FOLDERS.handover}/`);
 }
 
-async function waitForInvitation({ directory, signal }: Scene): Promise<string> {
+async function waitForInvitation({ directory, signal }: WalletScenarioContext): Promise<string> {
   while (!signal.aborted) {
     // The restore command creates the folder.
-    const names = await readdir(join(directory, FOLDERS.handover)).catch(() => []);
+    const names = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.handover)).catch(() => []);
     const name = names.find((one) => one.endsWith('.invitation'));
-    if (name !== undefined) return join(FOLDERS.handover, name);
+    if (name !== undefined) return join(WALLET_REHEARSAL_FOLDERS.handover, name);
     await sleep(POLL_INTERVAL_MS);
   }
   throw createCancelledError();
 }
 
 /** @returns whether the record verifies, with the signatures of all its participants. */
-export async function signAndVerifyRecord({ directory, people, transcript }: Scene, record: string): Promise<boolean> {
+export async function signAndVerifyRecord(
+  { directory, people, transcript }: WalletScenarioContext,
+  record: string,
+): Promise<boolean> {
   transcript.beginStep('record', 'Sign the record of the restore, and verify it');
-  const signers = [...RESTORING_CUSTODIANS, OPERATOR].map((name) => personNamed(people, name));
+  const signers = [...RESTORING_CUSTODIANS, REHEARSAL_OPERATOR_NAME].map((name) => getSimulatedCustodian(people, name));
   const keys = await Promise.all(
     signers.map(async (one) => {
       await transcript.run(one.name, `quorate ceremony sign ${record} ${buildSignerOptions(directory, one)}`);
-      return `${signerName(one.name)} ${(await readText(one.sshPublicFile)).trim()}\n`;
+      return `${toSignerName(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
     }),
   );
-  await writeExclusive(join(directory, FILES.allowedSigners), keys.join(''));
-  const options = `--allowed-signers ${FILES.allowedSigners} --require custodian --require administrator`;
+  await writeExclusive(join(directory, WALLET_REHEARSAL_FILES.allowedSigners), keys.join(''));
+  const options = `--allowed-signers ${WALLET_REHEARSAL_FILES.allowedSigners} --require custodian --require administrator`;
   const { status } = await transcript.attempt('auditor', `quorate ceremony verify ${record} ${options}`);
   transcript.note(`The record ${status === EXIT.done ? 'verifies' : 'DOES NOT VERIFY'}.`);
   return status === EXIT.done;

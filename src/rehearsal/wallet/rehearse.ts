@@ -1,19 +1,19 @@
 import { basename, join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
-import { FLAVOUR_NAMES } from '../../vault/flavour.ts';
+import { SERVER_PRODUCT_NAMES } from '../../vault/flavour.ts';
 import type { ThrowawayCluster } from '../cluster.ts';
-import { createCustodians, type MadeUpCustodians } from '../custodians.ts';
-import { writeKept } from '../kept.ts';
+import { createSimulatedCustodians, type SimulatedCustodians } from '../custodians.ts';
+import { writeRehearsalStateFile } from '../kept.ts';
 import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
-import { FILES, FOLDERS, NODES, OPERATOR } from './cast.ts';
+import { WALLET_REHEARSAL_FILES, WALLET_REHEARSAL_FOLDERS, REHEARSAL_NODES, REHEARSAL_OPERATOR_NAME } from './cast.ts';
 import { suggestCommands } from './next-commands.ts';
-import { destroyNode, replaceSigningKey, restoreShare, signAndVerifyRecord } from './recovery-steps.ts';
-import type { Scene } from './scene.ts';
+import { destroyNode, replaceSigningKey, rehearseShareRestore, signAndVerifyRecord } from './recovery-steps.ts';
+import type { WalletScenarioContext } from './scene.ts';
 import {
   backUpShares,
   drillBackup,
-  generateKey,
+  generateWalletKey,
   refreshShares,
   setUpWallet,
   signMessage,
@@ -35,12 +35,14 @@ export interface WalletRehearsal extends ScenarioResult {
 /**
  * Takes a 2-of-2 wallet from key generation through the loss and restore of a node, with the real commands. No server,
  * command or agent is left running, unless the rehearsal completes and is to be kept.
- * @throws QuorateError `program-failed` when a command fails; `cancelled`; as `startCluster` and `createCustodians`.
+ * @throws QuorateError `program-failed` when a command fails; `cancelled`; as `startThrowawayCluster` and `createSimulatedCustodians`.
  */
 export function rehearseWallet(options: ScenarioOptions): Promise<WalletRehearsal> {
   return runScenario(options, {
-    servers: `two clusters of ${FLAVOUR_NAMES[options.server.flavour]}, for the nodes north and south,`,
-    links: { [FILES.program]: join(PACKAGE_FOLDER, 'dist', 'examples', FILES.program) },
+    servers: `two clusters of ${SERVER_PRODUCT_NAMES[options.server.flavour]}, for the nodes north and south,`,
+    links: {
+      [WALLET_REHEARSAL_FILES.program]: join(PACKAGE_FOLDER, 'dist', 'examples', WALLET_REHEARSAL_FILES.program),
+    },
     perform: (run) => perform(options, run),
   });
 }
@@ -49,9 +51,14 @@ async function perform(
   { server, run, keep }: ScenarioOptions,
   { directory, transcript, log, signal, onDiscard }: ScenarioRun,
 ): Promise<WalletRehearsal> {
-  const names = [OPERATOR, ...NODES.flatMap(({ custodians }) => custodians)];
-  const creating = createCustodians({ folder: join(directory, FOLDERS.people), names, run, signal });
-  const starting = NODES.map(({ region }) => startUnsealedServer(join(directory, region), server, signal));
+  const names = [REHEARSAL_OPERATOR_NAME, ...REHEARSAL_NODES.flatMap(({ custodians }) => custodians)];
+  const creating = createSimulatedCustodians({
+    folder: join(directory, WALLET_REHEARSAL_FOLDERS.people),
+    names,
+    run,
+    signal,
+  });
+  const starting = REHEARSAL_NODES.map(({ region }) => startUnsealedServer(join(directory, region), server, signal));
   onDiscard(async () => (await creating).leave());
   for (const cluster of starting) onDiscard(async () => (await cluster).discard());
   const [custodians, clusters] = await Promise.all([creating, Promise.all(starting)]);
@@ -75,17 +82,17 @@ async function perform(
 }
 
 async function runSteps(
-  scene: Scene,
+  scene: WalletScenarioContext,
 ): Promise<Pick<WalletRehearsal, 'publicKey' | 'signatures' | 'backup' | 'record' | 'recordVerified'>> {
   await setUpWallet(scene);
-  const publicKey = await generateKey(scene);
+  const publicKey = await generateWalletKey(scene);
   const first = await signMessage(scene, publicKey, 'sign', 'Boot both nodes, and sign a message');
   await refreshShares(scene);
   const backup = await backUpShares(scene);
   await drillBackup(scene, backup);
   await destroyNode(scene);
   await replaceSigningKey(scene);
-  const record = await restoreShare(scene, backup);
+  const record = await rehearseShareRestore(scene, backup);
   const recordVerified = await signAndVerifyRecord(scene, record);
   const second = await signMessage(scene, publicKey, 'sign-again', 'Sign again, with the restored share');
   return { publicKey, signatures: [first, second], backup, record, recordVerified };
@@ -94,10 +101,14 @@ async function runSteps(
 async function keepRunning(
   directory: string,
   clusters: readonly ThrowawayCluster[],
-  custodians: MadeUpCustodians,
+  custodians: SimulatedCustodians,
 ): Promise<void> {
-  const folders = [...NODES.map(({ name }) => name), FOLDERS.backups, FOLDERS.mail];
-  await writeKept({
+  const folders = [
+    ...REHEARSAL_NODES.map(({ name }) => name),
+    WALLET_REHEARSAL_FOLDERS.backups,
+    WALLET_REHEARSAL_FOLDERS.mail,
+  ];
+  await writeRehearsalStateFile({
     folder: directory,
     peers: clusters.flatMap((one) => one.listRunning().map((peer) => ({ ...peer, name: basename(one.folder) }))),
     gnupgHomes: [...custodians.gnupgHomes],

@@ -1,12 +1,12 @@
-import type { MadeUpCustodian } from '../custodians.ts';
-import type { Transcript } from '../scenario/transcript.ts';
+import type { SimulatedCustodian } from '../custodians.ts';
+import type { ScenarioTranscript } from '../scenario/transcript.ts';
 
 /** The surroundings of the steps: running clusters and made-up people. */
-export interface Scene {
+export interface WalletScenarioContext {
   readonly directory: string;
   /** The address of each cluster, by region. */
   readonly addresses: ReadonlyMap<string, string>;
-  readonly people: readonly MadeUpCustodian[];
-  readonly transcript: Transcript;
+  readonly people: readonly SimulatedCustodian[];
+  readonly transcript: ScenarioTranscript;
   readonly signal: AbortSignal;
 }

@@ -3,7 +3,7 @@ import { renderScenarioSummary } from '../scenario/summary.ts';
 import type { WalletRehearsal } from './rehearse.ts';
 
 /** Renders the result of a wallet rehearsal for people. */
-export function renderSummary(rehearsal: WalletRehearsal, elapsedMs: number): string[] {
+export function renderWalletRehearsalSummary(rehearsal: WalletRehearsal, elapsedMs: number): string[] {
   const { directory, publicKey, signatures, record, recordVerified } = rehearsal;
   return renderScenarioSummary(rehearsal, elapsedMs, {
     success: 'the wallet lost a node, and signs again',

@@ -3,9 +3,17 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
-import { personNamed } from '../custodians.ts';
-import { CONFIG_FILE } from '../layout.ts';
-import { BACKUP_THRESHOLD, FOLDERS, NODES, NORTH, OPERATOR, type RehearsalNode, WALLET } from './cast.ts';
+import { getSimulatedCustodian } from '../custodians.ts';
+import { CLUSTER_CONFIG_FILE } from '../layout.ts';
+import {
+  BACKUP_THRESHOLD,
+  WALLET_REHEARSAL_FOLDERS,
+  REHEARSAL_NODES,
+  NORTH_NODE,
+  REHEARSAL_OPERATOR_NAME,
+  type RehearsalNode,
+  REHEARSAL_WALLET_NAME,
+} from './cast.ts';
 import {
   buildBootCommand,
   buildKeygenCommand,
@@ -13,12 +21,12 @@ import {
   buildRefreshCommand,
   buildSignCommand,
   buildSignerOptions,
-  RELAY_COMMAND,
-  selectKeyring,
+  REFRESH_RELAY_COMMAND,
+  buildGnupgHomeAssignment,
 } from './commands.ts';
 import { renderWalletConfig } from './config.ts';
-import type { Scene } from './scene.ts';
-import { verifySignature } from './signature.ts';
+import type { WalletScenarioContext } from './scene.ts';
+import { verifyEd25519Signature } from './signature.ts';
 
 /* The steps of a wallet's normal operation. */
 
@@ -36,39 +44,41 @@ export interface WalletSignature {
 }
 
 /** @returns the node's new signing key. */
-export async function enrollNode({ transcript }: Scene, { name }: RehearsalNode): Promise<string> {
-  const output = await transcript.run(name, `quorate shares enroll ${WALLET} --home ${name}`);
+export async function enrollNode({ transcript }: WalletScenarioContext, { name }: RehearsalNode): Promise<string> {
+  const output = await transcript.run(name, `quorate shares enroll ${REHEARSAL_WALLET_NAME} --home ${name}`);
   const [, key] = /^signing-key: (\S+)$/m.exec(output) ?? [];
   if (key === undefined) throw new QuorateError('bug', `quorate shares enroll printed no signing key for ${name}`);
   return key;
 }
 
-export async function setUpWallet(scene: Scene): Promise<void> {
+export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
   const { directory, addresses, people, transcript } = scene;
   transcript.beginStep('setup', "Create each node's signing key, and its store in its own cluster");
   const nodes = await Promise.all(
-    NODES.map(async (node) => {
-      await mkdir(join(directory, FOLDERS.backups, node.name), { recursive: true, mode: 0o700 });
+    REHEARSAL_NODES.map(async (node) => {
+      await mkdir(join(directory, WALLET_REHEARSAL_FOLDERS.backups, node.name), { recursive: true, mode: 0o700 });
       return { ...node, address: addresses.get(node.region) ?? '', signingKey: await enrollNode(scene, node) };
     }),
   );
-  await writeExclusive(join(directory, CONFIG_FILE), renderWalletConfig(directory, nodes, people));
-  transcript.note(`${OPERATOR} writes ${CONFIG_FILE}: the clusters, both keys, and the custodians.`);
-  await transcript.run(OPERATOR, `quorate shares setup ${WALLET} --yes --secret-ids .`);
+  await writeExclusive(join(directory, CLUSTER_CONFIG_FILE), renderWalletConfig(directory, nodes, people));
+  transcript.note(
+    `${REHEARSAL_OPERATOR_NAME} writes ${CLUSTER_CONFIG_FILE}: the clusters, both keys, and the custodians.`,
+  );
+  await transcript.run(REHEARSAL_OPERATOR_NAME, `quorate shares setup ${REHEARSAL_WALLET_NAME} --yes --secret-ids .`);
 }
 
 /** @returns the wallet's public key. */
-export async function generateKey(scene: Scene): Promise<string> {
+export async function generateWalletKey(scene: WalletScenarioContext): Promise<string> {
   const { transcript } = scene;
   transcript.beginStep('keygen', 'Generate the key with FROST, and store the shares (three commands at once)');
   await runEpoch(scene, buildKeygenCommand);
-  const publicKey = (await transcript.run(NORTH.name, buildBootCommand(NORTH, 'public-key'))).trim();
+  const publicKey = (await transcript.run(NORTH_NODE.name, buildBootCommand(NORTH_NODE, 'public-key'))).trim();
   transcript.note(`The public key: ${publicKey}`);
   return publicKey;
 }
 
 export async function signMessage(
-  { transcript }: Scene,
+  { transcript }: WalletScenarioContext,
   publicKey: string,
   step: string,
   title: string,
@@ -76,47 +86,58 @@ export async function signMessage(
   transcript.beginStep(step, title);
   const message = randomBytes(MESSAGE_BYTES).toString('hex');
   const outputs = await Promise.all(
-    NODES.map((node) => transcript.run(node.name, buildSignCommand(node, message, step))),
+    REHEARSAL_NODES.map((node) => transcript.run(node.name, buildSignCommand(node, message, step))),
   );
   const signatures = outputs.map((output) => output.trim());
-  const invalid = signatures.find((signature) => !verifySignature(publicKey, message, signature));
+  const invalid = signatures.find((signature) => !verifyEd25519Signature(publicKey, message, signature));
   const verified = invalid === undefined;
   transcript.note(`The signature ${verified ? 'verifies' : 'DOES NOT VERIFY'} under the public key of step 2.`);
   return { step, message, signature: invalid ?? signatures[0] ?? '', verified };
 }
 
-export async function refreshShares(scene: Scene): Promise<void> {
+export async function refreshShares(scene: WalletScenarioContext): Promise<void> {
   scene.transcript.beginStep('refresh', 'Refresh the shares (three commands at once)');
   await runEpoch(scene, (node) => buildRefreshCommand(node, 'refresh'));
   scene.transcript.note(`Epoch ${REFRESHED_EPOCH} has new shares of the same key. The old shares are retired.`);
 }
 
 /** @returns the folder of north's backup, relative to the rehearsal's. */
-export async function backUpShares({ directory, transcript }: Scene): Promise<string> {
+export async function backUpShares({ directory, transcript }: WalletScenarioContext): Promise<string> {
   transcript.beginStep('backup', `Back up each share to ${BACKUP_THRESHOLD} of its node's 3 custodians`);
-  await Promise.all(NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
+  await Promise.all(REHEARSAL_NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
   transcript.note('"shares put --wait" already wrote the backups; this verified them.');
-  const parent = join(FOLDERS.backups, NORTH.name);
+  const parent = join(WALLET_REHEARSAL_FOLDERS.backups, NORTH_NODE.name);
   const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
   if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of epoch ${REFRESHED_EPOCH}`);
   return join(parent, name);
 }
 
-export async function drillBackup({ directory, people, transcript }: Scene, backup: string): Promise<void> {
+export async function drillBackup(
+  { directory, people, transcript }: WalletScenarioContext,
+  backup: string,
+): Promise<void> {
   transcript.beginStep('drill', 'Drill: each custodian verifies that they can decrypt their backup piece');
-  const custodians = NORTH.custodians.slice(0, BACKUP_THRESHOLD).map((name) => personNamed(people, name));
+  const custodians = NORTH_NODE.custodians
+    .slice(0, BACKUP_THRESHOLD)
+    .map((name) => getSimulatedCustodian(people, name));
   const drill = `quorate shares drill ${backup}`;
   await Promise.all(
     custodians.map((one) =>
-      transcript.run(one.name, `${selectKeyring(directory, one)} ${drill} ${buildSignerOptions(directory, one)}`),
+      transcript.run(
+        one.name,
+        `${buildGnupgHomeAssignment(directory, one)} ${drill} ${buildSignerOptions(directory, one)}`,
+      ),
     ),
   );
-  await transcript.run(OPERATOR, drill);
+  await transcript.run(REHEARSAL_OPERATOR_NAME, drill);
 }
 
-async function runEpoch({ transcript }: Scene, buildCommand: (node: RehearsalNode) => string): Promise<void> {
+async function runEpoch(
+  { transcript }: WalletScenarioContext,
+  buildCommand: (node: RehearsalNode) => string,
+): Promise<void> {
   await Promise.all([
-    ...NODES.map((node) => transcript.run(node.name, buildCommand(node))),
-    transcript.run(OPERATOR, RELAY_COMMAND),
+    ...REHEARSAL_NODES.map((node) => transcript.run(node.name, buildCommand(node))),
+    transcript.run(REHEARSAL_OPERATOR_NAME, REFRESH_RELAY_COMMAND),
   ]);
 }

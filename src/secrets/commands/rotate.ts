@@ -1,21 +1,21 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { runProgram } from '../../cli/run-program.ts';
 import { missingRules } from '../../ceremony/rights.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { JobEnd } from '../../core/programs/job.ts';
+import type { ChildJobExit } from '../../core/programs/job.ts';
 import { Secret } from '../../core/secret.ts';
-import type { JobLogin } from '../../credentials/login.ts';
-import { kvProvider } from '../../credentials/providers/kv.ts';
-import { parseSelector } from '../../credentials/selector.ts';
-import { findStore } from '../../vault/kv-store.ts';
-import { serverCli } from '../../vault/server-cli.ts';
-import { type Asker, readVersioned, type VersionedEntry, type VersionedPlace } from '../../vault/versioned.ts';
-import { assertReplacesSecret, parseFields, storeFields } from '../store.ts';
+import type { JobAuthenticator } from '../../credentials/login.ts';
+import { createKvProvider } from '../../credentials/providers/kv.ts';
+import { parseSecretSelector } from '../../credentials/selector.ts';
+import { findKvMount } from '../../vault/kv-store.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
+import { type VaultRequester, readKvV2Entry, type KvV2Entry, type KvV2Location } from '../../vault/versioned.ts';
+import { assertReplacesSecret, parseSecretFields, storeSecretFields } from '../store.ts';
 
 /** Servers take no larger value. */
-const LARGEST = 1 << 20;
+const MAX_SECRET_BYTES = 1 << 20;
 
 /** `quorate secrets rotate PATH -- CMD...`: a program makes the new value, and quorate stores it. */
 export const command = defineCommand({
@@ -47,16 +47,18 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [path = '', ...words]) {
-    const selectors = values.kv?.map((one) => parseSelector(one)) ?? [{ path, field: undefined, name: undefined }];
+    const selectors = values.kv?.map((one) => parseSecretSelector(one)) ?? [
+      { path, field: undefined, name: undefined },
+    ];
     let secret: RotatedSecret | undefined;
     await runProgram(context, values, {
       command: words,
       onExpiry: 'ignore',
-      capture: LARGEST,
+      capture: MAX_SECRET_BYTES,
       providers: [
         async (run) => {
           secret = await openSecret(run.login, path, context.signal);
-          return kvProvider({ selectors, templates: new Map(), isWatched: false }, run);
+          return createKvProvider({ selectors, templates: new Map(), isWatched: false }, run);
         },
       ],
       async afterExit(job, end, env) {
@@ -64,7 +66,9 @@ export const command = defineCommand({
         try {
           if (secret === undefined) throw new QuorateError('bug', 'the hook ran before its secret was read');
           const fields = newFields(words[0] ?? '', end, printed);
-          const version = await store(context, secret, fields, () => takeBack(context, values.undo, env, printed));
+          const version = await store(context, secret, fields, () =>
+            runUndoProgram(context, values.undo, env, printed),
+          );
           context.output.result({ path, version }, () => [`rotated  ${path}, version ${version}`]);
         } finally {
           printed.fill(0);
@@ -76,15 +80,19 @@ export const command = defineCommand({
 });
 
 interface RotatedSecret {
-  readonly session: Asker;
+  readonly session: VaultRequester;
   readonly path: string;
-  readonly place: VersionedPlace;
-  readonly read: VersionedEntry;
+  readonly place: KvV2Location;
+  readonly read: KvV2Entry;
 }
 
 /** Reads the secret, and checks that it can be written, before the hook creates a value. */
-async function openSecret({ session, current }: JobLogin, path: string, signal: AbortSignal): Promise<RotatedSecret> {
-  const place = await placeOf(session, path, signal);
+async function openSecret(
+  { session, current }: JobAuthenticator,
+  path: string,
+  signal: AbortSignal,
+): Promise<RotatedSecret> {
+  const place = await resolveKvLocation(session, path, signal);
   const data = `${place.mount}/data/${place.path}`;
   const lacking = await missingRules(current.session, [[data, 'read', 'update']], { reading: false, signal });
   if (lacking.length > 0) {
@@ -93,15 +101,15 @@ async function openSecret({ session, current }: JobLogin, path: string, signal: 
     });
   }
   // This read precedes that of the hook's variables, so a write in between fails the check-and-set.
-  const read = await readVersioned(session, place, signal);
+  const read = await readKvV2Entry(session, place, signal);
   if (read.data !== undefined) return { session, path, place, read };
   throw new QuorateError('server-error', `there is no secret at ${path}`, {
-    hint: `Create the secret first: ${serverCli()} kv put ${path} NAME=VALUE`,
+    hint: `Create the secret first: ${getVaultCliName()} kv put ${path} NAME=VALUE`,
   });
 }
 
-async function placeOf(asker: Asker, path: string, signal: AbortSignal): Promise<VersionedPlace> {
-  const { mount, isVersioned } = await findStore(asker, path, { signal });
+async function resolveKvLocation(asker: VaultRequester, path: string, signal: AbortSignal): Promise<KvV2Location> {
+  const { mount, isVersioned } = await findKvMount(asker, path, { signal });
   const rest = path.slice(mount.length + 1);
   if (rest === '' || rest.endsWith('/')) throw new QuorateError('usage', 'PATH must name a secret, not a folder');
   if (isVersioned) return { mount, path: rest };
@@ -109,39 +117,45 @@ async function placeOf(asker: Asker, path: string, signal: AbortSignal): Promise
     'server-unsupported',
     `${mount} is a KV version 1 engine, which does not support check-and-set`,
     {
-      hint: `Upgrade it to version 2: ${serverCli()} kv enable-versioning ${mount}`,
+      hint: `Upgrade it to version 2: ${getVaultCliName()} kv enable-versioning ${mount}`,
     },
   );
 }
 
 /** @param undo takes back a value that is not stored, and describes the result. @returns the new version. */
 async function store(
-  context: Context,
+  context: CommandContext,
   { session, path, place, read }: RotatedSecret,
   fields: Readonly<Record<string, unknown>>,
   undo: () => Promise<string>,
 ): Promise<number> {
   assertReplacesSecret(path, read.data, fields);
   try {
-    return await context.output.progress('storing the new value', () => storeFields(session, place, read, fields));
+    return await context.output.progress('storing the new value', () =>
+      storeSecretFields(session, place, read, fields),
+    );
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     const hint =
       error.code === 'outcome-unknown'
-        ? `Check which value is stored before revoking either: ${serverCli()} kv get ${path}. If the new value is not stored, run this command again.`
+        ? `Check which value is stored before revoking either: ${getVaultCliName()} kv get ${path}. If the new value is not stored, run this command again.`
         : await undo();
     throw new QuorateError(error.code, error.message, { hint });
   }
 }
 
 /** @throws QuorateError `program-failed`. */
-function newFields(name: string, { status, signal }: JobEnd, printed: Uint8Array): Readonly<Record<string, unknown>> {
+function newFields(
+  name: string,
+  { status, signal }: ChildJobExit,
+  printed: Uint8Array,
+): Readonly<Record<string, unknown>> {
   const hint = 'Nothing was written. If the program created a new value, revoke it in the system that issued it.';
   if (status !== 0) {
     const how = status === null ? `was terminated by ${signal ?? 'a signal'}` : `failed with status ${status}`;
     throw new QuorateError('program-failed', `${name} ${how}`, { hint });
   }
-  const fields = parseFields(printed);
+  const fields = parseSecretFields(printed);
   if (fields !== undefined) return fields;
   throw new QuorateError('program-failed', `${name} did not print the fields of a new value as one JSON object`, {
     hint: `${hint} The program must print only an object like {"api-key": "..."}, with no empty or null fields.`,
@@ -149,8 +163,8 @@ function newFields(name: string, { status, signal }: JobEnd, printed: Uint8Array
 }
 
 /** @returns what became of a new value that is not stored. */
-async function takeBack(
-  context: Context,
+async function runUndoProgram(
+  context: CommandContext,
   undo: string | undefined,
   env: Readonly<Record<string, string>>,
   printed: Uint8Array,

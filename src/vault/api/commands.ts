@@ -1,13 +1,13 @@
 import nodeVault from 'node-vault';
 import nodeVaultCommands from 'node-vault/src/commands.js';
 import { QuorateError } from '../../core/errors.ts';
-import type { Method } from '../peer.ts';
+import type { HttpMethod } from '../peer.ts';
 import { ADDED_ENDPOINTS, NODE_VAULT_ENDPOINTS } from './endpoints.ts';
 
 type Endpoints = typeof NODE_VAULT_ENDPOINTS & typeof ADDED_ENDPOINTS;
 
 /** The name of an endpoint that has one of the methods `M`. */
-export type EndpointName<M extends Method = Method> = {
+export type EndpointName<M extends HttpMethod = HttpMethod> = {
   [N in keyof Endpoints]: Endpoints[N][0] extends M ? N : never;
 }[keyof Endpoints];
 
@@ -21,7 +21,7 @@ type PathArguments<N extends keyof Endpoints> = [ParameterNames<Endpoints[N][1]>
   : [parameters: Readonly<Record<ParameterNames<Endpoints[N][1]>, string>>];
 
 /** The first two arguments of `Session.request`. */
-export type ApiCall<M extends Method = Method> = readonly [method: M, path: string];
+export type ApiCall<M extends HttpMethod = HttpMethod> = readonly [method: M, path: string];
 
 type PathParameters = Readonly<Record<string, unknown>>;
 
@@ -30,7 +30,7 @@ interface Resolver {
   generateFunction(name: string, command: { readonly method: string; readonly path: string }): void;
 }
 
-type GeneratedCommand = (parameters: PathParameters) => { readonly method: Method; readonly path: string };
+type GeneratedCommand = (parameters: PathParameters) => { readonly method: HttpMethod; readonly path: string };
 
 let resolver: (Resolver & Partial<Record<EndpointName, GeneratedCommand>>) | undefined;
 
@@ -42,7 +42,10 @@ export function apiCall<N extends EndpointName>(name: N, ...[parameters]: PathAr
   return runCommand(name, parameters ?? {}) as ApiCall<Endpoints[N][0]>;
 }
 
-type PathResolver<M extends Method> = <N extends EndpointName<M>>(name: N, ...parameters: PathArguments<N>) => string;
+type PathResolver<M extends HttpMethod> = <N extends EndpointName<M>>(
+  name: N,
+  ...parameters: PathArguments<N>
+) => string;
 
 const resolvePath = (name: EndpointName, parameters: PathParameters = {}): string => runCommand(name, parameters)[1];
 
@@ -59,7 +62,7 @@ export const writePath: PathResolver<'POST'> = resolvePath;
 export const deletePath: PathResolver<'DELETE'> = resolvePath;
 
 /** Returns an endpoint's path for a capability check or a message. Generates no command, so constants may use it. */
-export const endpointPath: PathResolver<Method> = (name: EndpointName, parameters: PathParameters = {}) =>
+export const endpointPath: PathResolver<HttpMethod> = (name: EndpointName, parameters: PathParameters = {}) =>
   renderPath(findCommand(name).path, parameters).slice(1);
 
 function runCommand(name: EndpointName, parameters: PathParameters): ApiCall {

@@ -1,11 +1,11 @@
-import type { Method } from '../peer.ts';
+import type { HttpMethod } from '../peer.ts';
 
 /*
  * The fixed endpoints that quorate calls, as node-vault commands. `{{name}}` is a path parameter.
  * A LIST endpoint is sent as GET with `list=true` by `Session.list`, and as LIST by `Session.request`.
  */
 
-type Table = Readonly<Record<string, readonly [method: Method, template: `/${string}`]>>;
+type Table = Readonly<Record<string, readonly [method: HttpMethod, template: `/${string}`]>>;
 
 /**
  * node-vault's own commands, under its names. Requests use node-vault's definitions; the values here provide the
@@ -108,7 +108,7 @@ export const ADDED_ENDPOINTS = {
   submitRecoveryTokenShare: ['PUT', '/sys/generate-recovery-token/update'],
 
   // `operation` is the path that `Peer.endpoint` selects for the server's product and version, such as `sys/rekey`.
-  // PUT on an `init` or `attempt` path starts the operation (`requestStart`), and DELETE cancels it.
+  // PUT on an `init` or `attempt` path starts the operation (`requestOperationStart`), and DELETE cancels it.
   readRotationStatus: ['GET', '/{{operation}}/init'],
   readRootAttempt: ['GET', '/{{operation}}/attempt'],
   submitShare: ['PUT', '/{{operation}}/update'],

@@ -5,7 +5,7 @@ import { isRecord } from '../fields.ts';
 type Fields = Readonly<Record<string, unknown>>;
 
 /** A line of the program's output, as a collector stored it. */
-export interface CollectedLine {
+export interface LogCollectorLine {
   /** Null where the collector left the text out, as `journalctl -o json` does with long lines unless it gets `--all`. */
   readonly content: string | Fields | null;
   /** Set on each part of a long line but the last. */
@@ -17,7 +17,7 @@ export interface CollectedLine {
 const CRI_PREFIX = /^\d{4}-\d\d-\d\dT\S{8,40} (stdout|stderr) ([PF])(?: |$)/;
 
 /** Reads a line that containerd, CRI-O or Podman wrote. */
-export function unwrapCri(line: string): CollectedLine | undefined {
+export function unwrapCriLogLine(line: string): LogCollectorLine | undefined {
   const [prefix, stream = '', tag] = CRI_PREFIX.exec(line) ?? [];
   return prefix === undefined ? undefined : { content: line.slice(prefix.length), isPartial: tag === 'P', stream };
 }
@@ -29,7 +29,7 @@ const DOCKER_PART_BYTES = 16_384;
 const DOCKER_PART_SLACK_BYTES = 12;
 
 /** Reads a JSON object in which a collector has wrapped a line. */
-export function unwrapJson(wrapper: Fields): CollectedLine | undefined {
+export function unwrapJsonLogLine(wrapper: Fields): LogCollectorLine | undefined {
   const field = CONTENT_FIELDS.find((name) => wrapper[name] !== undefined);
   if (field === undefined) return undefined;
   const content = decodeContent(wrapper[field]);
@@ -42,7 +42,7 @@ export function unwrapJson(wrapper: Fields): CollectedLine | undefined {
   return { content, isPartial, stream: typeof stream === 'string' ? stream : '' };
 }
 
-function decodeContent(value: unknown): CollectedLine['content'] {
+function decodeContent(value: unknown): LogCollectorLine['content'] {
   if (typeof value === 'string' || isRecord(value)) return value;
   // journalctl prints text with control characters as a list of bytes.
   return Array.isArray(value) && value.every((byte) => typeof byte === 'number') ? Buffer.from(value).toString() : null;
@@ -65,4 +65,4 @@ const LOSS_NOTICE =
   /Suppressed \d+ messages from|messages lost due to rate-limiting|to drop messages due to rate-limiting|\[[\d.]+[BKMG] blob data\]/;
 
 /** Whether journald or rsyslog reports that it dropped or hid messages. */
-export const isLossNotice = (line: string): boolean => LOSS_NOTICE.test(line);
+export const isDroppedMessagesNotice = (line: string): boolean => LOSS_NOTICE.test(line);

@@ -1,4 +1,4 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { isRecord } from '../fields.ts';
 
 /** Who made a call, as the server knows them. A login has it in the response's entry only. */
@@ -47,12 +47,12 @@ export interface AuditEntry {
     readonly auth?: AuditAuth | null;
   } | null;
   readonly error?: string;
-  /** Not from the server: added by `quorate watch` to a share in a Vault 2 log (`OperationTracker`). */
+  /** Not from the server: added by `quorate watch` to a share in a Vault 2 log (`AuditOperationTracker`). */
   readonly operationStart?: readonly string[];
 }
 
 /** By hand, as a schema takes half as long again as the parser does, and logs have many million lines. */
-export function isEntry(entry: unknown): entry is AuditEntry {
+export function isAuditEntry(entry: unknown): entry is AuditEntry {
   if (!isRecord(entry) || (entry['type'] !== 'request' && entry['type'] !== 'response')) return false;
   const { time, auth, request, response, error, operationStart } = entry;
   return (
@@ -93,20 +93,20 @@ const isListOfTexts = (value: unknown): boolean =>
  * Whether an OpenBao standby logged a request as failed that it then forwarded to the active node, whose log has the
  * result. A login fails there as an invalid request, after its credentials were accepted. Client input is in quotes.
  */
-export function isHandedOn(entry: AuditEntry): boolean {
+export function isForwardedToActiveNode(entry: AuditEntry): boolean {
   const { error } = entry;
   if (error === undefined) return false;
-  if (error === 'invalid request') return isLogin(entry);
+  if (error === 'invalid request') return isLoginRequest(entry);
   return /^[^"]*(?:readonly storage|forward to the active node|failed to revoke (?:token|entry))/.test(error);
 }
 
 /** Whether the server refused the call. A wrong secret id of AppRole has no `error`, but an error in the response. */
-export function isRefused({ error, response }: AuditEntry): boolean {
+export function isRefusedRequest({ error, response }: AuditEntry): boolean {
   return (error !== undefined && error !== '') || response?.data?.['error'] !== undefined;
 }
 
 /** Returns the path of a request within its mount. Old servers log no mount point; their mounts count as one segment. */
-export function pathInMount({ request: { path, mount_point: mount, namespace } }: AuditEntry): string {
+export function getMountRelativePath({ request: { path, mount_point: mount, namespace } }: AuditEntry): string {
   const relative = mount?.slice(namespace?.path?.length ?? 0) ?? '';
   if (relative !== '' && path.startsWith(relative)) return path.slice(relative.length);
   if (mount !== undefined && path.startsWith(mount)) return path.slice(mount.length);
@@ -114,14 +114,16 @@ export function pathInMount({ request: { path, mount_point: mount, namespace } }
 }
 
 /** Whether a request is a login attempt. A role or a user that is named `login` is not one. */
-export function isLogin(entry: AuditEntry): boolean {
+export function isLoginRequest(entry: AuditEntry): boolean {
   const { path, operation, mount_point: mount } = entry.request;
   if (!path.startsWith('auth/') || operation === 'read' || operation === 'help') return false;
-  return mount === undefined ? /\/login(?:\/|$)/.test(path) : /^(?:cel\/)?login(?:\/|$)/.test(pathInMount(entry));
+  return mount === undefined
+    ? /\/login(?:\/|$)/.test(path)
+    : /^(?:cel\/)?login(?:\/|$)/.test(getMountRelativePath(entry));
 }
 
 /** What somebody is known by across logins; undefined where nobody was logged in. */
-export function identityOf({ auth }: AuditEntry): string | undefined {
+export function getClientIdentity({ auth }: AuditEntry): string | undefined {
   if (auth == null) return undefined;
   const id = auth.entity_id ?? '';
   if (id !== '') return id;
@@ -129,17 +131,17 @@ export function identityOf({ auth }: AuditEntry): string | undefined {
 }
 
 /** The role that a method logged somebody in as: AppRole, JWT, Kubernetes and certificates name it differently. */
-export function roleOf({ auth }: AuditEntry): string | undefined {
+export function getAuthRoleName({ auth }: AuditEntry): string | undefined {
   const metadata = auth?.metadata;
   const role = metadata?.['role_name'] ?? metadata?.['role'] ?? metadata?.['cert_name'];
   return typeof role === 'string' && role !== '' ? role : undefined;
 }
 
 /** For people: `userpass-alice`, `approle (node-1)`; undefined where nobody was logged in. */
-export function whoIs(entry: AuditEntry): string | undefined {
+export function formatClientName(entry: AuditEntry): string | undefined {
   const name = entry.auth?.display_name ?? '';
   if (name === '') return undefined;
-  const role = roleOf(entry);
+  const role = getAuthRoleName(entry);
   return role === undefined ? name : `${name} (${role})`;
 }
 
@@ -161,7 +163,15 @@ const PUBLIC_FIELDS = new Set([
 ]);
 
 /** Returns a copy of an entry that is safe to store: a device with `log_raw` writes tokens and secrets in plaintext. */
-export function redactEntry({ type, time, auth, request, response, error, operationStart }: AuditEntry): AuditEntry {
+export function redactAuditEntry({
+  type,
+  time,
+  auth,
+  request,
+  response,
+  error,
+  operationStart,
+}: AuditEntry): AuditEntry {
   const redact = (data: Fields | null | undefined): Fields =>
     Object.fromEntries(
       Object.entries(data ?? {}).filter(
@@ -173,14 +183,14 @@ export function redactEntry({ type, time, auth, request, response, error, operat
   return {
     type,
     time,
-    auth: { ...defined({ accessor, display_name, policies, entity_id }), metadata: redact(metadata) },
+    auth: { ...omitUndefined({ accessor, display_name, policies, entity_id }), metadata: redact(metadata) },
     request: {
       operation,
       path,
-      ...defined({ id, remote_address, mount_type, mount_point, namespace }),
+      ...omitUndefined({ id, remote_address, mount_type, mount_point, namespace }),
       data: redact(request.data),
     },
     response: { data: redact(response?.data) },
-    ...defined({ error, operationStart }),
+    ...omitUndefined({ error, operationStart }),
   };
 }

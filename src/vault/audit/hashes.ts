@@ -1,7 +1,7 @@
-import { defined } from '../../core/defined.ts';
-import { looksSecret } from '../../core/secret-shapes.ts';
-import type { CallOptions, Session } from '../peer.ts';
-import { payloadOf } from '../responses.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { mayContainSecret } from '../../core/secret-shapes.ts';
+import type { VaultRequestOptions, PeerSession } from '../peer.ts';
+import { getResponseData } from '../responses.ts';
 import { apiCall } from '../api/commands.ts';
 
 /** A record without HMACs can never be tied to the logs, which is worth this wait on a busy server. */
@@ -19,24 +19,24 @@ export interface AuditHashes {
 }
 
 /** Requests the HMAC of `text` from every audit device. @throws QuorateError as `Session.request`. */
-export async function askAuditHashes(
-  session: Session,
+export async function fetchAuditHashes(
+  session: PeerSession,
   text: string,
-  options: CallOptions = { timeout: HASH_TIMEOUT_MS },
+  options: VaultRequestOptions = { timeout: HASH_TIMEOUT_MS },
 ): Promise<AuditHashes> {
   const root = session.inNamespace('');
   const listed = await root.request(...apiCall('audits'), undefined, options);
   if (listed.status !== 200) return { hashes: {}, missing: listed.status === 403 ? 'denied' : 'no answer' };
-  const devices = Object.keys(payloadOf(listed)).map((name) => name.replace(/\/$/, ''));
+  const devices = Object.keys(getResponseData(listed)).map((name) => name.replace(/\/$/, ''));
   const hashes: Record<string, string> = {};
   let missing: AuditHashes['missing'] = devices.length === 0 ? 'no audit device' : undefined;
   for (const [index, device] of devices.entries()) {
     const reply = await root.request(...apiCall('auditHash', { device }), { input: text }, options);
-    const { hash } = payloadOf(reply);
+    const { hash } = getResponseData(reply);
     // A record takes no name that looks like a secret.
-    const name = looksSecret(device) ? `device ${index + 1}` : device;
+    const name = mayContainSecret(device) ? `device ${index + 1}` : device;
     if (reply.status === 200 && typeof hash === 'string' && AUDIT_HMAC_PATTERN.test(hash)) hashes[name] = hash;
     else missing = reply.status === 403 ? 'denied' : 'no answer';
   }
-  return { hashes, ...defined({ missing }) };
+  return { hashes, ...omitUndefined({ missing }) };
 }

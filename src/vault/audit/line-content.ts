@@ -1,16 +1,22 @@
 import { isRecord } from '../fields.ts';
-import { type CollectedLine, hasCollectorPrefix, isLossNotice, unwrapCri, unwrapJson } from './collectors.ts';
-import { type AuditEntry, isEntry } from './entry.ts';
-import { isServerJson, isServerText, parseRekey } from './server-log.ts';
+import {
+  type LogCollectorLine,
+  hasCollectorPrefix,
+  isDroppedMessagesNotice,
+  unwrapCriLogLine,
+  unwrapJsonLogLine,
+} from './collectors.ts';
+import { type AuditEntry, isAuditEntry } from './entry.ts';
+import { isJsonServerLogLine, isTextServerLogLine, parseRekeyLogLine } from './server-log.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /** The content of one line of a log. */
-export type LineContent =
+export type ClassifiedLogLine =
   | { readonly kind: 'entry'; readonly entry: AuditEntry }
   /** A line of the server's own log. `entry` stands for an operation that only this log has. */
   | { readonly kind: 'server'; readonly entry: AuditEntry | undefined }
-  | { readonly kind: 'collected'; readonly line: CollectedLine }
+  | { readonly kind: 'collected'; readonly line: LogCollectorLine }
   /** Output without any trace of an entry. Without a collector's prefix it may still be damage in an audit file. */
   | { readonly kind: 'other'; readonly hasPrefix: boolean }
   /** `entry` is a whole entry that follows a truncated one on the same line. */
@@ -30,21 +36,21 @@ const ENTRY_START = /\{"(?:time|auth|error)":/g;
 const UNREADABLE = { kind: 'unreadable' } as const;
 
 /** Finds the audit entry in a line, or determines why the line has none. */
-export function classifyLine(line: string | Fields): LineContent {
+export function classifyLogLine(line: string | Fields): ClassifiedLogLine {
   if (typeof line !== 'string') return classifyObject(line) ?? classifyOther(JSON.stringify(line), false);
   if (line.startsWith('{')) {
     const object = parseObject(line);
     if (object !== undefined) return classifyObject(object) ?? classifyOther(line, false);
   }
-  const cri = unwrapCri(line);
+  const cri = unwrapCriLogLine(line);
   if (cri !== undefined) return { kind: 'collected', line: cri };
   return classifyPrefixed(line) ?? classifyText(line);
 }
 
-function classifyObject(object: Fields): LineContent | undefined {
-  if (isEntry(object)) return { kind: 'entry', entry: object };
-  if (isServerJson(object)) return { kind: 'server', entry: parseRekey(object) };
-  const line = unwrapJson(object);
+function classifyObject(object: Fields): ClassifiedLogLine | undefined {
+  if (isAuditEntry(object)) return { kind: 'entry', entry: object };
+  if (isJsonServerLogLine(object)) return { kind: 'server', entry: parseRekeyLogLine(object) };
+  const line = unwrapJsonLogLine(object);
   if (line === undefined) return undefined;
   // A shipper that has parsed an entry into fields of its own may have left any text in the usual field.
   const { content } = line;
@@ -55,7 +61,7 @@ function classifyObject(object: Fields): LineContent | undefined {
 }
 
 /** Handles a JSON object behind any text: the `prefix` of the audit device, or the header of a collector. */
-function classifyPrefixed(line: string): LineContent | undefined {
+function classifyPrefixed(line: string): ClassifiedLogLine | undefined {
   const end = line.lastIndexOf('}') + 1;
   const starts = [line.indexOf('{"'), ...findEntryStarts(line)];
   for (const start of new Set(starts.filter((one) => one !== -1 && one < end))) {
@@ -64,7 +70,7 @@ function classifyPrefixed(line: string): LineContent | undefined {
     if (object === undefined) continue;
     const around = `${line.slice(0, start)} ${line.slice(end)}`;
     const content = classifyObject(object);
-    if (content?.kind !== 'entry' && isServerText(around)) return undefined;
+    if (content?.kind !== 'entry' && isTextServerLogLine(around)) return undefined;
     if (ENTRY_TRACE.test(around) || OPAQUE.test(around)) {
       return content?.kind === 'entry' ? { kind: 'unreadable', entry: content.entry } : UNREADABLE;
     }
@@ -79,15 +85,17 @@ function findEntryStarts(line: string): number[] {
   return starts;
 }
 
-function classifyText(line: string): LineContent {
+function classifyText(line: string): ClassifiedLogLine {
   // The server quotes paths and errors, so only an HMAC or the start of an entry shows that one has run into its line.
-  if (isServerText(line) && !line.includes('hmac-sha256:') && findEntryStarts(line).length === 0) {
-    return { kind: 'server', entry: parseRekey(line) };
+  if (isTextServerLogLine(line) && !line.includes('hmac-sha256:') && findEntryStarts(line).length === 0) {
+    return { kind: 'server', entry: parseRekeyLogLine(line) };
   }
-  return OPAQUE.test(line) || isLossNotice(line) ? UNREADABLE : classifyOther(line, hasCollectorPrefix(line));
+  return OPAQUE.test(line) || isDroppedMessagesNotice(line)
+    ? UNREADABLE
+    : classifyOther(line, hasCollectorPrefix(line));
 }
 
-const classifyOther = (text: string, hasPrefix: boolean): LineContent =>
+const classifyOther = (text: string, hasPrefix: boolean): ClassifiedLogLine =>
   ENTRY_TRACE.test(text) || BLOB.test(text) ? UNREADABLE : { kind: 'other', hasPrefix };
 
 function parseObject(text: string): Fields | undefined {

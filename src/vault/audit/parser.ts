@@ -1,6 +1,6 @@
-import type { CollectedLine } from './collectors.ts';
+import type { LogCollectorLine } from './collectors.ts';
 import type { AuditEntry } from './entry.ts';
-import { classifyLine } from './line-content.ts';
+import { classifyLogLine } from './line-content.ts';
 
 const LINE_FEED = 0x0a;
 /** Twice the size limit of a request. */
@@ -9,14 +9,14 @@ const MAX_LINE_BYTES = 64 << 20;
 const MAX_COLLECTORS = 4;
 const MAX_SPLIT_LINES = 64;
 
-export interface TimedEntry {
+export interface TimedAuditEntry {
   readonly entry: AuditEntry;
   /** Milliseconds since 1970. */
   readonly at: number;
 }
 
 /** Once the input has ended, `lines` is the sum of `evaluated`, `ignored` and `unreadable`. */
-export interface LineCounts {
+export interface LogLineCounts {
   readonly lines: number;
   /** Lines with an audit entry, or with a part of one. */
   readonly evaluated: number;
@@ -56,9 +56,9 @@ export class AuditLogParser {
   /** The bytes since the last line feed; undefined once they exceed the limit. */
   #unfinished: Buffer[] | undefined = [];
   readonly #splitLines = new Map<string, SplitLine>();
-  #found: TimedEntry[] = [];
+  #found: TimedAuditEntry[] = [];
 
-  get counts(): LineCounts {
+  get counts(): LogLineCounts {
     return {
       lines: this.#lines,
       evaluated: this.#evaluated,
@@ -84,7 +84,7 @@ export class AuditLogParser {
   }
 
   /** The caller may reuse `chunk` afterwards. */
-  push(chunk: Buffer): TimedEntry[] {
+  push(chunk: Buffer): TimedAuditEntry[] {
     let start = 0;
     for (let end = chunk.indexOf(LINE_FEED); end !== -1; end = chunk.indexOf(LINE_FEED, start)) {
       this.#finishLine(chunk.subarray(start, end));
@@ -98,7 +98,7 @@ export class AuditLogParser {
   }
 
   /** Parses a last line without a line feed, and lines whose last part never came. */
-  end(): TimedEntry[] {
+  end(): TimedAuditEntry[] {
     if (this.#received > this.#lineOffset) this.#finishLine(Buffer.alloc(0));
     this.#lineOffset = this.#received;
     const splitLines = [...this.#splitLines.values()];
@@ -123,8 +123,8 @@ export class AuditLogParser {
    * @param lines the number of input lines that `line` was joined from.
    * @param depth the number of collectors' wrappers that were removed.
    */
-  #parse(line: NonNullable<CollectedLine['content']>, lines: number, depth: number): void {
-    const content = classifyLine(line);
+  #parse(line: NonNullable<LogCollectorLine['content']>, lines: number, depth: number): void {
+    const content = classifyLogLine(line);
     switch (content.kind) {
       case 'entry':
         this.#hasEntry = true;
@@ -153,7 +153,7 @@ export class AuditLogParser {
     }
   }
 
-  #unwrap({ content, isPartial, stream }: CollectedLine, lines: number, depth: number): void {
+  #unwrap({ content, isPartial, stream }: LogCollectorLine, lines: number, depth: number): void {
     if (content === null || depth > MAX_COLLECTORS) {
       this.#countUnreadable(lines);
       return;

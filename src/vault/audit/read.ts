@@ -3,9 +3,9 @@ import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { counted } from '../../core/layout.ts';
-import { AuditLogParser, type LineCounts, type TimedEntry } from './parser.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { formatCount } from '../../core/layout.ts';
+import { AuditLogParser, type LogLineCounts, type TimedAuditEntry } from './parser.ts';
 
 /** Smaller chunks cost a tenth of the speed, and larger ones memory. */
 const CHUNK_BYTES = 1 << 18;
@@ -13,16 +13,16 @@ const LINE_FEED = 0x0a;
 /** A reader can see a part of a line while the server is writing it. */
 const UNFINISHED_LINE_WAIT_MS = 100;
 
-export const STANDARD_INPUT = 'standard input';
+export const STDIN_LOG_NAME = 'standard input';
 
-export interface LogInput {
+export interface AuditLogInput {
   /** The path, or `standard input`. */
   readonly name: string;
   /** Each chunk is valid until the next one is requested. */
   readonly stream: AsyncIterable<Buffer>;
 }
 
-export interface LogSummary extends LineCounts {
+export interface AuditLogSummary extends LogLineCounts {
   readonly name: string;
   /** The times of the earliest and the latest entry, as the server wrote them. */
   readonly from?: string;
@@ -31,15 +31,17 @@ export interface LogSummary extends LineCounts {
   readonly isTruncated?: true;
 }
 
-export const openLog = (path: string): LogInput => ({ name: path, stream: readChunks(path) });
+export const openAuditLog = (path: string): AuditLogInput => ({ name: path, stream: readChunks(path) });
 
 /** Opens the logs that a command was given, each once. `-` is standard input. */
-export function openNamedLogs(
+export function openAuditLogArguments(
   files: readonly string[],
   context: { readonly cwd: string; readonly stdin: AsyncIterable<Buffer> },
-): LogInput[] {
+): AuditLogInput[] {
   const paths = new Set(files.map((file) => (file === '-' ? file : resolve(context.cwd, file))));
-  return [...paths].map((path) => (path === '-' ? { name: STANDARD_INPUT, stream: context.stdin } : openLog(path)));
+  return [...paths].map((path) =>
+    path === '-' ? { name: STDIN_LOG_NAME, stream: context.stdin } : openAuditLog(path),
+  );
 }
 
 /** Reuses one buffer, because a stream's buffers accumulate faster than they are collected. */
@@ -82,11 +84,11 @@ export async function* decodeLog(stream: AsyncIterable<Buffer>): AsyncGenerator<
  * Passes the entries of several logs to `visit`, merged by time. Holds one chunk of each log in memory.
  * @throws QuorateError `file-missing`, `file-invalid`, `program-missing`, `cancelled`.
  */
-export async function readLogs(
-  logs: readonly LogInput[],
-  visit: (timed: TimedEntry, name: string) => void,
+export async function readAuditLogs(
+  logs: readonly AuditLogInput[],
+  visit: (timed: TimedAuditEntry, name: string) => void,
   signal?: AbortSignal,
-): Promise<LogSummary[]> {
+): Promise<AuditLogSummary[]> {
   const cursors = logs.map((log) => new Cursor(log));
   try {
     for (const cursor of cursors) await cursor.fill(signal);
@@ -102,8 +104,8 @@ export async function readLogs(
 }
 
 /** Lists the reasons why entries of a log may have been missed. A result that relies on their absence is then unknown. */
-export function describeGaps({ name, unreadable, firstUnreadable, isTruncated }: LogSummary): string[] {
-  const lines = `${counted(unreadable, 'line was', 'lines were')} not understood (first: line ${firstUnreadable ?? 1})`;
+export function describeAuditLogGaps({ name, unreadable, firstUnreadable, isTruncated }: AuditLogSummary): string[] {
+  const lines = `${formatCount(unreadable, 'line was', 'lines were')} not understood (first: line ${firstUnreadable ?? 1})`;
   return [
     ...(unreadable === 0 ? [] : [`${name}: ${lines}`]),
     ...(isTruncated === true ? [`${name} is corrupt or truncated: its end cannot be decompressed`] : []),
@@ -111,10 +113,10 @@ export function describeGaps({ name, unreadable, firstUnreadable, isTruncated }:
 }
 
 /** A rekey in a server log gives that log a time span, but is not an audit entry. */
-export const hasAuditEntries = ({ from, isOfServer }: LogSummary): boolean => from !== undefined && !isOfServer;
+export const hasAuditEntries = ({ from, isOfServer }: AuditLogSummary): boolean => from !== undefined && !isOfServer;
 
 /** Names the logs without any audit entry. That is normal for a Vault standby, and otherwise means a wrong file. */
-export const describeLogsWithoutEntries = (logs: readonly LogSummary[]): string[] =>
+export const describeLogsWithoutEntries = (logs: readonly AuditLogSummary[]): string[] =>
   logs.filter((log) => !hasAuditEntries(log)).map(({ name }) => `No audit entry in ${name}`);
 
 export const UNREADABLE_LOG_HINT =
@@ -125,13 +127,13 @@ class Cursor {
   readonly #name: string;
   readonly #parser = new AuditLogParser();
   readonly #chunks: AsyncGenerator<Buffer, undefined>;
-  #entries: readonly TimedEntry[] = [];
+  #entries: readonly TimedAuditEntry[] = [];
   #next = 0;
   #hasEnded = false;
   #isTruncated = false;
-  #span: { from: TimedEntry; to: TimedEntry } | undefined;
+  #span: { from: TimedAuditEntry; to: TimedAuditEntry } | undefined;
 
-  constructor({ name, stream }: LogInput) {
+  constructor({ name, stream }: AuditLogInput) {
     this.#name = name;
     this.#chunks = decodeLog(stream);
   }
@@ -141,7 +143,7 @@ class Cursor {
     return this.#entries[this.#next]?.at ?? Infinity;
   }
 
-  get summary(): LogSummary {
+  get summary(): AuditLogSummary {
     return {
       name: this.#name,
       ...this.#parser.counts,
@@ -162,7 +164,7 @@ class Cursor {
   }
 
   /** Visits the next entry, and the following ones up to a time. */
-  visitUntil(time: number, visit: (timed: TimedEntry, name: string) => void): void {
+  visitUntil(time: number, visit: (timed: TimedAuditEntry, name: string) => void): void {
     do {
       const timed = this.#entries[this.#next];
       if (timed === undefined) return;
@@ -185,7 +187,7 @@ class Cursor {
       if (isQuorateError(error, 'program-missing')) {
         throw new QuorateError(error.code, `${this.#name}: ${error.message}`, { hint: error.hint });
       }
-      if (!(error instanceof CorruptArchiveError)) throw fileError(this.#name, error);
+      if (!(error instanceof CorruptArchiveError)) throw toFileError(this.#name, error);
       this.#isTruncated = true;
       return undefined;
     }

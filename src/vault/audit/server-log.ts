@@ -8,20 +8,20 @@ const REKEY_LINE = /(\d{4}-\d\d-\d\dT\S+) \[INFO\] +core: rekey initialized: non
 
 type Fields = Readonly<Record<string, unknown>>;
 
-export const isServerText = (line: string): boolean => SERVER_LINE.test(line.slice(0, MAX_PREFIX_CHARACTERS));
+export const isTextServerLogLine = (line: string): boolean => SERVER_LINE.test(line.slice(0, MAX_PREFIX_CHARACTERS));
 
 /** Whether an object is a line of the server's log with `log_format = "json"`. */
-export const isServerJson = (line: Fields): boolean =>
+export const isJsonServerLogLine = (line: Fields): boolean =>
   typeof line['@level'] === 'string' && typeof line['@message'] === 'string';
 
 /**
  * Vault writes a rekey that needs no token only into its server log. Returns the entry that an audit log would have for
  * such a line, and undefined for all other lines.
  */
-export function parseRekey(line: string | Fields): AuditEntry | undefined {
+export function parseRekeyLogLine(line: string | Fields): AuditEntry | undefined {
   const [time, nonce] = findRekey(line);
   const at = new Date(typeof time === 'string' ? time : '');
-  return typeof nonce !== 'string' || Number.isNaN(at.getTime()) ? undefined : rekeyEntry(nonce, at);
+  return typeof nonce !== 'string' || Number.isNaN(at.getTime()) ? undefined : createRekeyAuditEntry(nonce, at);
 }
 
 function findRekey(line: string | Fields): readonly unknown[] {
@@ -30,7 +30,7 @@ function findRekey(line: string | Fields): readonly unknown[] {
 }
 
 /** The start of a rekey as an audit log would have it, with its nonce in plaintext. */
-export const rekeyEntry = (nonce: string, at: Date): AuditEntry => ({
+export const createRekeyAuditEntry = (nonce: string, at: Date): AuditEntry => ({
   type: 'response',
   time: at.toISOString(),
   request: { id: nonce, operation: 'update', path: 'sys/rekey/init', data: { nonce } },

@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import { cliVariable } from '../server-cli.ts';
+import { getVaultVariableName } from '../server-cli.ts';
 
 /** A forward proxy through which a peer is reached. */
 export interface ForwardProxy {
@@ -23,7 +23,7 @@ const SCHEMES = new Map<string, Pick<ForwardProxy, 'protocol' | 'port'>>([
 ]);
 
 /** Parses a proxy's URL. @throws QuorateError `usage`, without the URL: it may contain a password. */
-export function parseProxy(text: string, source: string): ForwardProxy {
+export function parseProxyUrl(text: string, source: string): ForwardProxy {
   const url = URL.parse(text);
   const scheme = SCHEMES.get(url?.protocol ?? '');
   // A slash, ? or # in a password ends the URL's authority early, which would make the user name the host.
@@ -63,7 +63,7 @@ export function exposeProxyUrl({ url, credentials }: ForwardProxy): string {
 }
 
 /** Adds the proxy to the error of a tunnel that broke: quorate cannot tell which of the two closed it. */
-export function mentionProxy(error: QuorateError, proxy: ForwardProxy): QuorateError {
+export function addProxyToError(error: QuorateError, proxy: ForwardProxy): QuorateError {
   if (error.code !== 'server-unreachable') return error;
   return new QuorateError(error.code, `${error.message}, through the proxy ${proxy.url}`, {
     hint: 'Check that the proxy and the server are running.',
@@ -71,9 +71,9 @@ export function mentionProxy(error: QuorateError, proxy: ForwardProxy): QuorateE
 }
 
 /** Adds to the error of a direct connection that the environment names a proxy for other programs. */
-export function mentionIgnoredProxy(error: QuorateError, variable: string): QuorateError {
+export function addIgnoredProxyToError(error: QuorateError, variable: string): QuorateError {
   if (error.code !== 'server-unreachable' && error.code !== 'server-timeout') return error;
-  const advice = `To connect through that proxy, set ${cliVariable('PROXY_ADDR')} to its URL, with the scheme (http://).`;
+  const advice = `To connect through that proxy, set ${getVaultVariableName('PROXY_ADDR')} to its URL, with the scheme (http://).`;
   return new QuorateError(error.code, `${error.message} (${variable} is set, but quorate does not use it)`, {
     hint: `${error.hint ?? ''} ${advice}`.trim(),
   });

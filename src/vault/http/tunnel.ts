@@ -3,14 +3,14 @@ import { type IncomingMessage, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type SecureContext } from 'node:tls';
 import { SocksClient } from 'socks';
-import { QuorateError, readSystemCode } from '../../core/errors.ts';
-import { type Address, isAddressLiteral } from '../address.ts';
-import { cliVariable } from '../server-cli.ts';
+import { QuorateError, readSystemErrorCode } from '../../core/errors.ts';
+import { type ServerAddress, isIpAddress } from '../address.ts';
+import { getVaultVariableName } from '../server-cli.ts';
 import type { ForwardProxy } from './proxy.ts';
 
-export interface TunnelOptions {
+export interface ProxyTunnelOptions {
   readonly peerName: string;
-  readonly address: Address;
+  readonly address: ServerAddress;
   readonly proxy: ForwardProxy;
   /** The CAs that are trusted for an https proxy. */
   readonly proxyContext: SecureContext | undefined;
@@ -22,7 +22,7 @@ export interface TunnelOptions {
  * @throws QuorateError `server-unreachable`, `server-timeout`, `cancelled`. The libraries' errors contain the proxy's
  * password, and are never passed on.
  */
-export async function openTunnel(options: TunnelOptions, cancel: AbortSignal | undefined): Promise<Socket> {
+export async function openProxyTunnel(options: ProxyTunnelOptions, cancel: AbortSignal | undefined): Promise<Socket> {
   const { peerName, proxy, timeoutMs } = options;
   const timeout = AbortSignal.timeout(timeoutMs);
   const signal = cancel === undefined ? timeout : AbortSignal.any([timeout, cancel]);
@@ -51,17 +51,17 @@ export async function openTunnel(options: TunnelOptions, cancel: AbortSignal | u
   }
 }
 
-function connectToProxy({ proxy: { protocol, host, port }, proxyContext }: TunnelOptions): Socket {
+function connectToProxy({ proxy: { protocol, host, port }, proxyContext }: ProxyTunnelOptions): Socket {
   if (protocol !== 'https') return connect({ host, port });
   if (proxyContext === undefined) throw new QuorateError('bug', 'the CA certificates for an https proxy are missing');
-  const serverName = isAddressLiteral(host) ? {} : { servername: host };
+  const serverName = isIpAddress(host) ? {} : { servername: host };
   return connectTls({ host, port, secureContext: proxyContext, rejectUnauthorized: true, ...serverName });
 }
 
 /** The peer's host and port as a CONNECT request names them. */
-const formatTarget = ({ host, port }: Address): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
+const formatTarget = ({ host, port }: ServerAddress): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
-async function requestHttpTunnel(socket: Socket, options: TunnelOptions): Promise<void> {
+async function requestHttpTunnel(socket: Socket, options: ProxyTunnelOptions): Promise<void> {
   const target = formatTarget(options.address);
   const headers: Record<string, string> = { Host: target, Connection: 'keep-alive' };
   const { credentials } = options.proxy;
@@ -78,7 +78,7 @@ async function requestHttpTunnel(socket: Socket, options: TunnelOptions): Promis
   if (statusCode < 200 || statusCode > 299) throw targetError(options, `status ${statusCode}`);
 }
 
-async function requestSocksTunnel(socket: Socket, options: TunnelOptions): Promise<void> {
+async function requestSocksTunnel(socket: Socket, options: ProxyTunnelOptions): Promise<void> {
   const { host, port, credentials } = options.proxy;
   const login = credentials && { userId: credentials.user, password: credentials.password.exposeText() };
   try {
@@ -99,14 +99,14 @@ async function requestSocksTunnel(socket: Socket, options: TunnelOptions): Promi
   }
 }
 
-function proxyError({ proxy, peerName }: TunnelOptions, problem: string, hint: string): QuorateError {
+function proxyError({ proxy, peerName }: ProxyTunnelOptions, problem: string, hint: string): QuorateError {
   return new QuorateError('server-unreachable', `cannot reach ${peerName}: the proxy ${proxy.url} ${problem}`, {
     hint,
   });
 }
 
-function proxyConnectionError(options: TunnelOptions, error: unknown): QuorateError {
-  const code = readSystemCode(error);
+function proxyConnectionError(options: ProxyTunnelOptions, error: unknown): QuorateError {
+  const code = readSystemErrorCode(error);
   if (/CERT|SIGNATURE|ISSUER/.test(code)) {
     const hint = "Use the host name in the proxy's certificate, and name its CA in NODE_EXTRA_CA_CERTS.";
     return proxyError(options, `has a certificate that is not trusted (${code})`, hint);
@@ -115,22 +115,22 @@ function proxyConnectionError(options: TunnelOptions, error: unknown): QuorateEr
   return proxyError(options, `is unreachable (${code})`, hint);
 }
 
-function protocolError(options: TunnelOptions): QuorateError {
+function protocolError(options: ProxyTunnelOptions): QuorateError {
   const { protocol, source } = options.proxy;
   const problem = `does not respond as ${protocol === 'socks5' ? 'a SOCKS5' : 'an HTTP'} proxy`;
   return proxyError(options, problem, `Correct the scheme or the port in ${source}.`);
 }
 
-function credentialsError(options: TunnelOptions): QuorateError {
+function credentialsError(options: ProxyTunnelOptions): QuorateError {
   const { credentials, url, source } = options.proxy;
   if (credentials !== undefined) {
     return proxyError(options, 'rejected the user name or password', `Correct them in ${source}.`);
   }
-  const hint = `Set ${cliVariable('PROXY_ADDR')} to ${url.replace('//', '//USER:PASSWORD@')}.`;
+  const hint = `Set ${getVaultVariableName('PROXY_ADDR')} to ${url.replace('//', '//USER:PASSWORD@')}.`;
   return proxyError(options, 'requires a user name and password', hint);
 }
 
-function targetError(options: TunnelOptions, reason: string): QuorateError {
+function targetError(options: ProxyTunnelOptions, reason: string): QuorateError {
   const { address, proxy } = options;
   const hint = `Check that the server is running, and that the proxy resolves its name and allows port ${address.port}. The proxy is set in ${proxy.source}.`;
   return proxyError(options, `did not connect to ${formatTarget(address)} (${reason})`, hint);

@@ -1,10 +1,10 @@
 /** States what a cluster without TLS in its pods exposes. */
-export const PLAINTEXT_NOTICE =
+export const POD_PLAINTEXT_NOTICE =
   'The pods have no TLS: shares and tokens pass in plaintext through kubectl, the Kubernetes API server and the node.';
 
 /** The fixes for a pod, whose address the user does not write. */
-export const POD_HINTS = {
-  noTls: `${PLAINTEXT_NOTICE} Enable TLS in the pods, or accept this: accept-plaintext: true under kubernetes in quorate.yaml, or quorate adopt --accept-plaintext.`,
+export const POD_ERROR_HINTS = {
+  noTls: `${POD_PLAINTEXT_NOTICE} Enable TLS in the pods, or accept this: accept-plaintext: true under kubernetes in quorate.yaml, or quorate adopt --accept-plaintext.`,
   hasTls: 'Remove accept-plaintext, and name the CA: ca in quorate.yaml, or quorate adopt --ca FILE.',
   wrongName:
     'Specify a name that the certificate has: server-name under kubernetes in quorate.yaml, or VAULT_TLS_SERVER_NAME when adopting the cluster.',

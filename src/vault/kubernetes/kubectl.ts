@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import type { KubernetesConfig } from '../../config/kubernetes.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { cleanText } from '../wording.ts';
+import { sanitiseServerText } from '../wording.ts';
 
 /** Leaves time for a credential plugin. */
 export const KUBECTL_TIMEOUT_MS = 30_000;
@@ -93,7 +93,7 @@ export class Kubectl {
         hint: 'Name a context that kubectl config get-contexts lists, or set KUBECONFIG to the file that has it.',
       });
     }
-    const reason = cleanText(stderr.trim().split('\n').at(-1) ?? '').slice(0, MAX_QUOTED_CHARACTERS);
+    const reason = sanitiseServerText(stderr.trim().split('\n').at(-1) ?? '').slice(0, MAX_QUOTED_CHARACTERS);
     const message = `cannot ${action}: ${reason === '' ? 'kubectl exited' : `kubectl reports: ${reason}`}`;
     if (/is forbidden|\(Forbidden\)/.test(stderr)) {
       return new QuorateError('kubernetes-denied', message, {
@@ -112,7 +112,7 @@ export class Kubectl {
 }
 
 /** @throws QuorateError `program-missing`, `cluster-unknown`, `cancelled`. */
-export async function readCurrentContext(env: Variables, signal?: AbortSignal): Promise<string> {
+export async function readCurrentKubeContext(env: Variables, signal?: AbortSignal): Promise<string> {
   let output = '';
   const exit = await waitForExit(
     startKubectl(['config', 'current-context'], env, (text) => (output += text)),

@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net';
-import { isQuorateError, isUnanswered, QuorateError } from '../../core/errors.ts';
+import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { systemClock } from '../../core/retry.ts';
 import { type Kubectl, KUBECTL_TIMEOUT_MS, type KubectlExit, type KubectlProcess } from './kubectl.ts';
 
@@ -45,7 +45,7 @@ export class PortForwarder {
   /** Replaces the error of a broken connection with kubectl's reason. The next connection gets a new kubectl. */
   async diagnose(error: unknown): Promise<unknown> {
     const forward = this.#current;
-    if (!isUnanswered(error) || forward?.listeningSince === undefined) return error;
+    if (!isNoResponseError(error) || forward?.listeningSince === undefined) return error;
     if (isQuorateError(error, 'server-timeout')) {
       if (Date.now() - forward.listeningSince > MIN_FORWARD_AGE_MS) forward.retire();
       return error;
@@ -55,7 +55,7 @@ export class PortForwarder {
     wait.abort();
     forward.retire();
     // Callers retry only unanswered requests, and a new kubectl reports any other problem again.
-    return isUnanswered(failure) ? failure : error;
+    return isNoResponseError(failure) ? failure : error;
   }
 
   /** Stops kubectl. The forwarder can be used again. */

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import type { AuthOf } from '../../config/logins.ts';
+import type { AuthMethodSettings } from '../../config/logins.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import { writePath } from '../api/commands.ts';
-import type { CallOptions, Peer } from '../peer.ts';
+import type { VaultRequestOptions, Peer } from '../peer.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { LoginMethod, Surroundings } from './method.ts';
-import { loginAt, type Understand } from './outcome.ts';
+import type { AuthMethodHandler, LoginEnvironment } from './method.ts';
+import { sendLoginRequest, type LoginFailureExplainer } from './outcome.ts';
 
 /**
  * After five failed logins, less than 15 minutes apart, both servers lock the role for all its clients (user lockout). So a
@@ -16,10 +16,10 @@ const REFUSAL_PAUSE_MS = 16 * 60_000;
 
 /**
  * With a role id from the settings and a secret id from a file that is its owner's alone, be it wrapped.
- * @throws QuorateError as `loginAt`; `login-wrap-opened`, `outcome-unknown`, as `unwrapSecretId`.
+ * @throws QuorateError as `sendLoginRequest`; `login-wrap-opened`, `outcome-unknown`, as `unwrapSecretId`.
  */
-export const withAppRole: LoginMethod<'approle'> = async (peer, auth, surroundings, options) => {
-  const secretId = await secretIdFor(peer, auth, surroundings, options);
+export const loginWithAppRole: AuthMethodHandler<'approle'> = async (peer, auth, surroundings, options) => {
+  const secretId = await readSecretId(peer, auth, surroundings, options);
   const { refusals } = surroundings;
   const digest =
     refusals === undefined ? '' : secretId.expose((bytes) => createHash('sha256').update(bytes).digest('hex'));
@@ -31,10 +31,10 @@ export const withAppRole: LoginMethod<'approle'> = async (peer, auth, surroundin
   try {
     const body = { role_id: auth['role-id'], secret_id: secretId };
     const path = writePath('approleLogin', { mount_point: auth.mount });
-    return await loginAt(peer, path, body, options, understand(peer, auth.mount));
+    return await sendLoginRequest(peer, path, body, options, explainAppRoleFailure(peer, auth.mount));
   } catch (error) {
     if (isQuorateError(error, 'denied')) {
-      forget(auth, surroundings);
+      forgetUnwrappedSecretId(auth, surroundings);
       refusals?.set(digest, { at: Date.now(), error });
     }
     throw error;
@@ -44,8 +44,8 @@ export const withAppRole: LoginMethod<'approle'> = async (peer, auth, surroundin
 };
 
 /** Servers do not say which of the two is wrong, except Vault 1.14, which names the role id. */
-const understand =
-  ({ name }: Peer, mount: string): Understand =>
+const explainAppRoleFailure =
+  ({ name }: Peer, mount: string): LoginFailureExplainer =>
   ({ status, errors }) => {
     if (status !== 400 || !errors.some((line) => /invalid (?:role|secret)/i.test(line))) return undefined;
     return new QuorateError('denied', `${name} rejected the role ID or the secret ID at auth/${mount}`, {
@@ -54,11 +54,11 @@ const understand =
   };
 
 /** The caller wipes it. */
-async function secretIdFor(
+async function readSecretId(
   peer: Peer,
-  auth: AuthOf<'approle'>,
-  { unwrapped }: Surroundings,
-  options: CallOptions,
+  auth: AuthMethodSettings<'approle'>,
+  { unwrapped }: LoginEnvironment,
+  options: VaultRequestOptions,
 ): Promise<Secret> {
   const file = auth['wrapped-secret-id-file'];
   if (file === undefined) return readSecretFile(auth['secret-id-file'] ?? '', { form: 'word' });
@@ -76,7 +76,7 @@ async function secretIdFor(
   }
 }
 
-function forget(auth: AuthOf<'approle'>, { unwrapped }: Surroundings): void {
+function forgetUnwrappedSecretId(auth: AuthMethodSettings<'approle'>, { unwrapped }: LoginEnvironment): void {
   const file = auth['wrapped-secret-id-file'] ?? '';
   unwrapped?.get(file)?.wipe();
   unwrapped?.delete(file);

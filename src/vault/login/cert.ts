@@ -1,37 +1,37 @@
 import { X509Certificate } from 'node:crypto';
-import { defined } from '../../core/defined.ts';
-import type { AuthOf } from '../../config/logins.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import type { AuthMethodSettings } from '../../config/logins.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { writePath } from '../api/commands.ts';
-import type { Peer, Reply } from '../peer.ts';
-import type { LoginMethod } from './method.ts';
-import { loginAt, type Understand } from './outcome.ts';
+import type { Peer, VaultResponse } from '../peer.ts';
+import type { AuthMethodHandler } from './method.ts';
+import { sendLoginRequest, type LoginFailureExplainer } from './outcome.ts';
 
 /**
  * With the certificate that the connection shows: whoever connects to the peer has given it `certificate` and `key`.
- * @throws QuorateError as `loginAt`; `login-untrusted`, `login-claims`, `login-expired`, `login-clock`.
+ * @throws QuorateError as `sendLoginRequest`; `login-untrusted`, `login-claims`, `login-expired`, `login-clock`.
  */
-export const withCertificate: LoginMethod<'cert'> = async (peer, auth, _surroundings, options) => {
-  const body = defined({ name: auth.role });
+export const loginWithCertificate: AuthMethodHandler<'cert'> = async (peer, auth, _surroundings, options) => {
+  const body = omitUndefined({ name: auth.role });
   const path = writePath('certLoginAtMount', { mount_point: auth.mount });
-  return loginAt(peer, path, body, options, understandCertificate(peer, auth));
+  return sendLoginRequest(peer, path, body, options, explainCertLoginFailure(peer, auth));
 };
 
 /** Whether a server refused a login as the connection showed no certificate. Texts of OpenBao 2.7.2 and Vault 1.14.0. */
-export const sawNone = ({ errors }: Pick<Reply, 'errors'>): boolean =>
+export const isClientCertificateMissing = ({ errors }: Pick<VaultResponse, 'errors'>): boolean =>
   errors.some((line) =>
     /no client certificate found|client certificate must be supplied|tls connection required/i.test(line),
   );
 
 /** Vault 1.21 and 2.0 have one text for an untrusted or revoked certificate, an unknown role, and names that do not match. */
-export const understandCertificate =
-  ({ name }: Peer, auth: AuthOf<'cert'>): Understand =>
+export const explainCertLoginFailure =
+  ({ name }: Peer, auth: AuthMethodSettings<'cert'>): LoginFailureExplainer =>
   async (reply) => {
     const { errors } = reply;
     const says = (text: RegExp): boolean => errors.some((line) => text.test(line));
     const at = `auth/${auth.mount}`;
-    if (sawNone(reply)) {
+    if (isClientCertificateMissing(reply)) {
       return new QuorateError('login-untrusted', `${name} received no client certificate for the login at ${at}`, {
         hint: 'Set certificate and key under auth. Check that no load balancer or proxy terminates TLS in front of the server.',
       });
@@ -48,7 +48,7 @@ export const understandCertificate =
     if (says(/failed to match all constraints/i)) {
       const role = auth.role === undefined ? 'a role' : `role ${auth.role} exists and`;
       return (
-        (await outOfDate(auth)) ??
+        (await findValidityError(auth)) ??
         new QuorateError('login-untrusted', `${name} does not accept the client certificate at ${at}`, {
           hint: `Vault does not say why. Check that ${role} trusts the CA that issued this certificate, that it allows its names (allowed_common_names, allowed_dns_sans), and that the certificate is not revoked.`,
         })
@@ -56,7 +56,7 @@ export const understandCertificate =
     }
     if (!says(/invalid certificate/i)) return undefined;
     return (
-      (await outOfDate(auth)) ??
+      (await findValidityError(auth)) ??
       new QuorateError('login-untrusted', `${name} does not trust the client certificate at ${at}`, {
         hint:
           auth.role === undefined
@@ -66,7 +66,7 @@ export const understandCertificate =
     );
   };
 
-async function outOfDate({ certificate: file }: AuthOf<'cert'>): Promise<QuorateError | undefined> {
+async function findValidityError({ certificate: file }: AuthMethodSettings<'cert'>): Promise<QuorateError | undefined> {
   if (file === undefined) return undefined;
   const { validFrom, validTo } = new X509Certificate(await readCertificates(file));
   if (Date.parse(validTo) < Date.now()) {

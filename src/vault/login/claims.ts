@@ -2,7 +2,7 @@ import type { Secret } from '../../core/secret.ts';
 import { isRecord } from '../fields.ts';
 
 /** What a signed token (RFC 7519) says of itself, unproved: for explaining why a server refused it, and nothing else. */
-export interface Claims {
+export interface UnverifiedJwtClaims {
   /** Milliseconds since 1970. */
   readonly expires: number | undefined;
   /** The later of its `nbf` and `iat`. */
@@ -12,7 +12,7 @@ export interface Claims {
 }
 
 /** Undefined for what is no such token. */
-export function readClaims(token: Secret): Claims | undefined {
+export function readJwtClaims(token: Secret): UnverifiedJwtClaims | undefined {
   const parts = token.exposeText().split('.');
   if (parts.length !== 3) return undefined;
   let claims: unknown;
@@ -31,14 +31,14 @@ export function readClaims(token: Secret): Claims | undefined {
   return {
     expires: time('exp'),
     begins: begins === -Infinity ? undefined : begins,
-    show: (name) => (Object.hasOwn(all, name) ? shown(all[name]) : undefined),
+    show: (name) => (Object.hasOwn(all, name) ? formatClaim(all[name]) : undefined),
   };
 }
 
 /** Names of repositories, branches, addresses; nothing longer, and nothing that drives a terminal. */
 const PLAIN = /^[\w./:@+ -]{1,120}$/;
 
-function shown(value: unknown): string | undefined {
+function formatClaim(value: unknown): string | undefined {
   const one: unknown = Array.isArray(value) && value.length === 1 ? value[0] : value;
   if (typeof one === 'boolean' || typeof one === 'number') return String(one);
   return typeof one === 'string' && PLAIN.test(one) ? one : undefined;

@@ -1,16 +1,16 @@
 import { request as plainRequest } from 'node:http';
 import { request as tlsRequest, type RequestOptions } from 'node:https';
 import { setTimeout as pause } from 'node:timers/promises';
-import { joined } from '../../core/bytes.ts';
-import { defaultAuthorities } from '../../core/authorities.ts';
+import { concatBytes } from '../../core/bytes.ts';
+import { loadDefaultCaCertificates } from '../../core/authorities.ts';
 import type { Environment } from '../environment.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 
-const TRIES = 4;
-const FIRST_PAUSE = 500;
-const TIMEOUT = 10_000;
-const LARGEST = 64 << 10;
+const MAX_ATTEMPTS = 4;
+const FIRST_RETRY_DELAY_MS = 500;
+const REQUEST_TIMEOUT_MS = 10_000;
+const MAX_RESPONSE_BYTES = 64 << 10;
 
 /**
  * The job's own token, from the service that the runner names by ACTIONS_ID_TOKEN_REQUEST_URL and ..._TOKEN (GitHub:
@@ -19,7 +19,7 @@ const LARGEST = 64 << 10;
  * @throws QuorateError `token-missing` (not in such a job, or without the permission), `environment-hostile` (an
  * address that would carry the request in clear), `denied`, `server-unreachable`, `server-response`, `cancelled`.
  */
-export async function githubToken(env: Environment, audience: string, signal?: AbortSignal): Promise<Secret> {
+export async function fetchGithubOidcToken(env: Environment, audience: string, signal?: AbortSignal): Promise<Secret> {
   const address = env['ACTIONS_ID_TOKEN_REQUEST_URL'] ?? '';
   const bearer = env['ACTIONS_ID_TOKEN_REQUEST_TOKEN'] ?? '';
   if (address === '' || bearer === '') {
@@ -29,13 +29,13 @@ export async function githubToken(env: Environment, audience: string, signal?: A
   }
   const url = serviceAddress(address);
   url.searchParams.set('audience', audience);
-  let longest = FIRST_PAUSE;
+  let longest = FIRST_RETRY_DELAY_MS;
   for (let tries = 1; ; tries += 1) {
-    const { status, body } = await ask(url, bearer, signal);
+    const { status, body } = await requestOidcToken(url, bearer, signal);
     try {
-      if (status === 200) return tokenIn(body);
+      if (status === 200) return parseTokenResponse(body);
       const passing = status === 0 || status === 429 || status >= 500;
-      if (!passing || tries === TRIES) throw refusal(status);
+      if (!passing || tries === MAX_ATTEMPTS) throw refusal(status);
     } finally {
       body.fill(0);
     }
@@ -57,7 +57,7 @@ function serviceAddress(text: string): URL {
 }
 
 /** Status 0 where there was no answer. */
-function ask(
+function requestOidcToken(
   url: URL,
   bearer: string,
   signal: AbortSignal | undefined,
@@ -69,12 +69,12 @@ function ask(
     };
     const settle = (status: number, chunks: readonly Uint8Array[] = []): void => {
       signal?.removeEventListener('abort', stop);
-      resolve({ status, body: joined(chunks) });
+      resolve({ status, body: concatBytes(chunks) });
       for (const chunk of chunks) chunk.fill(0);
     };
     const options: RequestOptions = {
       agent: false,
-      timeout: TIMEOUT,
+      timeout: REQUEST_TIMEOUT_MS,
       headers: {
         'Authorization': `Bearer ${bearer}`,
         'Accept': 'application/json; api-version=2.0',
@@ -83,7 +83,7 @@ function ask(
     };
     const outgoing =
       url.protocol === 'https:'
-        ? tlsRequest(url, { ...options, ca: [...defaultAuthorities()], rejectUnauthorized: true })
+        ? tlsRequest(url, { ...options, ca: [...loadDefaultCaCertificates()], rejectUnauthorized: true })
         : plainRequest(url, options);
     outgoing.on('timeout', () => outgoing.destroy());
     outgoing.on('error', () => {
@@ -95,7 +95,7 @@ function ask(
       incoming.on('data', (chunk: Uint8Array) => {
         chunks.push(chunk);
         size += chunk.length;
-        if (size > LARGEST) outgoing.destroy();
+        if (size > MAX_RESPONSE_BYTES) outgoing.destroy();
       });
       incoming.on('error', () => {
         settle(0);
@@ -110,7 +110,7 @@ function ask(
   });
 }
 
-function tokenIn(body: Uint8Array): Secret {
+function parseTokenResponse(body: Uint8Array): Secret {
   let value: unknown;
   try {
     const parsed: unknown = JSON.parse(new TextDecoder().decode(body));

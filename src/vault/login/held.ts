@@ -1,26 +1,26 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { apiCall, endpointPath } from '../api/commands.ts';
-import { isUnknownToken, refusal } from '../refusal.ts';
-import type { Peer, Session } from '../peer.ts';
-import { tryRevokeSelf } from '../tokens.ts';
-import { reauthenticatingSession } from './reauthenticating.ts';
-import type { Login } from './outcome.ts';
+import { isInvalidTokenResponse, toResponseError } from '../refusal.ts';
+import type { Peer, PeerSession } from '../peer.ts';
+import { tryRevokeOwnToken } from '../tokens.ts';
+import { createReauthenticatingSession } from './reauthenticating.ts';
+import type { LoginResult } from './outcome.ts';
 
 /** A token that was made on the leader reaches its standbys a moment later. */
-const REPLICATION = 3000;
-const POLL = 200;
-const LOOK = endpointPath('tokenLookupSelf');
+const REPLICATION_TIMEOUT_MS = 3000;
+const POLL_INTERVAL_MS = 200;
+const LOOKUP_SELF_PATH = endpointPath('tokenLookupSelf');
 
 /**
  * A login that is made once, with the first call, and serves every peer of the cluster: a secret id that is good for
  * one use suffices, and a password is asked for once. `end` revokes what was made.
  */
-export class HeldLogin {
-  readonly #make: (peer: Peer) => Promise<Login>;
-  readonly #made: Login[] = [];
-  #making: Promise<Login> | undefined;
+export class CachedLogin {
+  readonly #make: (peer: Peer) => Promise<LoginResult>;
+  readonly #made: LoginResult[] = [];
+  #making: Promise<LoginResult> | undefined;
 
-  constructor(make: (peer: Peer) => Promise<Login>) {
+  constructor(make: (peer: Peer) => Promise<LoginResult>) {
     this.#make = make;
   }
 
@@ -29,16 +29,19 @@ export class HeldLogin {
    * snapshot was restored) a new login is made, now and while the session is used.
    * @throws as `make`, and what a look-up of the token throws.
    */
-  async login(peer: Peer): Promise<Login> {
+  async login(peer: Peer): Promise<LoginResult> {
     const login = await this.#open(peer);
-    return { ...login, session: reauthenticatingSession(login.session, async () => (await this.#open(peer)).session) };
+    return {
+      ...login,
+      session: createReauthenticatingSession(login.session, async () => (await this.#open(peer)).session),
+    };
   }
 
-  async #open(peer: Peer): Promise<Login> {
+  async #open(peer: Peer): Promise<LoginResult> {
     const last = this.#made.at(-1);
     if (last !== undefined) {
       const session = last.session.at(peer);
-      if (await knows(session)) return { ...last, session };
+      if (await isTokenAccepted(session)) return { ...last, session };
       session.close();
     }
     // Peers that are asked side by side share one.
@@ -56,19 +59,19 @@ export class HeldLogin {
    * @returns what names those that may live on, until they expire.
    */
   async end(peers: readonly Peer[]): Promise<readonly string[]> {
-    return endLogins(this.#made.splice(0).map((login) => ({ login, peers })));
+    return revokeLoginTokens(this.#made.splice(0).map((login) => ({ login, peers })));
   }
 }
 
 /** Revokes logins and closes them: see `HeldLogin.end`. */
-export async function endLogins(
-  logins: readonly { readonly login: Login; readonly peers: readonly Peer[] }[],
+export async function revokeLoginTokens(
+  logins: readonly { readonly login: LoginResult; readonly peers: readonly Peer[] }[],
 ): Promise<readonly string[]> {
   const left: string[] = [];
   for (const { login, peers } of logins) {
     const { session, accessor } = login;
     try {
-      if (!(await revoked(login, peers))) left.push(accessor ?? 'none');
+      if (!(await revokeOnAnyPeer(login, peers))) left.push(accessor ?? 'none');
     } finally {
       session.close();
     }
@@ -76,28 +79,28 @@ export async function endLogins(
   return left;
 }
 
-async function knows(session: Session): Promise<boolean> {
-  const deadline = Date.now() + REPLICATION;
+async function isTokenAccepted(session: PeerSession): Promise<boolean> {
+  const deadline = Date.now() + REPLICATION_TIMEOUT_MS;
   for (;;) {
     try {
       const look = await session.request(...apiCall('tokenLookupSelf'));
       if (look.status === 200) return true;
-      if (look.status !== 403) throw refusal(session.peer.name, `GET ${LOOK}`, look);
-      if (!isUnknownToken(look)) return true;
+      if (look.status !== 403) throw toResponseError(session.peer.name, `GET ${LOOKUP_SELF_PATH}`, look);
+      if (!isInvalidTokenResponse(look)) return true;
     } catch (error) {
       session.close();
       throw error;
     }
     if (Date.now() > deadline) return false;
-    await sleep(POLL);
+    await sleep(POLL_INTERVAL_MS);
   }
 }
 
-async function revoked({ session, accessor }: Login, peers: readonly Peer[]): Promise<boolean> {
+async function revokeOnAnyPeer({ session, accessor }: LoginResult, peers: readonly Peer[]): Promise<boolean> {
   for (const peer of [session.peer, ...peers.filter((one) => one !== session.peer)]) {
     const own = session.at(peer);
     try {
-      if (await tryRevokeSelf(own, accessor)) return true;
+      if (await tryRevokeOwnToken(own, accessor)) return true;
     } finally {
       own.close();
     }

@@ -1,11 +1,11 @@
 import { isAbsolute, join } from 'node:path';
-import { joined } from '../../core/bytes.ts';
-import { type Environment, readPathVariable } from '../environment.ts';
+import { concatBytes } from '../../core/bytes.ts';
+import { type Environment, readVaultPathVariable } from '../environment.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { readText } from '../../core/files/files.ts';
+import { readTextFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
 
-const LONGEST_TOKEN = 8192;
+const MAX_TOKEN_BYTES = 8192;
 const NEWLINE = 0x0a;
 const RETURN = 0x0d;
 
@@ -14,22 +14,22 @@ const RETURN = 0x0d;
  * BAO_CONFIG_PATH names, else in ~/.bao (OpenBao), else in ~/.vault (HashiCorp Vault). Undefined when there is none.
  * @throws QuorateError `file-invalid` for a setting that is no absolute path, `file-missing` for a named file.
  */
-export async function configuredHelper(env: Environment, home: string): Promise<string | undefined> {
-  const named = readPathVariable(env, 'CONFIG_PATH');
+export async function findTokenHelper(env: Environment, home: string): Promise<string | undefined> {
+  const named = readVaultPathVariable(env, 'CONFIG_PATH');
   const files = named === undefined ? [join(home, '.bao'), join(home, '.vault')] : [named];
   for (const file of files) {
-    const text = await readText(file).catch((error: unknown) => {
+    const text = await readTextFile(file).catch((error: unknown) => {
       if (named === undefined && isQuorateError(error, 'file-missing')) return undefined;
       throw error;
     });
-    const helper = text === undefined ? undefined : helperIn(text, file);
+    const helper = text === undefined ? undefined : parseTokenHelperSetting(text, file);
     if (helper !== undefined) return helper;
   }
   return undefined;
 }
 
 /** HCL or JSON, of which these files hold one key. */
-function helperIn(text: string, file: string): string | undefined {
+function parseTokenHelperSetting(text: string, file: string): string | undefined {
   const uncommented = text.replace(/^\s*(#|\/\/).*$/gm, '');
   const setting = /(?:^|[{,\s])"?token_helper"?\s*[=:]\s*("(?:[^"\\\n]|\\.)*")?/.exec(uncommented);
   if (setting === null) return undefined;
@@ -53,7 +53,7 @@ function unquote(quoted: string): string | undefined {
  * Runs `helper get` and takes what it prints as the token. It keeps the terminal, for a helper that asks something.
  * @throws QuorateError `program-missing`, `program-failed` (its exit status, or too much output), `cancelled`.
  */
-export async function tokenFromHelper(helper: string, env: Environment, signal?: AbortSignal): Promise<Secret> {
+export async function runTokenHelper(helper: string, env: Environment, signal?: AbortSignal): Promise<Secret> {
   const { spawn } = await import('node:child_process');
   const child = spawn(helper, ['get'], { env: { ...env }, stdio: ['inherit', 'pipe', 'inherit'], shell: false });
   const chunks: Uint8Array[] = [];
@@ -67,7 +67,7 @@ export async function tokenFromHelper(helper: string, env: Environment, signal?:
     child.stdout.on('data', (chunk: Uint8Array) => {
       chunks.push(chunk);
       size += chunk.length;
-      if (size > LONGEST_TOKEN) stop();
+      if (size > MAX_TOKEN_BYTES) stop();
     });
     const status = await new Promise<number | null>((resolve, reject) => {
       child.once('error', () => {
@@ -76,10 +76,10 @@ export async function tokenFromHelper(helper: string, env: Environment, signal?:
       child.once('close', resolve);
     });
     if (signal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while waiting for the token helper');
-    if (status !== 0 || size > LONGEST_TOKEN) {
+    if (status !== 0 || size > MAX_TOKEN_BYTES) {
       throw new QuorateError('program-failed', `the token helper ${helper} did not return a token`);
     }
-    return tokenIn(chunks);
+    return parseHelperOutput(chunks);
   } finally {
     signal?.removeEventListener('abort', stop);
     for (const chunk of chunks) chunk.fill(0);
@@ -87,8 +87,8 @@ export async function tokenFromHelper(helper: string, env: Environment, signal?:
 }
 
 /** What was printed, without the end of its line. */
-function tokenIn(chunks: readonly Uint8Array[]): Secret {
-  const all = joined(chunks);
+function parseHelperOutput(chunks: readonly Uint8Array[]): Secret {
+  const all = concatBytes(chunks);
   try {
     let { length } = all;
     while (length > 0 && (all[length - 1] === NEWLINE || all[length - 1] === RETURN)) length -= 1;

@@ -1,18 +1,18 @@
 import type { AuthMethod, AuthSettings } from '../../config/logins.ts';
 import type { Peer } from '../peer.ts';
-import type { LoginMethod, Surroundings } from './method.ts';
-import type { Login } from './outcome.ts';
-import { withSurroundingToken, withTokenFile } from './token.ts';
+import type { AuthMethodHandler, LoginEnvironment } from './method.ts';
+import type { LoginResult } from './outcome.ts';
+import { loginWithExistingToken, loginWithTokenFile } from './token.ts';
 
 /** Every way to log in; what is not used is not loaded. */
-const METHODS: { readonly [M in AuthMethod]: () => LoginMethod<M> | Promise<LoginMethod<M>> } = {
-  'token': () => withSurroundingToken,
-  'token-file': () => withTokenFile,
-  'approle': async () => (await import('./approle.ts')).withAppRole,
-  'userpass': async () => (await import('./userpass.ts')).withUserpass,
-  'jwt': async () => (await import('./jwt.ts')).withJwt,
-  'cert': async () => (await import('./cert.ts')).withCertificate,
-  'kubernetes': async () => (await import('./jwt.ts')).withServiceAccount,
+const METHODS: { readonly [M in AuthMethod]: () => AuthMethodHandler<M> | Promise<AuthMethodHandler<M>> } = {
+  'token': () => loginWithExistingToken,
+  'token-file': () => loginWithTokenFile,
+  'approle': async () => (await import('./approle.ts')).loginWithAppRole,
+  'userpass': async () => (await import('./userpass.ts')).loginWithUserpass,
+  'jwt': async () => (await import('./jwt.ts')).loginWithJwt,
+  'cert': async () => (await import('./cert.ts')).loginWithCertificate,
+  'kubernetes': async () => (await import('./jwt.ts')).loginWithServiceAccount,
 };
 
 /**
@@ -23,8 +23,12 @@ const METHODS: { readonly [M in AuthMethod]: () => LoginMethod<M> | Promise<Logi
  * standby without a leader); the file errors of `readSecretFile`; `program-failed` (the token helper); and what the
  * peer's calls throw.
  */
-export async function login(peer: Peer, auth: AuthSettings, surroundings: Surroundings): Promise<Login> {
+export async function loginToPeer(
+  peer: Peer,
+  auth: AuthSettings,
+  surroundings: LoginEnvironment,
+): Promise<LoginResult> {
   const { signal } = surroundings;
-  const method = (await METHODS[auth.method]()) as LoginMethod<AuthMethod>;
+  const method = (await METHODS[auth.method]()) as AuthMethodHandler<AuthMethod>;
   return method(peer, auth, surroundings, { signal });
 }

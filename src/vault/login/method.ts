@@ -1,15 +1,15 @@
-import type { AuthMethod, AuthOf } from '../../config/logins.ts';
+import type { AuthMethod, AuthMethodSettings } from '../../config/logins.ts';
 import type { Environment } from '../environment.ts';
-import type { CallOptions, Peer } from '../peer.ts';
+import type { VaultRequestOptions, Peer } from '../peer.ts';
 import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { Login } from './outcome.ts';
+import type { LoginResult } from './outcome.ts';
 
 /** Below the five failures after which both servers lock a user out by default. */
-export const MAX_TYPED_PASSWORDS = 3;
+export const MAX_PASSWORD_ATTEMPTS = 3;
 
 /** Where a login looks for what the settings do not hold. */
-export interface Surroundings {
+export interface LoginEnvironment {
   readonly env: Environment;
   /** The user's home folder. */
   readonly home: string;
@@ -28,9 +28,9 @@ export interface Surroundings {
 }
 
 /** One way to log in on a server. */
-export type LoginMethod<M extends AuthMethod> = (
+export type AuthMethodHandler<M extends AuthMethod> = (
   peer: Peer,
-  auth: AuthOf<M>,
-  surroundings: Surroundings,
-  options: CallOptions,
-) => Promise<Login>;
+  auth: AuthMethodSettings<M>,
+  surroundings: LoginEnvironment,
+  options: VaultRequestOptions,
+) => Promise<LoginResult>;

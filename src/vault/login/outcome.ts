@@ -1,14 +1,14 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { CallOptions, ClusterSession, Peer, Reply, Session } from '../peer.ts';
-import { readAuth } from '../responses.ts';
+import type { VaultRequestOptions, ClusterSession, Peer, VaultResponse, PeerSession } from '../peer.ts';
+import { parseAuthResponse } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
-import { refusal } from '../refusal.ts';
-import { serverCli } from '../server-cli.ts';
-import { retryTransient } from '../transient.ts';
+import { toResponseError } from '../refusal.ts';
+import { getVaultCliName } from '../server-cli.ts';
+import { retryTransientErrors } from '../transient.ts';
 
 /** A session, and what the server says about its token. */
-export interface Login {
-  readonly session: Session;
+export interface LoginResult {
+  readonly session: PeerSession;
   /** Names the token without being it; undefined for batch tokens, which have none. */
   readonly accessor: string | undefined;
   readonly policies: readonly string[];
@@ -17,12 +17,14 @@ export interface Login {
 }
 
 /** A login on a cluster. */
-export interface ClusterLogin extends Login {
+export interface ClusterLoginResult extends LoginResult {
   readonly session: ClusterSession;
 }
 
 /** What a server's refusal of a login means, for those that a method knows; undefined for all others. */
-export type Understand = (reply: Reply) => QuorateError | undefined | Promise<QuorateError | undefined>;
+export type LoginFailureExplainer = (
+  reply: VaultResponse,
+) => QuorateError | undefined | Promise<QuorateError | undefined>;
 
 /**
  * Sends a login request, and opens a session with the token that comes back. A proxy's 502, 503 or 504 is retried; if
@@ -30,17 +32,18 @@ export type Understand = (reply: Reply) => QuorateError | undefined | Promise<Qu
  * @throws QuorateError what `understand` makes of a refusal; else `denied` for refused credentials, `server-unsupported`
  * for a wanted second factor, `sealed`, `not-ready` (a standby that knows no leader), `server-error`.
  */
-export async function loginAt(
+export async function sendLoginRequest(
   peer: Peer,
   path: string,
   body: Readonly<Record<string, unknown>>,
-  options: CallOptions,
-  understand: Understand = () => undefined,
-): Promise<Login> {
+  options: VaultRequestOptions,
+  understand: LoginFailureExplainer = () => undefined,
+): Promise<LoginResult> {
   const anonymous = peer.session();
-  const reply = await retryTransient(() => anonymous.request('POST', path, body, options), options, 0);
-  if (reply.status !== 200) throw notReady(peer, reply) ?? (await understand(reply)) ?? refused(peer, path, reply);
-  const auth = readAuth(reply.body);
+  const reply = await retryTransientErrors(() => anonymous.request('POST', path, body, options), options, 0);
+  if (reply.status !== 200)
+    throw findNoActiveNodeError(peer, reply) ?? (await understand(reply)) ?? toLoginError(peer, path, reply);
+  const auth = parseAuthResponse(reply.body);
   if (auth === undefined) {
     throw new QuorateError('server-unsupported', `${peer.name} returned no token for ${path}`, {
       hint: 'The server may require MFA, which quorate does not support: log in with bao, and use that token.',
@@ -56,7 +59,7 @@ export async function loginAt(
 }
 
 /** A standby that has nobody to pass a request on to, for the seconds that an election takes (both servers). */
-export function notReady({ name }: Peer, { status, errors }: Reply): QuorateError | undefined {
+export function findNoActiveNodeError({ name }: Peer, { status, errors }: VaultResponse): QuorateError | undefined {
   const away = status >= 500 && errors.some((line) => /not active|no active|leader|standby/i.test(line));
   if (!away) return undefined;
   return new QuorateError('not-ready', `cannot log in: ${name} finds no active node`, {
@@ -64,7 +67,7 @@ export function notReady({ name }: Peer, { status, errors }: Reply): QuorateErro
   });
 }
 
-function refused(peer: Peer, path: string, reply: Reply): QuorateError {
+function toLoginError(peer: Peer, path: string, reply: VaultResponse): QuorateError {
   const says = (text: RegExp): boolean => reply.errors.some((line) => text.test(line));
   if (reply.status === 400 && says(/\binvalid\b.*\b(id|password|credential)/i)) {
     return new QuorateError('denied', `${peer.name} refused the credentials for ${path}`, {
@@ -78,8 +81,8 @@ function refused(peer: Peer, path: string, reply: Reply): QuorateError {
   }
   if (reply.status === 403) {
     return new QuorateError('denied', `${peer.name} denied POST ${path}: ${reply.errors.join('; ')}`, {
-      hint: `Check that the auth method is enabled at this mount, in this namespace: ${serverCli()} auth list.`,
+      hint: `Check that the auth method is enabled at this mount, in this namespace: ${getVaultCliName()} auth list.`,
     });
   }
-  return refusal(peer.name, `POST ${path}`, reply);
+  return toResponseError(peer.name, `POST ${path}`, reply);
 }

@@ -1,7 +1,7 @@
 import { apiCall } from '../api/commands.ts';
-import { isUnknownToken } from '../refusal.ts';
-import type { CallOptions, Method, Reply, Session } from '../peer.ts';
-import { callsOf } from '../session.ts';
+import { isInvalidTokenResponse } from '../refusal.ts';
+import type { VaultRequestOptions, HttpMethod, VaultResponse, PeerSession } from '../peer.ts';
+import { createRequestMethods } from '../session.ts';
 
 /** Holds a login, and replaces it when the server no longer knows its token. */
 export class Reauthenticator<L> {
@@ -16,10 +16,10 @@ export class Reauthenticator<L> {
   }
 
   /** A request with an unknown token was not carried out, so it is sent once more with the next token. */
-  async send(request: (login: L) => Promise<Reply>): Promise<Reply> {
+  async send(request: (login: L) => Promise<VaultResponse>): Promise<VaultResponse> {
     const used = this.current;
     const reply = await request(used);
-    if (!isUnknownToken(reply)) return reply;
+    if (!isInvalidTokenResponse(reply)) return reply;
     if (used === this.current) {
       // Concurrent requests share one login.
       await (this.#replacing ??= this.#replace(used)
@@ -36,24 +36,28 @@ export class Reauthenticator<L> {
  * Returns a session that outlives its token: a ceremony may take longer than the token's TTL.
  * @param logIn logs in again on the same peer.
  */
-export function reauthenticatingSession(session: Session, logIn: () => Promise<Session>): Session {
+export function createReauthenticatingSession(session: PeerSession, logIn: () => Promise<PeerSession>): PeerSession {
   const sessions = new Reauthenticator(session, async (rejected) => {
     const next = await logIn();
     rejected.close();
     return next;
   });
 
-  const within = (enter: (login: Session) => Session): Session => {
-    const request = (method: Method, path: string, body?: unknown, options?: CallOptions): Promise<Reply> =>
-      sessions.send((login) => enter(login).request(method, path, body, options));
+  const within = (enter: (login: PeerSession) => PeerSession): PeerSession => {
+    const request = (
+      method: HttpMethod,
+      path: string,
+      body?: unknown,
+      options?: VaultRequestOptions,
+    ): Promise<VaultResponse> => sessions.send((login) => enter(login).request(method, path, body, options));
     /** A stream can be sent only once, so the token is checked first. */
-    const checked = async ({ signal }: CallOptions = {}): Promise<Session> => {
+    const checked = async ({ signal }: VaultRequestOptions = {}): Promise<PeerSession> => {
       await request(...apiCall('tokenLookupSelf'), undefined, { signal });
       return enter(sessions.current);
     };
     return {
       peer: session.peer,
-      ...callsOf(() => session.peer.name, request),
+      ...createRequestMethods(() => session.peer.name, request),
       download: async (path, sink, options) => (await checked(options)).download(path, sink, options),
       upload: async (path, source, options) => (await checked(options)).upload(path, source, options),
       inNamespace: (namespace) => within((login) => login.inNamespace(namespace)),

@@ -1,44 +1,46 @@
 import { join, resolve } from 'node:path';
 import { readPath } from '../api/commands.ts';
-import { type Environment, readPathVariable, readVariable } from '../environment.ts';
-import { assertFault, isQuorateError, QuorateError } from '../../core/errors.ts';
+import { type Environment, readVaultPathVariable, readVaultVariable } from '../environment.ts';
+import { rethrowUnexpected, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
-import { configuredHelper, tokenFromHelper } from './helper.ts';
-import type { LoginMethod } from './method.ts';
-import type { Login } from './outcome.ts';
-import type { CallOptions, Peer } from '../peer.ts';
-import { payloadOf, readLookup } from '../responses.ts';
+import { findTokenHelper, runTokenHelper } from './helper.ts';
+import type { AuthMethodHandler } from './method.ts';
+import type { LoginResult } from './outcome.ts';
+import type { VaultRequestOptions, Peer } from '../peer.ts';
+import { getResponseData, parseTokenLookup } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
-import { isUnknownToken } from '../refusal.ts';
-import { cliVariable, serverCli } from '../server-cli.ts';
-import { requestSelf } from '../tokens.ts';
-import { retryTransient } from '../transient.ts';
+import { isInvalidTokenResponse } from '../refusal.ts';
+import { getVaultVariableName, getVaultCliName } from '../server-cli.ts';
+import { requestTokenLookupSelf } from '../tokens.ts';
+import { retryTransientErrors } from '../transient.ts';
 
 /** With the token that is at hand, or without one through Vault Agent or Vault Proxy. */
-export const withSurroundingToken: LoginMethod<'token'> = async (peer, _auth, surroundings, options) => {
+export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _auth, surroundings, options) => {
   const { env, unchecked = false } = surroundings;
-  const token = await tokenFromSurroundings(surroundings);
+  const token = await findExistingToken(surroundings);
   if (token !== undefined) return loginWithToken(peer, token, options, unchecked);
   // Ceremonies talk to the peers themselves, where a request without a token would only be audited as denied.
-  const mayBeAgent = unchecked || readVariable(env, 'AGENT_ADDR') !== undefined;
+  const mayBeAgent = unchecked || readVaultVariable(env, 'AGENT_ADDR') !== undefined;
   const login = mayBeAgent ? await loginWithAutoAuth(peer, options) : undefined;
   if (login !== undefined) return login;
   throw new QuorateError('token-missing', 'no token was found', {
-    hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or configure an auth method under auth in quorate.yaml. An agent needs use_auto_auth_token = true.`,
+    hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or configure an auth method under auth in quorate.yaml. An agent needs use_auto_auth_token = true.`,
   });
 };
 
 /** With a token from a file. Its group may read it: an agent's sink has mode 0640 by default. */
-export const withTokenFile: LoginMethod<'token-file'> = async (peer, { file }, { unchecked }, options) =>
+export const loginWithTokenFile: AuthMethodHandler<'token-file'> = async (peer, { file }, { unchecked }, options) =>
   loginWithToken(peer, await readSecretFile(file, { form: 'word', allowsGroupRead: true }), options, unchecked);
 
 /** Returns a session without a token, if an agent adds its auto-auth token to requests. */
-async function loginWithAutoAuth(peer: Peer, options: CallOptions): Promise<Login | undefined> {
+async function loginWithAutoAuth(peer: Peer, options: VaultRequestOptions): Promise<LoginResult | undefined> {
   const session = peer.session();
-  const reply = await retryTransient(() => requestSelf(session, options), options, 0).catch(assertFault);
-  if (reply === undefined || (reply.status !== 200 && (reply.status !== 403 || isUnknownToken(reply))))
+  const reply = await retryTransientErrors(() => requestTokenLookupSelf(session, options), options, 0).catch(
+    rethrowUnexpected,
+  );
+  if (reply === undefined || (reply.status !== 200 && (reply.status !== 403 || isInvalidTokenResponse(reply))))
     return undefined;
-  const policies = reply.status === 200 ? readLookup(peer.name, payloadOf(reply)).policies : [];
+  const policies = reply.status === 200 ? parseTokenLookup(peer.name, getResponseData(reply)).policies : [];
   return { session, accessor: undefined, policies, own: false };
 }
 
@@ -46,14 +48,19 @@ async function loginWithAutoAuth(peer: Peer, options: CallOptions): Promise<Logi
  * Opens a session with `token` (which is wiped here) after the server has said whose it is, or with `unchecked` without.
  * @throws QuorateError `denied` when the server does not know the token, or it may not look itself up.
  */
-async function loginWithToken(peer: Peer, token: Secret, options: CallOptions, unchecked = false): Promise<Login> {
+async function loginWithToken(
+  peer: Peer,
+  token: Secret,
+  options: VaultRequestOptions,
+  unchecked = false,
+): Promise<LoginResult> {
   try {
     checkToken(token);
     const session = peer.session(token);
     if (unchecked) return { session, accessor: undefined, policies: [], own: false };
     try {
       const data = await session.read(readPath('tokenLookupSelf'), options);
-      const { accessor, policies } = readLookup(peer.name, data);
+      const { accessor, policies } = parseTokenLookup(peer.name, data);
       return { session, accessor: accessor || undefined, policies, own: false };
     } catch (error) {
       session.close();
@@ -69,19 +76,19 @@ async function loginWithToken(peer: Peer, token: Secret, options: CallOptions, u
  * (default ~/.bao, then ~/.vault) names, the file that BAO_TOKEN_PATH names (default ~/.vault-token).
  * @throws QuorateError `file-mode` for a token file that others can read; `program-failed`.
  */
-async function tokenFromSurroundings(
+async function findExistingToken(
   surroundings: Readonly<{ env: Environment; home: string; signal?: AbortSignal | undefined }>,
 ): Promise<Secret | undefined> {
   const { env, home, signal } = surroundings;
-  const given = readVariable(env, 'TOKEN');
+  const given = readVaultVariable(env, 'TOKEN');
   if (given !== undefined) return Secret.fromText(given);
-  const helper = await configuredHelper(env, home);
-  const found = helper === undefined ? await fromTokenFile(env, home) : await tokenFromHelper(helper, env, signal);
+  const helper = await findTokenHelper(env, home);
+  const found = helper === undefined ? await fromTokenFile(env, home) : await runTokenHelper(helper, env, signal);
   return found !== undefined && found.length > 0 ? found : undefined;
 }
 
 async function fromTokenFile(env: Environment, home: string): Promise<Secret | undefined> {
-  const named = readPathVariable(env, 'TOKEN_PATH');
+  const named = readVaultPathVariable(env, 'TOKEN_PATH');
   const file = named === undefined ? join(home, '.vault-token') : resolve(named);
   try {
     return await readSecretFile(file, { form: 'word', allowsGroupRead: named !== undefined });
@@ -96,7 +103,7 @@ function checkToken(token: Secret): void {
   const fine = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
   if (!fine) {
     throw new QuorateError('file-invalid', 'the token is empty or contains invalid characters', {
-      hint: `Provide the token as one line without spaces, as ${serverCli()} login stores it.`,
+      hint: `Provide the token as one line without spaces, as ${getVaultCliName()} login stores it.`,
     });
   }
 }

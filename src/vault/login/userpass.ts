@@ -1,23 +1,26 @@
-import type { AuthOf } from '../../config/logins.ts';
+import type { AuthMethodSettings } from '../../config/logins.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import { writePath } from '../api/commands.ts';
-import type { LoginMethod } from './method.ts';
-import { loginAt } from './outcome.ts';
+import type { AuthMethodHandler } from './method.ts';
+import { sendLoginRequest } from './outcome.ts';
 import type { Secret } from '../../core/secret.ts';
 
 /** With a password from a file that is its owner's alone, or from a person. */
-export const withUserpass: LoginMethod<'userpass'> = async (peer, auth, { password: ask }, options) => {
-  const password = await passwordFor(auth, ask);
+export const loginWithUserpass: AuthMethodHandler<'userpass'> = async (peer, auth, { password: ask }, options) => {
+  const password = await readPassword(auth, ask);
   try {
     const path = writePath('userpassLogin', { mount_point: auth.mount, username: auth.username });
-    return await loginAt(peer, path, { password }, options);
+    return await sendLoginRequest(peer, path, { password }, options);
   } finally {
     password.wipe();
   }
 };
 
-async function passwordFor(auth: AuthOf<'userpass'>, ask: (() => Promise<Secret>) | undefined): Promise<Secret> {
+async function readPassword(
+  auth: AuthMethodSettings<'userpass'>,
+  ask: (() => Promise<Secret>) | undefined,
+): Promise<Secret> {
   const file = auth['password-file'];
   if (file !== undefined) return readSecretFile(file);
   if (ask !== undefined) return ask();

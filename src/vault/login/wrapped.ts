@@ -1,11 +1,11 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { apiCall, endpointPath } from '../api/commands.ts';
-import { Fields } from '../fields.ts';
-import { notReady } from './outcome.ts';
-import type { CallOptions, Peer } from '../peer.ts';
-import { dataOf } from '../responses.ts';
+import { ResponseFieldReader } from '../fields.ts';
+import { findNoActiveNodeError } from './outcome.ts';
+import type { VaultRequestOptions, Peer } from '../peer.ts';
+import { unwrapResponseData } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
-import { refusal } from '../refusal.ts';
+import { toResponseError } from '../refusal.ts';
 
 const LOOKUP = endpointPath('lookUpWrappingToken');
 const UNWRAP = endpointPath('unwrap');
@@ -21,29 +21,34 @@ export async function unwrapSecretId(
   peer: Peer,
   wrapping: Secret,
   mount: string,
-  options: CallOptions,
+  options: VaultRequestOptions,
 ): Promise<Secret> {
   const anonymous = peer.session();
   const lookup = apiCall('lookUpWrappingToken');
   const look = await anonymous.request(...lookup, { token: wrapping }, { ...options, repeatable: true });
-  if (look.status >= 500) throw notReady(peer, look) ?? refusal(peer.name, `POST ${LOOKUP}`, look);
-  if (look.status !== 200) throw opened('the wrapping token is no longer valid');
-  const path = new Fields(dataOf(look.body)).textIfAny('creation_path') ?? '';
-  if (!isSecretIdPath(path, mount)) throw opened(`the wrapping token was not created for a secret ID of auth/${mount}`);
+  if (look.status >= 500) throw findNoActiveNodeError(peer, look) ?? toResponseError(peer.name, `POST ${LOOKUP}`, look);
+  if (look.status !== 200) throw unusableWrappingTokenError('the wrapping token is no longer valid');
+  const path = new ResponseFieldReader(unwrapResponseData(look.body)).textIfAny('creation_path') ?? '';
+  if (!isSecretIdPath(path, mount))
+    throw unusableWrappingTokenError(`the wrapping token was not created for a secret ID of auth/${mount}`);
   const session = peer.session(wrapping);
   try {
     const reply = await unwrap(session, options);
-    if (reply.status >= 500) throw refusal(peer.name, `POST ${UNWRAP}`, reply);
-    if (reply.status !== 200) throw opened('another client has just unwrapped it');
-    const secretId = new Fields(dataOf(reply.body)).textIfAny('secret_id');
-    if (secretId === undefined || secretId === '') throw opened('the unwrapped response contains no secret ID');
+    if (reply.status >= 500) throw toResponseError(peer.name, `POST ${UNWRAP}`, reply);
+    if (reply.status !== 200) throw unusableWrappingTokenError('another client has just unwrapped it');
+    const secretId = new ResponseFieldReader(unwrapResponseData(reply.body)).textIfAny('secret_id');
+    if (secretId === undefined || secretId === '')
+      throw unusableWrappingTokenError('the unwrapped response contains no secret ID');
     return Secret.fromText(secretId);
   } finally {
     session.close();
   }
 }
 
-async function unwrap(session: ReturnType<Peer['session']>, options: CallOptions): ReturnType<typeof session.request> {
+async function unwrap(
+  session: ReturnType<Peer['session']>,
+  options: VaultRequestOptions,
+): ReturnType<typeof session.request> {
   const seen = { sent: false };
   const onSent = (): void => {
     seen.sent = true;
@@ -64,7 +69,7 @@ function isSecretIdPath(path: string, mount: string): boolean {
   return path.startsWith(start) && /^[^/]+\/secret-id$/.test(path.slice(start.length));
 }
 
-function opened(why: string): QuorateError {
+function unusableWrappingTokenError(why: string): QuorateError {
   return new QuorateError('login-wrap-opened', `the wrapped secret ID cannot be used: ${why}`, {
     hint: "Unless it expired or an earlier run unwrapped it, treat it as stolen: destroy the role's secret IDs, search the audit log for sys/wrapping/unwrap, and issue a new one.",
   });

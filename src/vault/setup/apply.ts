@@ -1,22 +1,22 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
-import { refusal } from '../refusal.ts';
-import type { Session } from '../peer.ts';
-import { type Change, findChange, isPolicy } from './changes.ts';
-import { readBackFrom } from './read-back.ts';
-import type { Resource } from './resource.ts';
+import { toResponseError } from '../refusal.ts';
+import type { PeerSession } from '../peer.ts';
+import { type ResourceChange, diffResource, isAclPolicyPath } from './changes.ts';
+import { waitUntilChangeVisible } from './read-back.ts';
+import type { VaultResource } from './resource.ts';
 
-const TRIES = 20;
-const BETWEEN = 250;
+const MAX_WRITE_ATTEMPTS = 20;
+const RETRY_DELAY_MS = 250;
 
-export interface ApplyOptions {
+export interface ApplyChangesOptions {
   /** What is written besides what is compared, such as a password, and whether that alone is a reason to write. */
   readonly also?: (
-    resource: Resource,
+    resource: VaultResource,
   ) => { readonly data: Readonly<Record<string, unknown>>; readonly again: boolean } | undefined;
   readonly signal: AbortSignal;
-  readonly onDone: (change: Change) => void;
+  readonly onDone: (change: ResourceChange) => void;
 }
 
 /**
@@ -24,7 +24,11 @@ export interface ApplyOptions {
  * @throws QuorateError `denied`, `server-error`; `server-response` when what is read back is not what was written;
  *   `outcome-unknown` when it is still what was there before.
  */
-export async function applyChanges(session: Session, changes: readonly Change[], options: ApplyOptions): Promise<void> {
+export async function applyResourceChanges(
+  session: PeerSession,
+  changes: readonly ResourceChange[],
+  options: ApplyChangesOptions,
+): Promise<void> {
   const { also, signal } = options;
   for (const change of changes) {
     const { resource, state, make } = change;
@@ -34,12 +38,14 @@ export async function applyChanges(session: Session, changes: readonly Change[],
       continue;
     }
     // Two things that are set up together may share a mount: what was made meanwhile is not made again.
-    if (resource.kind === 'mount' && (await findChange(session, resource, signal)).state === 'same') continue;
+    if (resource.kind === 'mount' && (await diffResource(session, resource, signal)).state === 'same') continue;
     const more = also?.(resource);
     if (state === 'same' && more?.again !== true) continue;
     await writeOnce(session, resource.path, { ...resource.data, ...more?.data, ...checkAndSet(change) }, signal);
-    const isOld = (now: Change): boolean => now.state !== 'same' && sameChange(now, change);
-    const after = await readBackFrom(resource.path, () => findChange(session, resource, signal), isOld, { signal });
+    const isOld = (now: ResourceChange): boolean => now.state !== 'same' && sameChange(now, change);
+    const after = await waitUntilChangeVisible(resource.path, () => diffResource(session, resource, signal), isOld, {
+      signal,
+    });
     if (after.state !== 'same') {
       throw new QuorateError(
         'server-response',
@@ -54,18 +60,18 @@ export async function applyChanges(session: Session, changes: readonly Change[],
 }
 
 /** A policy that somebody else wrote since it was shown is not replaced. Vault 1.14 takes no notice. */
-function checkAndSet({ resource, state, version }: Change): Readonly<Record<string, unknown>> {
-  if (!isPolicy(resource.path)) return {};
+function checkAndSet({ resource, state, version }: ResourceChange): Readonly<Record<string, unknown>> {
+  if (!isAclPolicyPath(resource.path)) return {};
   if (state === 'new') return { cas: -1 };
   return version === undefined ? {} : { cas: version };
 }
 
-const sameChange = (one: Change, other: Change): boolean =>
+const sameChange = (one: ResourceChange, other: ResourceChange): boolean =>
   one.state === other.state && isDeepStrictEqual(one.lines, other.lines);
 
-const RACED = 'Another client changed it in the meantime. Run the setup again to see the differences.';
+const CONCURRENT_CHANGE_HINT = 'Another client changed it in the meantime. Run the setup again to see the differences.';
 
-function hintFor(path: string): string | undefined {
+function chooseWriteHint(path: string): string | undefined {
   if (path.includes('/config/')) {
     return 'Check that the server can reach the database with the address, TLS mode and password in the setup file. For a private CA, the server needs its certificate too: ca-on-server for PostgreSQL, ca for others.';
   }
@@ -75,16 +81,21 @@ function hintFor(path: string): string | undefined {
 }
 
 /** A KV mount answers with 400 for a moment after it was made (OpenBao 2.7.2). */
-async function writeOnce(session: Session, path: string, data: unknown, signal: AbortSignal): Promise<void> {
+async function writeOnce(session: PeerSession, path: string, data: unknown, signal: AbortSignal): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     const reply = await session.request('POST', path, data, { signal });
     if (reply.status < 300) return;
     const upgrading = reply.errors.some((line) => line.toLowerCase().includes('upgrading'));
-    if (upgrading && attempt < TRIES) {
-      await pause(BETWEEN, undefined, { signal });
+    if (upgrading && attempt < MAX_WRITE_ATTEMPTS) {
+      await pause(RETRY_DELAY_MS, undefined, { signal });
       continue;
     }
     const raced = reply.errors.some((line) => line.includes('check-and-set'));
-    throw refusal(session.peer.name, `POST ${path}`, reply, raced ? RACED : hintFor(path));
+    throw toResponseError(
+      session.peer.name,
+      `POST ${path}`,
+      reply,
+      raced ? CONCURRENT_CHANGE_HINT : chooseWriteHint(path),
+    );
   }
 }

@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
-import { diffLines, sameField, sameValue } from '../../core/documents/difference.ts';
+import { diffLines, matchesServerField, matchesServerValue } from '../../core/documents/difference.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readPath } from '../api/commands.ts';
-import { refusal } from '../refusal.ts';
-import type { Session } from '../peer.ts';
-import type { Resource } from './resource.ts';
+import { toResponseError } from '../refusal.ts';
+import type { PeerSession } from '../peer.ts';
+import type { VaultResource } from './resource.ts';
 
 /** What a resource needs, found by asking the server. */
-export interface Change {
-  readonly resource: Resource;
+export interface ResourceChange {
+  readonly resource: VaultResource;
   readonly state: 'same' | 'new' | 'changed';
   /** What would change, each line after `+ ` or `- `. No secrets: what is compared holds none. */
   readonly lines: readonly string[];
@@ -21,18 +21,22 @@ export interface Change {
 type Live = Readonly<Record<string, unknown>>;
 
 /** @throws QuorateError `preflight-failed` where something else is in the way; `denied`, `server-error`. */
-export async function findChanges(
-  session: Session,
-  resources: readonly Resource[],
+export async function diffResources(
+  session: PeerSession,
+  resources: readonly VaultResource[],
   signal: AbortSignal,
-): Promise<readonly Change[]> {
-  const changes: Change[] = [];
-  for (const resource of resources) changes.push(await findChange(session, resource, signal));
+): Promise<readonly ResourceChange[]> {
+  const changes: ResourceChange[] = [];
+  for (const resource of resources) changes.push(await diffResource(session, resource, signal));
   return changes;
 }
 
-/** @throws as `findChanges`. */
-export async function findChange(session: Session, resource: Resource, signal: AbortSignal): Promise<Change> {
+/** @throws as `diffResources`. */
+export async function diffResource(
+  session: PeerSession,
+  resource: VaultResource,
+  signal: AbortSignal,
+): Promise<ResourceChange> {
   const { path, data, kind } = resource;
   const live = await readLive(session, path, signal);
   if (live === undefined) {
@@ -41,11 +45,11 @@ export async function findChange(session: Session, resource: Resource, signal: A
         hint: 'Enable and configure the auth method first, so that it trusts the correct JWT issuer.',
       });
     }
-    const lines = Object.entries(data).flatMap(([key, value]) => diffLines('', shown(key, value)));
+    const lines = Object.entries(data).flatMap(([key, value]) => diffLines('', formatField(key, value)));
     return { resource, state: 'new', lines };
   }
   if (kind === 'mount' || kind === 'foreign') {
-    if (Object.entries(data).every(([key, value]) => sameValue(value, live[key]))) {
+    if (Object.entries(data).every(([key, value]) => matchesServerValue(value, live[key]))) {
       return { resource, state: 'same', lines: [] };
     }
     throw new QuorateError('preflight-failed', `the existing mount at ${path} has a different type or version`, {
@@ -53,13 +57,13 @@ export async function findChange(session: Session, resource: Resource, signal: A
     });
   }
   const different = Object.entries(data).filter(([key, value]) => !isSame(key, value, live));
-  const lines = different.flatMap(([key, value]) => diffLines(shown(key, live[key]), shown(key, value)));
+  const lines = different.flatMap(([key, value]) => diffLines(formatField(key, live[key]), formatField(key, value)));
   const { version } = live;
   return {
     resource,
     state: different.length === 0 ? 'same' : 'changed',
     lines,
-    ...(isPolicy(path) && typeof version === 'number' ? { version } : {}),
+    ...(isAclPolicyPath(path) && typeof version === 'number' ? { version } : {}),
   };
 }
 
@@ -68,13 +72,13 @@ function isSame(key: string, wanted: unknown, live: Live): boolean {
   const there = live[key];
   if (key.endsWith('_statements')) return isDeepStrictEqual(wanted, there);
   if (Array.isArray(wanted) && wanted.length === 0)
-    return there === undefined || there === null || sameValue([], there) || isEmpty(there);
-  return sameField(key, wanted, live);
+    return there === undefined || there === null || matchesServerValue([], there) || isEmpty(there);
+  return matchesServerField(key, wanted, live);
 }
 
 const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
 
-function shown(key: string, value: unknown): string {
+function formatField(key: string, value: unknown): string {
   if (value === undefined || value === null) return '';
   if (typeof value === 'string' && value.includes('\n')) return `${key}:\n${value}`;
   if (key.endsWith('_statements') && Array.isArray(value))
@@ -83,21 +87,21 @@ function shown(key: string, value: unknown): string {
 }
 
 /** What servers say with status 400 where there is no mount, no audited header, or no mount to tune. */
-const NOTHING_THERE = /no (?:secret|auth) engine|not find header|cannot fetch sysview/i;
+const NOT_FOUND_ERRORS = /no (?:secret|auth) engine|not find header|cannot fetch sysview/i;
 
-export const isPolicy = (path: string): boolean => path.startsWith('sys/policies/acl/');
+export const isAclPolicyPath = (path: string): boolean => path.startsWith('sys/policies/acl/');
 
 /** What is there; undefined for nothing. Connections and mounts answer with a part of it nested. */
-async function readLive(session: Session, path: string, signal: AbortSignal): Promise<Live | undefined> {
+async function readLive(session: PeerSession, path: string, signal: AbortSignal): Promise<Live | undefined> {
   // An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all.
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   const reply = await session.request('GET', device === undefined ? path : readPath('audits'), undefined, { signal });
-  if (reply.status === 404 || (reply.status === 400 && reply.errors.some((line) => NOTHING_THERE.test(line)))) {
+  if (reply.status === 404 || (reply.status === 400 && reply.errors.some((line) => NOT_FOUND_ERRORS.test(line)))) {
     return undefined;
   }
   if (reply.status !== 200) {
     const hint = "Use a token that can read and write mounts, policies, roles and the mounts' contents.";
-    throw refusal(session.peer.name, `GET ${path}`, reply, hint);
+    throw toResponseError(session.peer.name, `GET ${path}`, reply, hint);
   }
   const body = reply.body as { readonly data?: unknown };
   const data = (body.data ?? body) as Live;

@@ -1,14 +1,17 @@
 import * as v from 'valibot';
-import { DURATION, parseDuration } from '../../core/duration.ts';
+import { DURATION_PATTERN, parseDuration } from '../../core/duration.ts';
 
 /**
  * Names of mounts, connections, roles and logins: they become segments of paths and go into policies, and, with the
  * characters that are left, need no escaping there.
  */
-export const name = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9_-]{0,47}$/, 'lowercase letters, digits, - and _'));
-export const seconds = v.pipe(
+export const resourceNameSchema = v.pipe(
   v.string(),
-  v.regex(DURATION, 'a duration such as 90s, 15m or 1h30m'),
+  v.regex(/^[a-z0-9][a-z0-9_-]{0,47}$/, 'lowercase letters, digits, - and _'),
+);
+export const durationSecondsSchema = v.pipe(
+  v.string(),
+  v.regex(DURATION_PATTERN, 'a duration such as 90s, 15m or 1h30m'),
   v.transform((text) => parseDuration(text) ?? 0),
   v.minValue(10, 'at least 10s'),
 );
@@ -16,7 +19,7 @@ const text = v.pipe(v.string(), v.minLength(1));
 const texts = v.pipe(v.array(text), v.minLength(1));
 
 /** What jobs of any project can have in their tokens: to be bound to these alone is to be open to all of an issuer. */
-const COMMON = new Set([
+const GENERIC_JWT_CLAIMS = new Set([
   ...['aud', 'iss', 'exp', 'iat', 'nbf', 'jti'],
   ...['ref', 'ref_type', 'ref_path', 'ref_protected', 'base_ref', 'head_ref', 'sha', 'event_name', 'pipeline_source'],
   ...['environment', 'environment_protected', 'environment_action', 'deployment_tier', 'repository_visibility'],
@@ -28,9 +31,9 @@ type Claims = Readonly<Record<string, ClaimValue>>;
 const valuesOf = (value: ClaimValue): readonly string[] => (typeof value === 'string' ? [value] : value);
 
 /** Whether the claims say whose jobs are meant. */
-function namesOwner(claims: Claims): boolean {
+function bindsProjectClaim(claims: Claims): boolean {
   return Object.entries(claims).some(
-    ([name, value]) => !COMMON.has(name) && valuesOf(value).every((one) => !one.startsWith('*')),
+    ([name, value]) => !GENERIC_JWT_CLAIMS.has(name) && valuesOf(value).every((one) => !one.startsWith('*')),
   );
 }
 
@@ -41,13 +44,13 @@ const hasStar = (claims: Claims): boolean =>
 
 const approle = {
   'method': v.literal('approle'),
-  'mount': v.optional(name, 'approle'),
+  'mount': v.optional(resourceNameSchema, 'approle'),
   'secret-id-uses': v.optional(v.pipe(v.number(), v.integer(), v.minValue(0)), 0),
 };
 
 const jwt = {
   'method': v.literal('jwt'),
-  'mount': v.optional(name, 'jwt'),
+  'mount': v.optional(resourceNameSchema, 'jwt'),
   /** Whose tokens are believed. Without it the method is somebody else's to enable and configure. */
   'issuer': v.optional(v.pipe(v.string(), v.regex(/^https:\/\/[^\s?#@]+$/, 'an https address'))),
   /** In place of asking the issuer for its keys: a file of them, in PEM. */
@@ -60,7 +63,7 @@ const jwt = {
   'claims': v.pipe(
     v.record(text, v.union([text, v.pipe(v.array(text), v.minLength(1))])),
     v.check(
-      (claims) => namesOwner(claims),
+      (claims) => bindsProjectClaim(claims),
       'bind a claim that identifies your project, such as repository, project_path or sub: jobs of any project can match the other claims',
     ),
   ),
@@ -68,12 +71,12 @@ const jwt = {
 
 const cert = {
   'method': v.literal('cert'),
-  'mount': v.optional(name, 'cert'),
+  'mount': v.optional(resourceNameSchema, 'cert'),
   /** The client's certificate, or the authority that issued it: a file, in PEM. */
   'certificate': v.optional(text),
   /** In its place, for `quorate access`: the PKI engine that issues the certificates, and how long they last at most. */
-  'authority': v.optional(name),
-  'certificate-ttl': v.optional(seconds),
+  'authority': v.optional(resourceNameSchema),
+  'certificate-ttl': v.optional(durationSecondsSchema),
   'dns-names': v.optional(texts),
   'common-names': v.optional(texts),
 };
@@ -83,16 +86,16 @@ type AppRole = Output<typeof approle> & { readonly 'secret-id-ttl': number };
 type Jwt = Output<typeof jwt>;
 type Cert = Output<typeof cert>;
 /** How somebody logs in, in a setup file. */
-export type LoginMethod = AppRole | Jwt | Cert;
+export type AuthRoleConfig = AppRole | Jwt | Cert;
 
 /**
  * A login in a setup file.
  * @param own what the file says of one besides how it logs in.
  * @param keyTtl how long a secret id is valid where the file does not say.
  */
-export function loginSchema<const E extends v.ObjectEntries>(own: E, keyTtl: string) {
+export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, keyTtl: string) {
   return v.variant('method', [
-    v.strictObject({ ...own, ...approle, 'secret-id-ttl': v.optional(seconds, keyTtl) }),
+    v.strictObject({ ...own, ...approle, 'secret-id-ttl': v.optional(durationSecondsSchema, keyTtl) }),
     v.pipe(
       v.strictObject({ ...own, ...jwt }),
       v.check((one) => {
@@ -127,10 +130,10 @@ export function loginSchema<const E extends v.ObjectEntries>(own: E, keyTtl: str
 }
 
 /** For `v.check`. */
-export const unique = (names: readonly string[]): boolean => new Set(names).size === names.length;
+export const hasUniqueNames = (names: readonly string[]): boolean => new Set(names).size === names.length;
 
 /** Whether logins that share a mount share what is believed there. */
-export function agreeOnMounts(logins: readonly LoginMethod[]): boolean {
+export function hasConsistentAuthMounts(logins: readonly AuthRoleConfig[]): boolean {
   const trusts = new Map<string, string>();
   return logins.every((one) => {
     const { mount, method } = one;

@@ -1,13 +1,13 @@
 import { dirname, resolve } from 'node:path';
 import { readCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { LoginMethod } from './login-schema.ts';
-import { plain, type Resource } from './resource.ts';
+import type { AuthRoleConfig } from './login-schema.ts';
+import { createPlainResource, type VaultResource } from './resource.ts';
 
-type Of<M extends LoginMethod['method']> = Extract<LoginMethod, { readonly method: M }>;
+type Of<M extends AuthRoleConfig['method']> = Extract<AuthRoleConfig, { readonly method: M }>;
 
 /** A login that a setup makes: how somebody logs in, and what the token may then do, from where, for how long. */
-export type SetupLogin = LoginMethod & {
+export type AuthRoleSpec = AuthRoleConfig & {
   readonly name: string;
   /** Seconds. */
   readonly ttl: number;
@@ -16,31 +16,34 @@ export type SetupLogin = LoginMethod & {
 };
 
 /** The texts of the files that a setup names, by the names it has for them. */
-export type SetupFiles = ReadonlyMap<string, string>;
+export type PemFileContents = ReadonlyMap<string, string>;
 
 /** Where the role of a login is. */
-export const loginPath = ({
+export const getAuthRolePath = ({
   method,
   mount,
   name,
 }: {
-  readonly method: RoleMethod;
+  readonly method: RoleBasedAuthMethod;
   readonly mount: string;
   readonly name: string;
-}): string => `auth/${mount}/${ROLES[method]}/${name}`;
+}): string => `auth/${mount}/${ROLE_PATH_BY_AUTH_METHOD[method]}/${name}`;
 
 /** What the methods call their roles. */
-export const ROLES = { approle: 'role', jwt: 'role', cert: 'certs', kubernetes: 'role' } as const;
-export type RoleMethod = keyof typeof ROLES;
+export const ROLE_PATH_BY_AUTH_METHOD = { approle: 'role', jwt: 'role', cert: 'certs', kubernetes: 'role' } as const;
+export type RoleBasedAuthMethod = keyof typeof ROLE_PATH_BY_AUTH_METHOD;
 
 /** The auth methods that logins need, what their tokens are believed by, and their roles. */
-export function loginResources(logins: readonly SetupLogin[], files: SetupFiles): readonly Resource[] {
-  const methods = new Map<string, readonly Resource[]>();
-  for (const one of logins) if (!methods.has(one.mount)) methods.set(one.mount, methodOf(one, files));
-  return [...[...methods.values()].flat(), ...logins.map((one) => plain(loginPath(one), roleOf(one, files)))];
+export function buildAuthResources(logins: readonly AuthRoleSpec[], files: PemFileContents): readonly VaultResource[] {
+  const methods = new Map<string, readonly VaultResource[]>();
+  for (const one of logins) if (!methods.has(one.mount)) methods.set(one.mount, buildAuthMethodResources(one, files));
+  return [
+    ...[...methods.values()].flat(),
+    ...logins.map((one) => createPlainResource(getAuthRolePath(one), buildRoleData(one, files))),
+  ];
 }
 
-function methodOf(login: SetupLogin, files: SetupFiles): readonly Resource[] {
+function buildAuthMethodResources(login: AuthRoleSpec, files: PemFileContents): readonly VaultResource[] {
   const { method, mount } = login;
   const path = `sys/auth/${mount}`;
   if (method !== 'jwt') return [{ path, data: { type: method }, kind: 'mount' }];
@@ -48,12 +51,12 @@ function methodOf(login: SetupLogin, files: SetupFiles): readonly Resource[] {
   if (login.issuer === undefined) return [{ path, data: { type: method }, kind: 'foreign' }];
   return [
     { path, data: { type: method }, kind: 'mount' },
-    plain(`auth/${mount}/config`, trustOf(login, login.issuer, files)),
+    createPlainResource(`auth/${mount}/config`, buildJwtConfig(login, login.issuer, files)),
   ];
 }
 
 /** All that says whose tokens are believed: a key or an address that somebody adds is a difference. */
-function trustOf(login: Of<'jwt'>, issuer: string, files: SetupFiles): Readonly<Record<string, unknown>> {
+function buildJwtConfig(login: Of<'jwt'>, issuer: string, files: PemFileContents): Readonly<Record<string, unknown>> {
   const { 'public-keys': keys, 'issuer-ca': ca } = login;
   return {
     bound_issuer: issuer,
@@ -69,7 +72,7 @@ function publicKeys(pem: string): readonly string[] {
   return found.map((key) => key.trim());
 }
 
-function roleOf(login: SetupLogin, files: SetupFiles): Readonly<Record<string, unknown>> {
+function buildRoleData(login: AuthRoleSpec, files: PemFileContents): Readonly<Record<string, unknown>> {
   const { policies, network, ttl } = login;
   const token = {
     token_policies: policies,
@@ -110,7 +113,7 @@ function roleOf(login: SetupLogin, files: SetupFiles): Readonly<Record<string, u
  * What the logins of a setup file name; relative paths start from its folder.
  * @throws QuorateError `file-missing`; `file-invalid` for a file without anything in PEM, or with a private key.
  */
-export async function readLoginFiles(setupFile: string, logins: readonly LoginMethod[]): Promise<SetupFiles> {
+export async function readAuthPemFiles(setupFile: string, logins: readonly AuthRoleConfig[]): Promise<PemFileContents> {
   const folder = dirname(resolve(setupFile));
   const files = new Map<string, string>();
   for (const login of logins) {

@@ -2,9 +2,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 
 /** A standby follows within milliseconds, and within seconds where it has a lot to do. */
-const PATIENCE = 10_000;
-const FIRST_PAUSE = 50;
-const LONGEST_PAUSE = 1000;
+const READ_BACK_TIMEOUT_MS = 10_000;
+const FIRST_DELAY_MS = 50;
+const MAX_DELAY_MS = 1000;
 
 /**
  * What the server tells after a write, or a deletion. A standby that answers by itself shows what was there before for a
@@ -12,14 +12,14 @@ const LONGEST_PAUSE = 1000;
  * @param isOld whether an answer may still be what was there before.
  * @throws QuorateError `outcome-unknown` when it goes on for ten seconds; what `look` throws.
  */
-export async function readBackFrom<T>(
+export async function waitUntilChangeVisible<T>(
   path: string,
   look: () => Promise<T>,
   isOld: (found: T) => boolean,
   { signal, what = 'written' }: { readonly signal: AbortSignal; readonly what?: 'written' | 'deleted' },
 ): Promise<T> {
-  const until = Date.now() + PATIENCE;
-  for (let wait = FIRST_PAUSE; ; wait = Math.min(2 * wait, LONGEST_PAUSE)) {
+  const until = Date.now() + READ_BACK_TIMEOUT_MS;
+  for (let wait = FIRST_DELAY_MS; ; wait = Math.min(2 * wait, MAX_DELAY_MS)) {
     const found = await look();
     if (!isOld(found)) return found;
     if (Date.now() + wait > until) {

@@ -1,5 +1,5 @@
 /** Something that a setup wants to be on the server. */
-export interface Resource {
+export interface VaultResource {
   /** An API path without `/v1/`, which is written by POST and read by GET. */
   readonly path: string;
   readonly data: Readonly<Record<string, unknown>>;
@@ -10,7 +10,11 @@ export interface Resource {
   readonly kind: 'mount' | 'foreign' | 'connection' | 'plain';
 }
 
-export const plain = (path: string, data: Resource['data']): Resource => ({ path, data, kind: 'plain' });
+export const createPlainResource = (path: string, data: VaultResource['data']): VaultResource => ({
+  path,
+  data,
+  kind: 'plain',
+});
 
 /** A rule of a policy: a path, and what may be done there. */
 export type PolicyRule = readonly [path: string, ...capabilities: readonly string[]];
@@ -19,7 +23,10 @@ export type PolicyRule = readonly [path: string, ...capabilities: readonly strin
  * The text of a policy. Paths and capabilities are ours, and need no escaping.
  * @param refused by path, a parameter that requests there must not have.
  */
-export function policyText(rules: readonly PolicyRule[], refused: ReadonlyMap<string, string> = new Map()): string {
+export function renderPolicyHcl(
+  rules: readonly PolicyRule[],
+  refused: ReadonlyMap<string, string> = new Map(),
+): string {
   return rules
     .map(([path, ...capabilities]) => {
       const list = capabilities.map((one) => `"${one}"`).join(', ');

@@ -2,26 +2,26 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, realpath, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BackupConfig } from '../../config/wallet-backup.ts';
-import { defined } from '../../core/defined.ts';
-import { assertFault, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
 import { syncFolder, writeExclusive } from '../../core/files/files.ts';
-import { hashOf } from '../shares/envelope.ts';
-import type { BackupReport, EpochView, Wallet } from '../shares/epochs.ts';
-import { hashCustodians } from '../shares/pinned-wallet.ts';
-import type { Node } from '../shares/ports.ts';
-import { publishBackup } from '../shares/retire.ts';
-import { type Backup, type BackupTools, createBackup } from './create.ts';
+import { hashStatementText } from '../shares/envelope.ts';
+import type { BackupReport, EpochState, Wallet } from '../shares/epochs.ts';
+import { hashBackupCustodians } from '../shares/pinned-wallet.ts';
+import type { MpcNode } from '../shares/ports.ts';
+import { publishBackupReport } from '../shares/retire.ts';
+import { type ShareBackup, type BackupTools, createShareBackup } from './create.ts';
 import {
   listEncryptedFiles,
-  MANIFEST_FILE,
-  PIECES_FOLDER,
+  BACKUP_MANIFEST_FILE,
+  BACKUP_PIECES_FOLDER,
   readBackupFile,
-  readManifest,
-  SIGNATURE_FILE,
-  verifyManifest,
+  readBackupManifest,
+  BACKUP_SIGNATURE_FILE,
+  verifyBackupManifest,
 } from './manifest.ts';
-import { COMBINE_SCRIPT, renderRecipe } from './recipe.ts';
+import { COMBINE_PIECES_SCRIPT, renderRestoreInstructions } from './recipe.ts';
 
 /** Where a node's backups go, and for whom. */
 export interface BackupPlan extends BackupTools {
@@ -31,7 +31,7 @@ export interface BackupPlan extends BackupTools {
   readonly home: string;
 }
 
-export interface Copy {
+export interface BackupCopy {
   /** The folder of the backup itself. */
   readonly folder: string;
   readonly offDisk: boolean;
@@ -40,29 +40,29 @@ export interface Copy {
 }
 
 /** A backup in a folder, or the reason why that cannot be used. */
-type Found = { readonly folder: string } & ({ readonly backup: Backup } | { readonly problem: string });
+type FoundBackup = { readonly folder: string } & ({ readonly backup: ShareBackup } | { readonly problem: string });
 
 /**
  * Makes sure that every folder of the plan holds the backup of a committed epoch, and reads each copy back. An existing
  * backup is copied rather than made again. Nothing is ever overwritten or deleted. A folder that fails does not keep the
  * others from getting their copy, which is reported before the error is thrown.
- * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, and as `createBackup`.
+ * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, and as `createShareBackup`.
  */
-export async function ensureCopies(
+export async function ensureBackupCopies(
   wallet: Wallet,
-  node: Node,
-  epoch: EpochView,
+  node: MpcNode,
+  epoch: EpochState,
   plan: BackupPlan,
-): Promise<{ readonly report: BackupReport; readonly copies: readonly Copy[] }> {
+): Promise<{ readonly report: BackupReport; readonly copies: readonly BackupCopy[] }> {
   const failures: QuorateError[] = [];
   const noteFailure = (error: unknown): void => {
-    assertFault(error);
+    rethrowUnexpected(error);
     failures.push(error);
   };
   const targets = [];
   for (const { folder, region } of plan.config.copies) {
     try {
-      const offDisk = await isOffDisk(folder, plan.home);
+      const offDisk = await isOnSeparateFileSystem(folder, plan.home);
       targets.push({
         folder,
         offDisk,
@@ -75,15 +75,15 @@ export async function ensureCopies(
   }
   if (targets.length === 0 && failures[0] !== undefined) throw failures[0];
   const [existing] = targets.flatMap(({ found }) => found.filter((one) => 'backup' in one));
-  const backup = existing?.backup ?? (await createBackup(wallet, node, epoch, plan.config, plan));
+  const backup = existing?.backup ?? (await createShareBackup(wallet, node, epoch, plan.config, plan));
   const { hash, manifest } = backup.signed;
-  const copies: Copy[] = [];
+  const copies: BackupCopy[] = [];
   for (const { folder: parent, offDisk, region, found } of targets) {
     try {
       const there = found.find((one) => 'backup' in one && one.backup.signed.hash === hash)?.folder;
       const folder = there ?? (await writeCopy(parent, backup));
       if (there === undefined) await readBackup(wallet, folder);
-      copies.push({ folder, offDisk, ...defined({ region }), written: there === undefined });
+      copies.push({ folder, offDisk, ...omitUndefined({ region }), written: there === undefined });
     } catch (error) {
       noteFailure(error);
     }
@@ -91,15 +91,15 @@ export async function ensureCopies(
   const report: BackupReport = {
     wallet: wallet.name,
     epoch: epoch.epoch,
-    commit: hashOf(epoch.commit ?? ''),
+    commit: hashStatementText(epoch.commit ?? ''),
     manifest: hash,
     custodians: manifest.madeFor,
-    copies: copies.map(({ offDisk, region }) => ({ offDisk, ...defined({ region }) })),
+    copies: copies.map(({ offDisk, region }) => ({ offDisk, ...omitUndefined({ region }) })),
   };
   const [failure] = failures;
   if (failure === undefined) return { report, copies };
   if (copies.length === 0) throw failure;
-  await publishBackup(node, report);
+  await publishBackupReport(node, report);
   const good = `The backup was verified in ${copies.map(({ folder }) => folder).join(', ')}.`;
   throw new QuorateError(failure.code, failure.message, { hint: `${good} ${failure.hint ?? ''}` });
 }
@@ -108,23 +108,23 @@ export async function ensureCopies(
 export async function findBackups(
   wallet: Wallet,
   node: string,
-  epoch: EpochView,
+  epoch: EpochState,
   config: BackupConfig,
   parent: string,
-): Promise<Found[]> {
+): Promise<FoundBackup[]> {
   const names = await readdir(parent).catch((error: unknown) => {
-    throw fileError(parent, error);
+    throw toFileError(parent, error);
   });
-  const found: Found[] = [];
-  for (const name of names.filter((one) => one.startsWith(prefixOf(wallet.name, node, epoch.epoch))).sort()) {
+  const found: FoundBackup[] = [];
+  for (const name of names.filter((one) => one.startsWith(formatBackupPrefix(wallet.name, node, epoch.epoch))).sort()) {
     const folder = join(parent, name);
     try {
       const { backup, commit } = await readBackup(wallet, folder);
       const { header, madeFor } = backup.signed.manifest;
-      if (commit === epoch.commit && header.node === node && madeFor === hashCustodians(config))
+      if (commit === epoch.commit && header.node === node && madeFor === hashBackupCustodians(config))
         found.push({ folder, backup });
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       found.push({ folder, problem: error.message });
     }
   }
@@ -134,9 +134,9 @@ export async function findBackups(
 async function readBackup(
   wallet: Wallet,
   folder: string,
-): Promise<{ readonly backup: Backup; readonly commit: string | undefined }> {
-  const signed = await readManifest(folder);
-  const { commit } = verifyManifest(wallet, signed);
+): Promise<{ readonly backup: ShareBackup; readonly commit: string | undefined }> {
+  const signed = await readBackupManifest(folder);
+  const { commit } = verifyBackupManifest(wallet, signed);
   const files = new Map<string, Uint8Array>();
   for (const [file, hash] of listEncryptedFiles(signed.manifest)) {
     files.set(file, await readBackupFile(folder, file, hash));
@@ -144,23 +144,23 @@ async function readBackup(
   return { backup: { signed, files }, commit };
 }
 
-const prefixOf = (wallet: string, node: string, epoch: number): string => `${wallet}-${node}-epoch-${epoch}-`;
+const formatBackupPrefix = (wallet: string, node: string, epoch: number): string => `${wallet}-${node}-epoch-${epoch}-`;
 
 /** The folder gets its name last, so that a killed write leaves nothing that looks like a backup. */
-async function writeCopy(parent: string, { signed, files }: Backup): Promise<string> {
+async function writeCopy(parent: string, { signed, files }: ShareBackup): Promise<string> {
   const { wallet, node, epoch } = signed.manifest.header;
-  const name = `${prefixOf(wallet, node, epoch)}${signed.hash.slice(0, 8)}`;
+  const name = `${formatBackupPrefix(wallet, node, epoch)}${signed.hash.slice(0, 8)}`;
   const suffix = randomBytes(3).toString('hex');
   const draft = join(parent, `.${name}.${suffix}`);
   const all = new Map<string, string | Uint8Array>([
     ...files,
-    ['combine.py', COMBINE_SCRIPT],
-    ['README.txt', renderRecipe(signed.manifest)],
-    [SIGNATURE_FILE, `${signed.signature}\n`],
-    [MANIFEST_FILE, signed.text],
+    ['combine.py', COMBINE_PIECES_SCRIPT],
+    ['README.txt', renderRestoreInstructions(signed.manifest)],
+    [BACKUP_SIGNATURE_FILE, `${signed.signature}\n`],
+    [BACKUP_MANIFEST_FILE, signed.text],
   ]);
   try {
-    await mkdir(join(draft, PIECES_FOLDER), { recursive: true, mode: 0o700 });
+    await mkdir(join(draft, BACKUP_PIECES_FOLDER), { recursive: true, mode: 0o700 });
     for (const [file, data] of all) await writeExclusive(join(draft, file), data);
     // A damaged copy keeps its name, and stays for inspection.
     const folder = join(parent, (await readdir(parent)).includes(name) ? `${name}-${suffix}` : name);
@@ -169,7 +169,7 @@ async function writeCopy(parent: string, { signed, files }: Backup): Promise<str
     return folder;
   } catch (error) {
     await rm(draft, { recursive: true, force: true }).catch(() => undefined);
-    throw fileError(parent, error);
+    throw toFileError(parent, error);
   }
 }
 
@@ -178,9 +178,9 @@ async function writeCopy(parent: string, { signed, files }: Backup): Promise<str
  * mount that has failed.
  * @throws QuorateError `file-missing`; `policy` for a folder inside the node's own.
  */
-export async function isOffDisk(folder: string, home: string): Promise<boolean> {
+export async function isOnSeparateFileSystem(folder: string, home: string): Promise<boolean> {
   const real = await realpath(folder).catch((error: unknown) => {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw fileError(folder, error);
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw toFileError(folder, error);
     throw new QuorateError('file-missing', `the backup folder ${folder} does not exist`, {
       hint: 'Mount its storage, or correct the path, and run quorate shares backup.',
     });

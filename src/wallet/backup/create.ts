@@ -1,31 +1,31 @@
 import { randomFillSync } from 'node:crypto';
 import type { BackupConfig, BackupCustodian } from '../../config/wallet-backup.ts';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hexText } from '../../core/hex.ts';
-import type { OpenPgp, PublicKeyFacts } from '../../core/openpgp/openpgp.ts';
+import { encodeSecretHex } from '../../core/hex.ts';
+import type { OpenPgp, PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import { sha256 } from '../shares/envelope.ts';
-import type { EpochView, Wallet } from '../shares/epochs.ts';
-import { withOwnShare } from '../shares/own-share.ts';
-import { hashCustodians } from '../shares/pinned-wallet.ts';
-import type { Node } from '../shares/ports.ts';
+import type { EpochState, Wallet } from '../shares/epochs.ts';
+import { withDecryptedShare } from '../shares/own-share.ts';
+import { hashBackupCustodians } from '../shares/pinned-wallet.ts';
+import type { MpcNode } from '../shares/ports.ts';
 import { signStatement } from '../shares/statement.ts';
 import {
   BACKUP_FORMAT,
-  type Manifest,
+  type BackupManifest,
   type ManifestCustodian,
-  parseManifest,
-  pieceFile,
-  renderManifest,
-  SHARES_FILE,
-  type SignedManifest,
-  verifyManifest,
+  parseBackupManifest,
+  getBackupPiecePath,
+  renderBackupManifest,
+  BACKUP_SHARES_FILE,
+  type SignedBackupManifest,
+  verifyBackupManifest,
 } from './manifest.ts';
-import { openBackup, PASSPHRASE_BYTES, splitPassphrase } from './pieces.ts';
+import { decryptBackup, BACKUP_PASSPHRASE_BYTES, splitPassphrase } from './pieces.ts';
 
 /** A backup in memory. Every file is encrypted. */
-export interface Backup {
-  readonly signed: SignedManifest;
+export interface ShareBackup {
+  readonly signed: SignedBackupManifest;
   /** `shares.pgp` and the pieces, by their path in the backup's folder. */
   readonly files: ReadonlyMap<string, Uint8Array>;
 }
@@ -42,32 +42,32 @@ export interface BackupTools {
 /**
  * Encrypts the node's share of a committed epoch under a new passphrase, which only its custodians' pieces hold afterwards.
  * The result has been opened once with these pieces.
- * @throws QuorateError `key-unusable`, and as `withOwnShare`.
+ * @throws QuorateError `key-unusable`, and as `withDecryptedShare`.
  */
-export async function createBackup(
+export async function createShareBackup(
   wallet: Wallet,
-  node: Node,
-  epoch: EpochView,
+  node: MpcNode,
+  epoch: EpochState,
   config: BackupConfig,
   tools: BackupTools,
-): Promise<Backup> {
+): Promise<ShareBackup> {
   const { openpgp } = tools;
   const keys = await loadCustodianKeys(config, tools);
-  const random = randomFillSync(new Uint8Array(PASSPHRASE_BYTES));
-  const passphrase = hexText(random);
+  const random = randomFillSync(new Uint8Array(BACKUP_PASSPHRASE_BYTES));
+  const passphrase = encodeSecretHex(random);
   const pieces = await splitPassphrase(random, keys.length, config.threshold).finally(() => random.fill(0));
   try {
-    const { header, shares } = await withOwnShare(wallet, node, epoch, async (own) => ({
+    const { header, shares } = await withDecryptedShare(wallet, node, epoch, async (own) => ({
       header: own.header,
       shares: await openpgp.encryptWithPassphrase(own.salted, passphrase),
     }));
-    const files = new Map([[SHARES_FILE, shares]]);
+    const files = new Map([[BACKUP_SHARES_FILE, shares]]);
     const custodians: ManifestCustodian[] = [];
     for (const [at, piece] of pieces.entries()) {
       const { custodian, key } = keys[at] as (typeof keys)[number];
       const encrypted = new TextEncoder().encode(await piece.expose((bytes) => openpgp.encryptToKey(bytes, key)));
-      files.set(pieceFile(custodian.name), encrypted);
-      const ssh = defined({ ssh: custodian.ssh?.fingerprint });
+      files.set(getBackupPiecePath(custodian.name), encrypted);
+      const ssh = omitUndefined({ ssh: custodian.ssh?.fingerprint });
       custodians.push({
         name: custodian.name,
         pgp: key.fingerprint,
@@ -76,25 +76,25 @@ export async function createBackup(
         piece: piece.expose(sha256),
       });
     }
-    const manifest: Manifest = {
+    const manifest: BackupManifest = {
       format: BACKUP_FORMAT,
       created: new Date().toISOString(),
       header,
       shares: sha256(shares),
       threshold: config.threshold,
       custodians,
-      madeFor: hashCustodians(config),
+      madeFor: hashBackupCustodians(config),
       statements: [...epoch.record],
     };
-    (await openBackup(openpgp, manifest, shares, pieces.slice(-config.threshold))).fill(0);
+    (await decryptBackup(openpgp, manifest, shares, pieces.slice(-config.threshold))).fill(0);
     const { text, signature } = await signStatement(
       BACKUP_FORMAT,
-      renderManifest(manifest),
+      renderBackupManifest(manifest),
       node.name,
       node.keys.signer,
     );
-    const signed = parseManifest(text, signature);
-    verifyManifest(wallet, signed);
+    const signed = parseBackupManifest(text, signature);
+    verifyBackupManifest(wallet, signed);
     return { signed, files };
   } finally {
     passphrase.wipe();
@@ -106,7 +106,7 @@ export async function createBackup(
 async function loadCustodianKeys(
   { custodians }: BackupConfig,
   { openpgp, readKey }: BackupTools,
-): Promise<readonly { readonly custodian: BackupCustodian; readonly key: PublicKeyFacts }[]> {
+): Promise<readonly { readonly custodian: BackupCustodian; readonly key: PgpPublicKeyInfo }[]> {
   const options = { now: new Date(), minimumValidityDays: 0 };
   return Promise.all(
     custodians.map(async (custodian) => {

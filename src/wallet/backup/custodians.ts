@@ -1,4 +1,4 @@
-import { type BackupConfig, identitiesOf } from '../../config/wallet-backup.ts';
+import { type BackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
 import { QuorateError } from '../../core/errors.ts';
 
 /** @throws QuorateError `policy` when a person or a key serves the backups of two nodes. */
@@ -9,7 +9,7 @@ export function assertSeparateCustodians(
   const served = new Map<string, string>();
   for (const [node, { backup }] of Object.entries(nodes)) {
     for (const custodian of backup?.custodians ?? []) {
-      for (const identity of identitiesOf(custodian)) {
+      for (const identity of listCustodianIdentifiers(custodian)) {
         const other = served.get(identity) ?? node;
         served.set(identity, node);
         if (other === node) continue;

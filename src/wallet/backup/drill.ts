@@ -1,31 +1,31 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { pieceName } from '../../config/wallet-backup.ts';
-import { ifThere, readBounded, replaceFile } from '../../core/files/files.ts';
-import { makeFolder } from '../../core/files/make-folder.ts';
+import { slugifyCustodianName } from '../../config/wallet-backup.ts';
+import { ignoreMissingFile, readFileWithLimit, replaceFile } from '../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
-import { hashSchema } from '../shares/statement.ts';
-import { asWritten, type ManifestCustodian, type SignedManifest } from './manifest.ts';
+import { statementHashSchema } from '../shares/statement.ts';
+import { normaliseTextFile, type ManifestCustodian, type SignedBackupManifest } from './manifest.ts';
 
 /** A drill is a custodian's signed word that they decrypted their piece, and that it matched the manifest. */
 
-const NAMESPACE = 'quorate-backup-drill';
+const DRILL_SIGNATURE_NAMESPACE = 'quorate-backup-drill';
 const DRILLS_FOLDER = 'drills';
 /** The clocks of two machines may differ. */
 const CLOCK_TOLERANCE_MS = 24 * 60 * 60 * 1000;
 
 const drillSchema = v.strictObject({
   format: v.literal('quorate-backup-drill/1'),
-  manifest: hashSchema,
+  manifest: statementHashSchema,
   custodian: v.string(),
   time: v.pipe(v.string(), v.isoTimestamp()),
 });
 
 /** @returns the file of the drill; its signature lies beside it. @throws QuorateError as `SshKeygen.sign`. */
-export async function recordDrill(
+export async function recordBackupDrill(
   folder: string,
-  { hash }: SignedManifest,
+  { hash }: SignedBackupManifest,
   { name }: ManifestCustodian,
   sign: (request: { readonly namespace: string; readonly bytes: Uint8Array }) => Promise<Uint8Array>,
 ): Promise<string> {
@@ -37,18 +37,18 @@ export async function recordDrill(
     time,
   };
   const bytes = new TextEncoder().encode(`${JSON.stringify(drill)}\n`);
-  const signature = await sign({ namespace: NAMESPACE, bytes });
-  const file = join(folder, DRILLS_FOLDER, `${pieceName(name)}-${time.slice(0, 10)}.json`);
-  await makeFolder(join(folder, DRILLS_FOLDER));
+  const signature = await sign({ namespace: DRILL_SIGNATURE_NAMESPACE, bytes });
+  const file = join(folder, DRILLS_FOLDER, `${slugifyCustodianName(name)}-${time.slice(0, 10)}.json`);
+  await ensurePrivateFolder(join(folder, DRILLS_FOLDER));
   await replaceFile(`${file}.sig`, signature);
   await replaceFile(file, bytes);
   return file;
 }
 
 /** @returns the time of each custodian's last valid drill, and the files that are not a valid drill of this backup. */
-export async function readDrills(
+export async function readBackupDrills(
   folder: string,
-  { hash, manifest }: SignedManifest,
+  { hash, manifest }: SignedBackupManifest,
   sshKeygen: Pick<SshKeygen, 'check'>,
 ): Promise<{ readonly last: ReadonlyMap<string, string>; readonly invalid: readonly string[] }> {
   const last = new Map<string, string>();
@@ -56,9 +56,11 @@ export async function readDrills(
   const names = await readdir(join(folder, DRILLS_FOLDER)).catch(() => []);
   for (const name of names.filter((one) => one.endsWith('.json') && !one.startsWith('.')).sort()) {
     const file = join(folder, DRILLS_FOLDER, name);
-    const bytes = asWritten(await readBounded(file));
+    const bytes = normaliseTextFile(await readFileWithLimit(file));
     const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), drillSchema), new TextDecoder().decode(bytes));
-    const checked = await ifThere(sshKeygen.check({ namespace: NAMESPACE, signature: `${file}.sig`, bytes }));
+    const checked = await ignoreMissingFile(
+      sshKeygen.check({ namespace: DRILL_SIGNATURE_NAMESPACE, signature: `${file}.sig`, bytes }),
+    );
     const drill = parsed.success && parsed.output.manifest === hash ? parsed.output : undefined;
     const pinned = manifest.custodians.find((one) => one.name === drill?.custodian)?.ssh;
     const isSigned = checked?.ok === true && checked.key === pinned;

@@ -2,17 +2,17 @@ import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { Wallet } from '../shares/epochs.ts';
-import { openerFromPem, sealTo } from '../shares/hpke.ts';
-import type { Node } from '../shares/ports.ts';
+import { createDecryptorFromPem, hpkeEncrypt } from '../shares/hpke.ts';
+import type { MpcNode } from '../shares/ports.ts';
 import { isSignedWith, signStatement } from '../shares/statement.ts';
-import type { SignedManifest } from './manifest.ts';
+import type { SignedBackupManifest } from './manifest.ts';
 
 /** The way of a piece from a remote custodian to the restoring node: HPKE to a key that exists for one invitation. */
 
 const FORMAT = 'quorate-restore-request/1';
 const INFO = new TextEncoder().encode(FORMAT);
 
-export interface PieceRequest {
+export interface BackupPieceRequest {
   readonly nonce: string;
   readonly recipient: string;
   readonly signature: string;
@@ -25,11 +25,11 @@ interface EncryptedPiece {
 }
 
 /** The private key is never stored, so the receipts in a record cannot be opened once the process has ended. */
-export async function createRecipient(
-  node: Node,
-  backup: SignedManifest,
-): Promise<{ readonly request: PieceRequest; readonly open: (piece: EncryptedPiece) => Promise<Secret> }> {
-  const opener = openerFromPem(
+export async function createPieceRecipient(
+  node: MpcNode,
+  backup: SignedBackupManifest,
+): Promise<{ readonly request: BackupPieceRequest; readonly open: (piece: EncryptedPiece) => Promise<Secret> }> {
+  const opener = createDecryptorFromPem(
     generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
   );
   const unsigned = { nonce: randomUUID(), recipient: opener.key };
@@ -47,7 +47,7 @@ export async function createRecipient(
 }
 
 /** Only the node's present key counts: a former one may be stolen. @throws QuorateError `invitation-invalid`. */
-export function verifyRecipient(wallet: Wallet, backup: SignedManifest, request: PieceRequest): void {
+export function verifyPieceRequest(wallet: Wallet, backup: SignedBackupManifest, request: BackupPieceRequest): void {
   const { node } = backup.manifest.header;
   const signed = { node, text: requestText(request, backup), signature: request.signature };
   if (isSignedWith(FORMAT, signed, wallet.nodes.get(node))) return;
@@ -60,13 +60,19 @@ export function verifyRecipient(wallet: Wallet, backup: SignedManifest, request:
   );
 }
 
-export async function encryptPiece({ nonce, recipient }: PieceRequest, piece: Secret): Promise<EncryptedPiece> {
+export async function encryptBackupPiece(
+  { nonce, recipient }: BackupPieceRequest,
+  piece: Secret,
+): Promise<EncryptedPiece> {
   const { enc, ciphertext } = await piece.expose((bytes) =>
-    sealTo(recipient, bytes, INFO, new TextEncoder().encode(nonce)),
+    hpkeEncrypt(recipient, bytes, INFO, new TextEncoder().encode(nonce)),
   );
   return { enc: Buffer.from(enc).toString('base64'), ciphertext: Buffer.from(ciphertext).toString('base64') };
 }
 
-function requestText({ nonce, recipient }: Omit<PieceRequest, 'signature'>, { hash }: SignedManifest): string {
+function requestText(
+  { nonce, recipient }: Omit<BackupPieceRequest, 'signature'>,
+  { hash }: SignedBackupManifest,
+): string {
   return JSON.stringify({ nonce, recipient, manifest: hash });
 }

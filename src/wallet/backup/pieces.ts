@@ -1,25 +1,25 @@
-import { pieceName } from '../../config/wallet-backup.ts';
+import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { decodeHex, hexText } from '../../core/hex.ts';
+import { decodeHex, encodeSecretHex } from '../../core/hex.ts';
 import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
 import type { Secret } from '../../core/secret.ts';
 import { combineShares, splitSecret } from '../../core/shamir.ts';
-import { utf8OrBytes, wordIn } from '../../core/text.ts';
+import { tryConvertToUtf8, trimWhitespaceBytes } from '../../core/text.ts';
 import { assertSaltedShare, sha256 } from '../shares/envelope.ts';
-import { invalidBackup, type Manifest, type ManifestCustodian, SHARES_FILE } from './manifest.ts';
+import { invalidBackupError, type BackupManifest, type ManifestCustodian, BACKUP_SHARES_FILE } from './manifest.ts';
 
 /*
  * A backup's passphrase is 32 random bytes in hexadecimal. A piece is one Shamir share of these bytes, as a line of 66
  * hexadecimal digits: 32 values, and then the x-coordinate.
  */
 
-export const PASSPHRASE_BYTES = 32;
+export const BACKUP_PASSPHRASE_BYTES = 32;
 
 /** The caller wipes the pieces. */
 export async function splitPassphrase(bytes: Uint8Array, count: number, threshold: number): Promise<Secret[]> {
   return (await splitSecret(bytes, count, threshold)).map((share) => {
     try {
-      return hexText(share, '\n');
+      return encodeSecretHex(share, '\n');
     } finally {
       share.fill(0);
     }
@@ -28,17 +28,19 @@ export async function splitPassphrase(bytes: Uint8Array, count: number, threshol
 
 /** The bytes of a piece as a person may have typed or saved it; undefined for any other text. */
 function decodePiece(piece: Secret): Uint8Array | undefined {
-  const text = piece.expose(utf8OrBytes);
+  const text = piece.expose(tryConvertToUtf8);
   try {
-    return decodeHex(wordIn(text), PASSPHRASE_BYTES + 1);
+    return decodeHex(trimWhitespaceBytes(text), BACKUP_PASSPHRASE_BYTES + 1);
   } finally {
     text.fill(0);
   }
 }
 
 /** @throws QuorateError `share-owner` for a name that the manifest does not have. */
-export function findCustodian({ custodians }: Manifest, name: string): ManifestCustodian {
-  const found = custodians.find((one) => pieceName(one.name) === pieceName(name.normalize('NFC')));
+export function findBackupCustodian({ custodians }: BackupManifest, name: string): ManifestCustodian {
+  const found = custodians.find(
+    (one) => slugifyCustodianName(one.name) === slugifyCustodianName(name.normalize('NFC')),
+  );
   if (found !== undefined) return found;
   throw new QuorateError('share-owner', 'this backup has no custodian with that name', {
     hint: `Its custodians are ${custodians.map((one) => one.name).join(', ')}.`,
@@ -50,8 +52,8 @@ export function findCustodian({ custodians }: Manifest, name: string): ManifestC
  * @returns its custodian, and its x-coordinate in hexadecimal.
  * @throws QuorateError `share-invalid`, `share-unknown`; `share-owner` when it is not the piece of `expected`.
  */
-export function identifyPiece(
-  manifest: Manifest,
+export function identifyBackupPiece(
+  manifest: BackupManifest,
   piece: Secret,
   expected?: string,
 ): { readonly custodian: ManifestCustodian; readonly x: string } {
@@ -62,7 +64,7 @@ export function identifyPiece(
       hint: "A piece has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
     });
   }
-  const line = hexText(bytes, '\n');
+  const line = encodeSecretHex(bytes, '\n');
   const x = (bytes.at(-1) ?? 0).toString(16).padStart(2, '0');
   const hash = line.expose(sha256);
   line.wipe();
@@ -83,9 +85,9 @@ export function identifyPiece(
  * @returns the salt and the share, which match the manifest's header. The caller wipes them.
  * @throws QuorateError `backup-invalid`, `share-invalid`.
  */
-export async function openBackup(
+export async function decryptBackup(
   openpgp: Pick<OpenPgp, 'decryptWithPassphrase'>,
-  manifest: Manifest,
+  manifest: BackupManifest,
   shares: Uint8Array,
   pieces: readonly Secret[],
 ): Promise<Uint8Array> {
@@ -93,14 +95,14 @@ export async function openBackup(
   const bytes = await combineShares(decoded).finally(() => {
     for (const one of decoded) one.fill(0);
   });
-  const passphrase = hexText(bytes);
+  const passphrase = encodeSecretHex(bytes);
   bytes.fill(0);
   const salted = await openpgp.decryptWithPassphrase(shares, passphrase).finally(() => {
     passphrase.wipe();
   });
   if (salted === undefined)
-    throw invalidBackup(
-      `cannot decrypt ${SHARES_FILE} with the custodians' pieces`,
+    throw invalidBackupError(
+      `cannot decrypt ${BACKUP_SHARES_FILE} with the custodians' pieces`,
       'Use the backup of another epoch.',
     );
   try {

@@ -1,8 +1,8 @@
-import { type Manifest, MANIFEST_FILE, PIECES_FOLDER, SHARES_FILE } from './manifest.ts';
+import { type BackupManifest, BACKUP_MANIFEST_FILE, BACKUP_PIECES_FOLDER, BACKUP_SHARES_FILE } from './manifest.ts';
 
 /** The files with which a backup is opened without quorate. */
 
-export const COMBINE_SCRIPT = `# Reads pieces, one on each line, and prints the passphrase of ${SHARES_FILE}.
+export const COMBINE_PIECES_SCRIPT = `# Reads pieces, one on each line, and prints the passphrase of ${BACKUP_SHARES_FILE}.
 # Shamir's scheme over GF(2^8) with the polynomial of AES; the last byte is x.
 import sys
 def mul(a, b):
@@ -19,7 +19,7 @@ for p in pieces:
 print(secret.hex())
 `;
 
-export function renderRecipe({ header, threshold, custodians }: Manifest): string {
+export function renderRestoreInstructions({ header, threshold, custodians }: BackupManifest): string {
   return `Backup of the key share of ${header.node}, wallet ${header.wallet}, epoch ${header.epoch}
 
 ${threshold} of these custodians open it together:
@@ -32,18 +32,18 @@ With quorate, on the node:
 Without quorate, on an offline machine with GnuPG and Python 3. Work in a copy
 of this folder in memory (/dev/shm). Each custodian decrypts their own piece:
 
-  gpg --decrypt ${PIECES_FOLDER}/NAME.pgp >> pieces.txt
+  gpg --decrypt ${BACKUP_PIECES_FOLDER}/NAME.pgp >> pieces.txt
 
 Then, with the pieces of ${threshold} custodians:
 
   python3 combine.py < pieces.txt | gpg --batch --pinentry-mode loopback \\
-    --passphrase-fd 0 --output salted --decrypt ${SHARES_FILE}
+    --passphrase-fd 0 --output salted --decrypt ${BACKUP_SHARES_FILE}
   echo '${header.hash}  salted' |
     sha256sum --check
   tail -c +33 salted > share
 
 The file "share" holds the bytes that the node stored. Its scheme, index and
-commitment are under "header" in ${MANIFEST_FILE}. It only works with the other
+commitment are under "header" in ${BACKUP_MANIFEST_FILE}. It only works with the other
 nodes' shares of epoch ${header.epoch}.
 `;
 }

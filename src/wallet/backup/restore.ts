@@ -1,15 +1,31 @@
-import { verifyCommitment } from '../shares/commitment.ts';
-import { assertSaltedShare, sealSalted, SHARE, withoutSalt } from '../shares/envelope.ts';
-import { type EpochView, viewOf, type Wallet } from '../shares/epochs.ts';
-import { committedEpoch, conflict, rememberCommitted, stateOf } from '../shares/node-state.ts';
-import { committedHeader, findLoss, publishAcknowledged, readOwnHeader, reportReadable } from '../shares/own-share.ts';
-import type { Node } from '../shares/ports.ts';
-import { earlierShare, stage } from '../shares/stage.ts';
+import { verifyShareCommitment } from '../shares/commitment.ts';
+import { assertSaltedShare, encryptSaltedShare, SHARE_ENVELOPE_FORMAT, stripShareSalt } from '../shares/envelope.ts';
+import { type EpochState, computeWalletState, type Wallet } from '../shares/epochs.ts';
+import {
+  readCommittedEpoch,
+  nodeEpochConflictError,
+  saveCommittedEpoch,
+  requireNodeState,
+} from '../shares/node-state.ts';
+import {
+  findCommittedShareHeader,
+  findShareLossError,
+  publishEpochAcknowledgement,
+  readVerifiedShareHeader,
+  publishShareReadability,
+} from '../shares/own-share.ts';
+import type { MpcNode } from '../shares/ports.ts';
+import { buildRevertShare, stageShare } from '../shares/stage.ts';
 import { signStatement } from '../shares/statement.ts';
-import { invalidBackup, type Manifest, type SignedManifest, verifyManifest } from './manifest.ts';
+import {
+  invalidBackupError,
+  type BackupManifest,
+  type SignedBackupManifest,
+  verifyBackupManifest,
+} from './manifest.ts';
 
 /** How a backup relates to the node that is to get it. */
-export interface RestoreState {
+export interface BackupRestoreState {
   /** The last epoch that the node's state or its store knows to be committed. */
   readonly committed: number;
   /** Whether the node's store has the backup's commit record. */
@@ -19,24 +35,28 @@ export interface RestoreState {
 }
 
 /** Changes nothing. @throws QuorateError `backup-invalid`, `state-missing`, and as the store does. */
-export async function inspectRestore(wallet: Wallet, node: Node, signed: SignedManifest): Promise<RestoreState> {
+export async function inspectRestore(
+  wallet: Wallet,
+  node: MpcNode,
+  signed: SignedBackupManifest,
+): Promise<BackupRestoreState> {
   const { header } = signed.manifest;
   if (header.node !== node.name) {
-    throw invalidBackup(
+    throw invalidBackupError(
       `this backup belongs to the node ${header.node}`,
       'Restore a share only on the node that it belongs to.',
     );
   }
-  const { commit } = verifyManifest(wallet, signed);
-  const view = viewOf(wallet, await node.store.statements());
+  const { commit } = verifyBackupManifest(wallet, signed);
+  const view = computeWalletState(wallet, await node.store.statements());
   const stored = view.epochs.get(header.epoch);
   if (stored?.commit !== undefined && stored.commit !== commit) {
-    throw invalidBackup(
+    throw invalidBackupError(
       `the backup does not match the shares that the nodes committed as epoch ${header.epoch}`,
       'Use the backup of this wallet.',
     );
   }
-  const committed = Math.max(view.committed, (await stateOf(node)).committed);
+  const committed = Math.max(view.committed, (await requireNodeState(node)).committed);
   const isInStore = stored?.commit !== undefined;
   if (committed <= header.epoch) {
     return {
@@ -52,8 +72,8 @@ export async function inspectRestore(wallet: Wallet, node: Node, signed: SignedM
   return { committed, isInStore, isPresent: again !== undefined && (await canRead(wallet, node, again)) };
 }
 
-async function canRead(wallet: Wallet, node: Node, epoch: EpochView): Promise<boolean> {
-  return (await findLoss(wallet, node, epoch)) === undefined;
+async function canRead(wallet: Wallet, node: MpcNode, epoch: EpochState): Promise<boolean> {
+  return (await findShareLossError(wallet, node, epoch)) === undefined;
 }
 
 /**
@@ -62,27 +82,36 @@ async function canRead(wallet: Wallet, node: Node, epoch: EpochView): Promise<bo
  * @param manifest has passed `inspectRestore`.
  * @throws QuorateError `epoch-conflict` when another epoch is committed; `share-invalid`, `commitment-mismatch`.
  */
-export function restoreShare(wallet: Wallet, node: Node, manifest: Manifest, salted: Uint8Array): Promise<void> {
+export function restoreShare(
+  wallet: Wallet,
+  node: MpcNode,
+  manifest: BackupManifest,
+  salted: Uint8Array,
+): Promise<void> {
   return node.state.exclusively(async () => {
     const { header, statements } = manifest;
     assertSaltedShare(salted, header);
-    await verifyCommitment(header, withoutSalt(salted));
+    await verifyShareCommitment(header, stripShareSalt(salted));
     await node.store.publish(statements);
-    const { current } = await committedEpoch(wallet, node);
-    if (committedHeader(wallet, current, node.name)?.hash !== header.hash) {
-      throw conflict(wallet, header.epoch, `the backup is not from the committed epoch (${current.epoch})`);
+    const { current } = await readCommittedEpoch(wallet, node);
+    if (findCommittedShareHeader(wallet, current, node.name)?.hash !== header.hash) {
+      throw nodeEpochConflictError(
+        wallet,
+        header.epoch,
+        `the backup is not from the committed epoch (${current.epoch})`,
+      );
     }
     if (!(await canRead(wallet, node, current))) {
-      const text = await sealSalted(salted, header, await node.keys.make(header.epoch));
+      const text = await encryptSaltedShare(salted, header, await node.keys.make(header.epoch));
       await node.store.replaceEnvelope(
         header.epoch,
-        await signStatement(SHARE.format, text, node.name, node.keys.signer),
+        await signStatement(SHARE_ENVELOPE_FORMAT.format, text, node.name, node.keys.signer),
       );
-      await readOwnHeader(wallet, node, current);
+      await readVerifiedShareHeader(wallet, node, current);
     }
-    await rememberCommitted(wallet, node, current);
-    await reportReadable(wallet, node, current, true);
-    await publishAcknowledged(wallet, node, current);
+    await saveCommittedEpoch(wallet, node, current);
+    await publishShareReadability(wallet, node, current, true);
+    await publishEpochAcknowledgement(wallet, node, current);
   });
 }
 
@@ -90,12 +119,12 @@ export function restoreShare(wallet: Wallet, node: Node, manifest: Manifest, sal
  * Stages the share of a backup of an earlier epoch as the next epoch. Every other node has to go back to that epoch too.
  * @returns the new epoch. @throws QuorateError as `stage`.
  */
-export async function stageBackup(
+export async function stageShareFromBackup(
   wallet: Wallet,
-  node: Node,
-  { header }: Manifest,
+  node: MpcNode,
+  { header }: BackupManifest,
   salted: Uint8Array,
 ): Promise<number> {
   assertSaltedShare(salted, header);
-  return (await stage(wallet, node, earlierShare({ header, share: withoutSalt(salted) }))).epoch;
+  return (await stageShare(wallet, node, buildRevertShare({ header, share: stripShareSalt(salted) }))).epoch;
 }

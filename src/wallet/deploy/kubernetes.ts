@@ -10,9 +10,9 @@ import type {
 } from 'kubernetes-types/core/v1.d.ts';
 import type { NetworkPolicy, NetworkPolicyPeer } from 'kubernetes-types/networking/v1.d.ts';
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.d.ts';
-import { type NodeDeployment, nodeEnvironment, TLS_FOLDER, tlsOptions } from './node.ts';
+import { type NodeDeployment, buildNodeEnvironment, NODE_TLS_FOLDER, buildBootTlsArguments } from './node.ts';
 
-export interface KubernetesOptions extends Reachable {
+export interface KubernetesOptions extends NodeNetworkOptions {
   /** An image that holds quorate and the node's program. */
   readonly image: string;
   /** The role of the server's Kubernetes auth, and the audience that it wants. */
@@ -27,7 +27,7 @@ export interface KubernetesOptions extends Reachable {
   readonly memory: string;
 }
 
-export type Manifest =
+export type KubernetesManifest =
   | Namespace
   | ServiceAccount
   | ConfigMap
@@ -36,22 +36,22 @@ export type Manifest =
   | PodDisruptionBudget
   | NetworkPolicy;
 
-const PROBE_SECONDS = 10;
-const USER = 10_001;
+const PROBE_INTERVAL_SECONDS = 10;
+const CONTAINER_UID = 10_001;
 const [HOME, TOKENS, CA] = ['/var/lib/quorate', '/run/quorate-login', '/etc/quorate'];
 
 /**
  * One node in a namespace of its own: it reaches its server, names, and the other nodes; nobody but those reaches it.
  * It logs in by its service account, with a token that is made for the server alone; there is no secret to store.
  */
-export function nodeManifests(
+export function buildNodeManifests(
   deployment: NodeDeployment,
   others: readonly NodeDeployment[],
   options: KubernetesOptions,
-): readonly Manifest[] {
-  const namespace = namespaceOf(deployment);
-  const labels = { 'app.kubernetes.io/name': NAME, 'app.kubernetes.io/instance': namespace };
-  const metadata = { name: NAME, namespace, labels };
+): readonly KubernetesManifest[] {
+  const namespace = getNodeNamespace(deployment);
+  const labels = { 'app.kubernetes.io/name': RESOURCE_NAME, 'app.kubernetes.io/instance': namespace };
+  const metadata = { name: RESOURCE_NAME, namespace, labels };
   return [
     {
       apiVersion: 'v1',
@@ -85,30 +85,32 @@ export function nodeManifests(
 }
 
 /** It listens only once its server has let it boot, for which it waits so long; from then on it is to answer. */
-function probesOf({ wait }: NodeDeployment): Readonly<Record<`${'startup' | 'readiness' | 'liveness'}Probe`, Probe>> {
-  const probe = { tcpSocket: { port: 'mpc' }, periodSeconds: PROBE_SECONDS, timeoutSeconds: 5 };
+function buildProbes({
+  wait,
+}: NodeDeployment): Readonly<Record<`${'startup' | 'readiness' | 'liveness'}Probe`, Probe>> {
+  const probe = { tcpSocket: { port: 'mpc' }, periodSeconds: PROBE_INTERVAL_SECONDS, timeoutSeconds: 5 };
   return {
-    startupProbe: { ...probe, failureThreshold: Math.ceil((wait + 60) / PROBE_SECONDS) },
+    startupProbe: { ...probe, failureThreshold: Math.ceil((wait + 60) / PROBE_INTERVAL_SECONDS) },
     readinessProbe: probe,
     livenessProbe: { ...probe, failureThreshold: 6 },
   };
 }
 
-function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, metadata: Named): StatefulSet {
+function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, metadata: ResourceMetadata): StatefulSet {
   const { wallet, wait, program } = deployment;
   const { image, port, login, maintenance, probes, memory } = options;
-  const waiting = ['--wait', wait.toString(), ...tlsOptions(deployment)];
+  const waiting = ['--wait', wait.toString(), ...buildBootTlsArguments(deployment)];
   const boot = ['quorate', 'node', 'boot', wallet, ...waiting, '--exec', '--', ...program];
   const matchLabels = { ...metadata.labels };
   const environment = {
-    ...nodeEnvironment(deployment),
+    ...buildNodeEnvironment(deployment),
     QUORATE_NODE_HOME: HOME,
     QUORATE_LOGIN: `kubernetes,mount=${login.mount},role=${login.role},file=${TOKENS}/token`,
     BAO_CACERT: `${CA}/ca.pem`,
   };
   const env = Object.entries(environment).map(([name, value]): EnvVar => ({ name, value }));
   const withTls = deployment.tlsRoots !== undefined && !maintenance;
-  const tlsMount = { name: 'tls', mountPath: TLS_FOLDER };
+  const tlsMount = { name: 'tls', mountPath: NODE_TLS_FOLDER };
   return {
     apiVersion: 'apps/v1',
     kind: 'StatefulSet',
@@ -116,19 +118,19 @@ function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, met
     spec: {
       // A node is one: two with the same share would sign the same things twice.
       replicas: 1,
-      serviceName: NAME,
+      serviceName: RESOURCE_NAME,
       selector: { matchLabels },
       template: {
         metadata: { labels: matchLabels },
         spec: {
-          serviceAccountName: NAME,
+          serviceAccountName: RESOURCE_NAME,
           automountServiceAccountToken: false,
           enableServiceLinks: false,
           securityContext: {
             runAsNonRoot: true,
-            runAsUser: USER,
-            runAsGroup: USER,
-            fsGroup: USER,
+            runAsUser: CONTAINER_UID,
+            runAsGroup: CONTAINER_UID,
+            fsGroup: CONTAINER_UID,
             fsGroupChangePolicy: 'OnRootMismatch',
             seccompProfile: { type: 'RuntimeDefault' },
           },
@@ -139,10 +141,10 @@ function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, met
               command: maintenance ? ['sleep', 'infinity'] : boot,
               env,
               ports: [{ name: 'mpc', containerPort: port }],
-              ...(probes && !maintenance ? probesOf(deployment) : {}),
+              ...(probes && !maintenance ? buildProbes(deployment) : {}),
               // No limit of processors: a node that is held up holds up all the others.
               resources: { requests: { cpu: '100m', memory }, limits: { memory } },
-              securityContext: CONFINED,
+              securityContext: CONTAINER_SECURITY_CONTEXT,
               volumeMounts: [
                 { name: 'home', mountPath: HOME },
                 ...(withTls ? [tlsMount] : []),
@@ -151,7 +153,9 @@ function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, met
                 { name: 'ca', mountPath: CA, readOnly: true },
               ],
             },
-            ...(withTls ? [renewal(wallet, image, env, [{ name: 'home', mountPath: HOME }, tlsMount])] : []),
+            ...(withTls
+              ? [buildRenewalContainer(wallet, image, env, [{ name: 'home', mountPath: HOME }, tlsMount])]
+              : []),
           ],
           volumes: [
             { name: 'memory', emptyDir: { medium: 'Memory', sizeLimit: '16Mi' } },
@@ -162,7 +166,7 @@ function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, met
                 sources: [{ serviceAccountToken: { path: 'token', audience: login.audience, expirationSeconds: 600 } }],
               },
             },
-            { name: 'ca', configMap: { name: NAME } },
+            { name: 'ca', configMap: { name: RESOURCE_NAME } },
           ],
         },
       },
@@ -178,15 +182,20 @@ function statefulSet(deployment: NodeDeployment, options: KubernetesOptions, met
   };
 }
 
-const CONFINED = {
+const CONTAINER_SECURITY_CONTEXT = {
   allowPrivilegeEscalation: false,
   readOnlyRootFilesystem: true,
   capabilities: { drop: ['ALL'] },
 };
 
 /** Renews the certificate every six hours of its day; when that fails, a quarter of an hour later. */
-function renewal(wallet: string, image: string, env: EnvVar[], volumeMounts: Container['volumeMounts']): Container {
-  const renew = `quorate node tls ${wallet} --output ${TLS_FOLDER}`;
+function buildRenewalContainer(
+  wallet: string,
+  image: string,
+  env: EnvVar[],
+  volumeMounts: Container['volumeMounts'],
+): Container {
+  const renew = `quorate node tls ${wallet} --output ${NODE_TLS_FOLDER}`;
   return {
     name: 'tls',
     image,
@@ -197,13 +206,13 @@ function renewal(wallet: string, image: string, env: EnvVar[], volumeMounts: Con
     ],
     env,
     resources: { requests: { cpu: '10m', memory: '128Mi' }, limits: { memory: '128Mi' } },
-    securityContext: CONFINED,
+    securityContext: CONTAINER_SECURITY_CONTEXT,
     ...(volumeMounts === undefined ? {} : { volumeMounts }),
   };
 }
 
 /** Whom a node talks to. */
-interface Reachable {
+interface NodeNetworkOptions {
   /** What the program's protocol speaks on, between the nodes. */
   readonly port: number;
   /** Where the peers of the node's cluster are: networks, and ports. */
@@ -215,17 +224,18 @@ interface Reachable {
 }
 
 /** What all objects of a node are called, in its namespace. */
-const NAME = 'quorate-node';
+const RESOURCE_NAME = 'quorate-node';
 /** Where NodeLocal DNSCache listens on each machine, unless it is told otherwise. */
 const NODE_LOCAL_DNS = '169.254.20.10/32';
 
 /** The namespace that a node has to itself. */
-const namespaceOf = ({ wallet, node }: NodeDeployment): string => `${wallet}-${node}`;
+const getNodeNamespace = ({ wallet, node }: NodeDeployment): string => `${wallet}-${node}`;
 
 /** Under which the other nodes of the same Kubernetes cluster reach it. */
-export const hostOf = (deployment: NodeDeployment): string => `${NAME}-0.${NAME}.${namespaceOf(deployment)}`;
+export const getPodHostName = (deployment: NodeDeployment): string =>
+  `${RESOURCE_NAME}-0.${RESOURCE_NAME}.${getNodeNamespace(deployment)}`;
 
-interface Named {
+interface ResourceMetadata {
   readonly name: string;
   readonly namespace: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -234,19 +244,19 @@ interface Named {
 /** Nothing for any pod of the namespace; for the node its server, names, and the other nodes. */
 function networkPolicies(
   others: readonly NodeDeployment[],
-  { port, server, elsewhere, dns }: Reachable,
-  metadata: Named,
+  { port, server, elsewhere, dns }: NodeNetworkOptions,
+  metadata: ResourceMetadata,
 ): readonly NetworkPolicy[] {
   const peers = others.flatMap((other): NetworkPolicyPeer[] => {
     const networks = elsewhere.get(other.node);
-    return networks === undefined ? [podOf(other)] : blocks(networks);
+    return networks === undefined ? [buildPodPeer(other)] : blocks(networks);
   });
   const tcp = (number: number): { protocol: string; port: number } => ({ protocol: 'TCP', port: number });
   const kind = { apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' } as const;
   return [
     {
       ...kind,
-      metadata: { ...metadata, name: `${NAME}-nothing` },
+      metadata: { ...metadata, name: `${RESOURCE_NAME}-nothing` },
       spec: { podSelector: {}, policyTypes: ['Ingress', 'Egress'] },
     },
     {
@@ -275,11 +285,11 @@ function networkPolicies(
   ];
 }
 
-function podOf(other: NodeDeployment): NetworkPolicyPeer {
-  const namespace = namespaceOf(other);
+function buildPodPeer(other: NodeDeployment): NetworkPolicyPeer {
+  const namespace = getNodeNamespace(other);
   return {
     namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': namespace } },
-    podSelector: { matchLabels: { 'app.kubernetes.io/name': NAME, 'app.kubernetes.io/instance': namespace } },
+    podSelector: { matchLabels: { 'app.kubernetes.io/name': RESOURCE_NAME, 'app.kubernetes.io/instance': namespace } },
   };
 }
 

@@ -1,4 +1,4 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import type { Wallet } from '../shares/epochs.ts';
 
 /** What a unit file or a manifest is filled in with for one node of a wallet. Nothing secret is in it. */
@@ -22,14 +22,14 @@ export interface NodeDeployment {
 }
 
 /** Where the program finds its certificate and whom it trusts. It is in memory. */
-export const TLS_FOLDER = '/run/quorate-tls';
+export const NODE_TLS_FOLDER = '/run/quorate-tls';
 
 /** What makes `quorate node boot` write the node's certificate first. */
-export const tlsOptions = ({ tlsRoots }: NodeDeployment): readonly string[] =>
-  tlsRoots === undefined ? [] : ['--tls', TLS_FOLDER];
+export const buildBootTlsArguments = ({ tlsRoots }: NodeDeployment): readonly string[] =>
+  tlsRoots === undefined ? [] : ['--tls', NODE_TLS_FOLDER];
 
 /** What `quorate node boot` reads from its environment, but for how it logs in. */
-export function nodeEnvironment(deployment: NodeDeployment): Readonly<Record<string, string>> {
+export function buildNodeEnvironment(deployment: NodeDeployment): Readonly<Record<string, string>> {
   const { node, threshold, signingKeys, tlsRoots, addresses, mount, namespace, clusterId } = deployment;
   const words = (pinned: ReadonlyMap<string, string>): string =>
     [...pinned].map(([name, value]) => `${name}=${value}`).join(' ');
@@ -40,9 +40,9 @@ export function nodeEnvironment(deployment: NodeDeployment): Readonly<Record<str
     ...(tlsRoots === undefined ? {} : { QUORATE_TLS_ROOTS: words(tlsRoots) }),
     ...safeguardVariables(deployment),
     QUORATE_MOUNT: mount,
-    ...defined({ QUORATE_CLUSTER_ID: clusterId }),
+    ...omitUndefined({ QUORATE_CLUSTER_ID: clusterId }),
     BAO_ADDR: addresses.join(' '),
-    ...defined({ BAO_NAMESPACE: namespace }),
+    ...omitUndefined({ BAO_NAMESPACE: namespace }),
   };
 }
 

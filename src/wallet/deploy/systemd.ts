@@ -1,4 +1,4 @@
-import { type NodeDeployment, nodeEnvironment, TLS_FOLDER, tlsOptions } from './node.ts';
+import { type NodeDeployment, buildNodeEnvironment, NODE_TLS_FOLDER, buildBootTlsArguments } from './node.ts';
 
 interface UnitOptions {
   /** The absolute path of quorate. */
@@ -15,7 +15,7 @@ interface UnitOptions {
  * No core dump, no swap, no debugger: what is in the process's memory stays there. MemoryDenyWriteExecute is not there, as
  * Node compiles into memory; PrivateDevices is not, as a token may be a device.
  */
-export const HARDENING: readonly string[] = [
+export const SYSTEMD_HARDENING_DIRECTIVES: readonly string[] = [
   'LimitCORE=0',
   'MemorySwapMax=0',
   'SystemCallFilter=@system-service',
@@ -50,18 +50,21 @@ export const HARDENING: readonly string[] = [
  * The unit of a node. `node boot` becomes the program (the process stays the same), so systemd watches the program
  * itself; the unit is started once the program, or quorate for it, says READY=1, and what depends on it waits for that.
  */
-export function nodeUnit(deployment: NodeDeployment, { quorate, login, programNotifies, reload }: UnitOptions): string {
+export function renderNodeUnit(
+  deployment: NodeDeployment,
+  { quorate, login, programNotifies, reload }: UnitOptions,
+): string {
   const { wallet, node, wait, program } = deployment;
-  const environment = { ...nodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate', QUORATE_LOGIN: login };
+  const environment = { ...buildNodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate', QUORATE_LOGIN: login };
   const ready = programNotifies ? [] : ['--ready'];
-  const options = ['--wait', wait.toString(), ...tlsOptions(deployment), ...ready];
+  const options = ['--wait', wait.toString(), ...buildBootTlsArguments(deployment), ...ready];
   const command = [quorate, 'node', 'boot', wallet, ...options, '--exec', '--', ...program];
   return [
     '[Unit]',
     `Description=Node ${node} of the wallet ${wallet}`,
     'Wants=network-online.target',
     'After=network-online.target',
-    ...(deployment.tlsRoots === undefined ? [] : [`Wants=${RENEWAL}.timer`]),
+    ...(deployment.tlsRoots === undefined ? [] : [`Wants=${RENEWAL_UNIT_NAME}.timer`]),
     '',
     '[Service]',
     '# READY=1 is sent by the program, or by systemd-notify, which quorate runs just before it starts the program.',
@@ -71,17 +74,17 @@ export function nodeUnit(deployment: NodeDeployment, { quorate, login, programNo
     "# Restart on any failure: the program's exit status cannot be distinguished from quorate's.",
     'Restart=on-failure',
     'RestartSec=10',
-    ...OWN_FOLDERS,
-    ...(deployment.tlsRoots === undefined ? [] : TLS_FOLDERS),
+    ...STATE_DIRECTIVES,
+    ...(deployment.tlsRoots === undefined ? [] : TLS_DIRECTIVES),
     '# Owned by root, and only readable by root. This unit gets copies in memory.',
     'LoadCredential=secret-id:/etc/quorate/secret-id',
     'LoadCredential=ca.pem:/etc/quorate/ca.pem',
-    ...KEYS,
+    ...CREDENTIAL_DIRECTIVES,
     ...environmentLines({ ...environment, BAO_CACERT: '%d/ca.pem' }),
     startLine(command),
     ...(reload === undefined ? [] : [`ExecReload=/bin/kill -s ${reload.slice('SIG'.length)} $MAINPID`]),
     '',
-    ...HARDENING,
+    ...SYSTEMD_HARDENING_DIRECTIVES,
     '',
     '[Install]',
     'WantedBy=multi-user.target',
@@ -90,21 +93,21 @@ export function nodeUnit(deployment: NodeDeployment, { quorate, login, programNo
 }
 
 /** The node's unit starts the timer, which is named like the service that it starts. */
-const RENEWAL = 'quorate-node-tls';
-const OWN_FOLDERS = [
+const RENEWAL_UNIT_NAME = 'quorate-node-tls';
+const STATE_DIRECTIVES = [
   'User=quorate-node',
   "# The node's keys and state. Run quorate shares enroll as the same user, with this folder.",
   'StateDirectory=quorate',
   'StateDirectoryMode=0700',
   'WorkingDirectory=%S/quorate',
 ];
-const TLS_FOLDERS = [
+const TLS_DIRECTIVES = [
   "# The node's TLS certificate, in memory. The folder is kept when either of the two units that write it stops.",
-  `RuntimeDirectory=${TLS_FOLDER.slice('/run/'.length)}`,
+  `RuntimeDirectory=${NODE_TLS_FOLDER.slice('/run/'.length)}`,
   'RuntimeDirectoryMode=0700',
   'RuntimeDirectoryPreserve=yes',
 ];
-const KEYS = [
+const CREDENTIAL_DIRECTIVES = [
   '# The signing key, if /etc/credstore has it under this name. Otherwise it is in the state directory, or in an HSM.',
   'LoadCredential=quorate-signing-key',
   "# The HSM's PIN, also from /etc/credstore.",
@@ -115,7 +118,7 @@ const KEYS = [
  * What renews the certificate of a node. It talks to no server, so it has no login.
  * @param reloads whether the node is then reloaded, which its unit must be able to.
  */
-export function renewalUnit(deployment: NodeDeployment, quorate: string, reloads = false): string {
+export function renderTlsRenewalUnit(deployment: NodeDeployment, quorate: string, reloads = false): string {
   const { wallet, node } = deployment;
   return [
     '[Unit]',
@@ -123,11 +126,11 @@ export function renewalUnit(deployment: NodeDeployment, quorate: string, reloads
     '',
     '[Service]',
     'Type=oneshot',
-    ...OWN_FOLDERS,
-    ...TLS_FOLDERS,
-    ...KEYS,
-    ...environmentLines({ ...nodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate' }),
-    startLine([quorate, 'node', 'tls', wallet, '--output', TLS_FOLDER]),
+    ...STATE_DIRECTIVES,
+    ...TLS_DIRECTIVES,
+    ...CREDENTIAL_DIRECTIVES,
+    ...environmentLines({ ...buildNodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate' }),
+    startLine([quorate, 'node', 'tls', wallet, '--output', NODE_TLS_FOLDER]),
     ...(reloads
       ? [
           '# Runs as root: reloads the program, if it is running.',
@@ -135,13 +138,13 @@ export function renewalUnit(deployment: NodeDeployment, quorate: string, reloads
         ]
       : []),
     '',
-    ...HARDENING,
+    ...SYSTEMD_HARDENING_DIRECTIVES,
     '',
   ].join('\n');
 }
 
 /** A certificate is valid for a day: a renewal may fail three times before anybody is refused. */
-export function renewalTimer({ wallet, node }: NodeDeployment): string {
+export function renderTlsRenewalTimer({ wallet, node }: NodeDeployment): string {
   return [
     '[Unit]',
     `Description=Renew the TLS certificate of node ${node} of the wallet ${wallet} every six hours`,
@@ -158,15 +161,17 @@ export function renewalTimer({ wallet, node }: NodeDeployment): string {
 }
 
 function environmentLines(environment: Readonly<Record<string, string>>): readonly string[] {
-  return Object.entries(environment).map(([name, value]) => `Environment=${quoted(`${name}=${value}`, true)}`);
+  return Object.entries(environment).map(
+    ([name, value]) => `Environment=${quoteSystemdArgument(`${name}=${value}`, true)}`,
+  );
 }
 
 function startLine(command: readonly string[]): string {
-  return `ExecStart=${command.map((word, index) => (index === 0 ? word : quoted(word))).join(' ')}`;
+  return `ExecStart=${command.map((word, index) => (index === 0 ? word : quoteSystemdArgument(word))).join(' ')}`;
 }
 
 /** A word as a unit file takes it (systemd.service(5), "Command lines"); `specifiers` leaves `%S` and the like. */
-export function quoted(word: string, specifiers = false): string {
+export function quoteSystemdArgument(word: string, specifiers = false): string {
   const plain = specifiers ? word : word.replaceAll('%', '%%').replaceAll('$', '$$$$');
   return /^[\w@%+=:,./-]+$/.test(plain) ? plain : `"${plain.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
 }

@@ -1,25 +1,36 @@
 import { createHash } from 'node:crypto';
-import { atOnce } from '../../core/at-once.ts';
+import { mapConcurrent } from '../../core/at-once.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { writePath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import { payloadOf, readAuth } from '../../vault/responses.ts';
-import { textsOf } from './read/reader.ts';
-import { Acl, capabilitiesOf } from './policy/acl.ts';
-import { CAN } from './policy/parse.ts';
-import { isTemplated } from './policy/template.ts';
-import { describeHolder, filledRules, type Probe, rulesFor } from './prove/evaluator.ts';
-import { type Credential, nameOf, namespaceOf, type PolicyKey, type World } from './prove/world.ts';
-import type { Topology } from './topology.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { getResponseData, parseAuthResponse } from '../../vault/responses.ts';
+import { getStringListField } from './read/reader.ts';
+import { Acl, listCapabilityNames } from './policy/acl.ts';
+import { CAPABILITY_BITS } from './policy/parse.ts';
+import { isTemplatedPath } from './policy/template.ts';
+import {
+  buildTemplateCacheKey,
+  renderCredentialRules,
+  type CapabilityProbe,
+  renderPolicyRules,
+} from './prove/evaluator.ts';
+import {
+  type ModelledCredential,
+  getPolicyName,
+  getPolicyNamespace,
+  type PolicyKey,
+  type ClusterAccessModel,
+} from './prove/world.ts';
+import type { WalletTopology } from './topology.ts';
 
 /** Questions that were put to one set of policies. */
-export interface Question {
-  readonly world: World;
-  readonly credential: Credential;
+export interface CapabilityQuery {
+  readonly world: ClusterAccessModel;
+  readonly credential: ModelledCredential;
   readonly paths: ReadonlySet<string>;
 }
 
-interface Disagreement {
+interface CapabilityMismatch {
   readonly cluster: string;
   readonly policies: readonly string[];
   readonly path: string;
@@ -27,97 +38,102 @@ interface Disagreement {
   readonly theirs: readonly string[];
 }
 
-export interface Comparison {
+export interface CapabilityComparison {
   readonly asked: number;
-  readonly disagreements: readonly Disagreement[];
+  readonly disagreements: readonly CapabilityMismatch[];
 }
 
-const LIMIT = 8;
+const MAX_CONCURRENT_QUERIES = 8;
 /** Paths in one request. */
-const MOST_PATHS = 200;
+const MAX_PATHS_PER_REQUEST = 200;
 
 /**
  * Puts the questions to a server that has nothing else to do, by `sys/capabilities`: the second engine. Policies are
  * loaded with their text as it was exported, in namespaces of their own names; filled in where they have templates.
  * @throws QuorateError `server-error` when the server takes something not that an export has.
  */
-export async function compareWithServer(session: Session, questions: readonly Question[]): Promise<Comparison> {
+export async function compareCapabilitiesWithServer(
+  session: PeerSession,
+  questions: readonly CapabilityQuery[],
+): Promise<CapabilityComparison> {
   const { flavour } = await session.peer.sealStatus();
   const loaded = new Map<string, Promise<string>>();
   const namespaces = new Map<string, Promise<void>>();
-  const clusters = new Map<World, string>();
+  const clusters = new Map<ClusterAccessModel, string>();
   for (const { world } of questions) if (!clusters.has(world)) clusters.set(world, `c${clusters.size}`);
 
-  const enter = async (path: string): Promise<Session> => {
+  const enter = async (path: string): Promise<PeerSession> => {
     const parts = path.split('/').filter((part) => part !== '');
     for (const [index, part] of parts.entries()) {
       const parent = parts.slice(0, index).join('/');
       const own = `${parent}/${part}`;
       const made =
         namespaces.get(own) ??
-        must(session.inNamespace(parent), writePath('createNamespace', { name: part }), {}).then(() => undefined);
+        postOrThrow(session.inNamespace(parent), writePath('createNamespace', { name: part }), {}).then(
+          () => undefined,
+        );
       namespaces.set(own, made);
       await made;
     }
     return session.inNamespace(parts.join('/'));
   };
 
-  const load = (home: Session, where: string, name: string, text: () => string): Promise<string> => {
+  const load = (home: PeerSession, where: string, name: string, text: () => string): Promise<string> => {
     const known = loaded.get(`${where} ${name}`);
     if (known !== undefined) return known;
-    const made = must(home, writePath('writeAclPolicy', { name }), { policy: text() }).then(() => name);
+    const made = postOrThrow(home, writePath('writeAclPolicy', { name }), { policy: text() }).then(() => name);
     loaded.set(`${where} ${name}`, made);
     return made;
   };
 
-  const ask = async (question: Question): Promise<Disagreement[]> => {
+  const ask = async (question: CapabilityQuery): Promise<CapabilityMismatch[]> => {
     const { world, credential } = question;
     const keys = [...new Set([...credential.token, ...credential.identity])].filter((key) => world.policies.has(key));
-    const places = new Set(keys.map(namespaceOf));
+    const places = new Set(keys.map(getPolicyNamespace));
     // A token has policies of its own namespace only: with those of several it is asked for in the root.
     const place = places.size === 1 ? ([...places][0] ?? '') : '';
     const home = await enter(place);
     const prefix = clusters.get(world) ?? '';
     // One at a time: several questions are already being asked at once.
-    const names = await atOnce(keys, 1, (key) => {
+    const names = await mapConcurrent(keys, 1, (key) => {
       const rendered =
-        namespaceOf(key) !== place ||
+        getPolicyNamespace(key) !== place ||
         world.changed.has(key) ||
-        isOfEnterprise(world, key) ||
+        usesEnterpriseCapabilities(world, key) ||
         (isTemplate(world, key) && (credential.entity ?? credential.isFree) !== undefined);
-      const holder = createHash('sha256').update(describeHolder(credential)).digest('hex').slice(0, 32);
+      const holder = createHash('sha256').update(buildTemplateCacheKey(credential)).digest('hex').slice(0, 32);
       const who = rendered ? `-${holder}` : '';
-      const inner = rendered ? `-${namespaceOf(key).replaceAll('/', '.')}` : '';
+      const inner = rendered ? `-${getPolicyNamespace(key).replaceAll('/', '.')}` : '';
       const text = (): string => (rendered ? renderedText(world, key, credential, place) : rawText(world, key));
-      return load(home, place, `${prefix}-${nameOf(key)}${inner}${who}`.toLowerCase(), text);
+      return load(home, place, `${prefix}-${getPolicyName(key)}${inner}${who}`.toLowerCase(), text);
     });
     if (names.length === 0) return [];
     const createPath = writePath('tokenCreate');
-    const made = await must(home, createPath, { policies: names, no_default_policy: true, type: 'batch' });
-    const token = readAuth(made)?.token;
+    const made = await postOrThrow(home, createPath, { policies: names, no_default_policy: true, type: 'batch' });
+    const token = parseAuthResponse(made)?.token;
     const paths = [...question.paths].filter((path) => path.startsWith(place) && path.length > place.length);
     const acl = new Acl(
-      filledRules(world, credential).flatMap(({ rules }) => rules.filter((one) => one !== undefined)),
+      renderCredentialRules(world, credential).flatMap(({ rules }) => rules.filter((one) => one !== undefined)),
     );
-    const found: Disagreement[] = [];
-    for (let from = 0; from < paths.length; from += MOST_PATHS) {
-      const some = paths.slice(from, from + MOST_PATHS);
+    const found: CapabilityMismatch[] = [];
+    for (let from = 0; from < paths.length; from += MAX_PATHS_PER_REQUEST) {
+      const some = paths.slice(from, from + MAX_PATHS_PER_REQUEST);
       const body = { token, paths: some.map((path) => path.slice(place.length)) };
-      const data = payloadOf({ body: await must(home, writePath('capabilities'), body) });
+      const data = getResponseData({ body: await postOrThrow(home, writePath('capabilities'), body) });
       for (const path of some) {
-        const theirs = textsOf(data, path.slice(place.length)).sort();
-        const ours = withoutEnterprise(capabilitiesOf(acl.forListing(path, flavour)));
+        const theirs = getStringListField(data, path.slice(place.length)).sort();
+        const ours = withoutEnterprise(listCapabilityNames(acl.forListing(path, flavour)));
         if (theirs.join() === ours.join()) continue;
-        found.push({ cluster: world.export.cluster, policies: keys.map(nameOf), path, ours, theirs });
+        found.push({ cluster: world.export.cluster, policies: keys.map(getPolicyName), path, ours, theirs });
       }
     }
     return found;
   };
-  const disagreements = (await atOnce(questions, LIMIT, ask)).flat();
+  const disagreements = (await mapConcurrent(questions, MAX_CONCURRENT_QUERIES, ask)).flat();
   return { asked: questions.reduce((sum, { paths }) => sum + paths.size, 0), disagreements };
 }
 
-async function must(session: Session, path: string, body: object): Promise<unknown> {
+async function postOrThrow(session: PeerSession, path: string, body: object): Promise<unknown> {
   const reply = await session.request('POST', path, body);
   if (reply.status >= 200 && reply.status < 300) return reply.body;
   throw new QuorateError(
@@ -128,10 +144,10 @@ async function must(session: Session, path: string, body: object): Promise<unkno
 }
 
 /** Capabilities that free editions refuse: they are not asked about. */
-const ENTERPRISE = CAN.recover | CAN.subscribe;
+const ENTERPRISE_CAPABILITY_BITS = CAPABILITY_BITS.recover | CAPABILITY_BITS.subscribe;
 
-function isOfEnterprise(world: World, key: PolicyKey): boolean {
-  return world.policies.get(key)?.rules.some(({ bits }) => (bits & ENTERPRISE) !== 0) === true;
+function usesEnterpriseCapabilities(world: ClusterAccessModel, key: PolicyKey): boolean {
+  return world.policies.get(key)?.rules.some(({ bits }) => (bits & ENTERPRISE_CAPABILITY_BITS) !== 0) === true;
 }
 
 function withoutEnterprise(words: readonly string[]): readonly string[] {
@@ -139,21 +155,26 @@ function withoutEnterprise(words: readonly string[]): readonly string[] {
   return left.length === 0 ? ['deny'] : left;
 }
 
-function isTemplate(world: World, key: PolicyKey): boolean {
-  return world.policies.get(key)?.rules.some(({ path }) => isTemplated(path)) === true;
+function isTemplate(world: ClusterAccessModel, key: PolicyKey): boolean {
+  return world.policies.get(key)?.rules.some(({ path }) => isTemplatedPath(path)) === true;
 }
 
-function rawText(world: World, key: PolicyKey): string {
-  const own = world.namespace(namespaceOf(key));
-  return own?.policies.find(({ name }) => name.toLowerCase() === nameOf(key))?.text ?? '';
+function rawText(world: ClusterAccessModel, key: PolicyKey): string {
+  const own = world.namespace(getPolicyNamespace(key));
+  return own?.policies.find(({ name }) => name.toLowerCase() === getPolicyName(key))?.text ?? '';
 }
 
 /** The rules as this program understands them, for one holder, seen from `place`. */
-function renderedText(world: World, key: PolicyKey, credential: Credential, place: string): string {
+function renderedText(
+  world: ClusterAccessModel,
+  key: PolicyKey,
+  credential: ModelledCredential,
+  place: string,
+): string {
   const policy = world.policies.get(key);
-  const rules = policy === undefined ? [] : rulesFor(policy, credential).filter((rule) => rule !== undefined);
+  const rules = policy === undefined ? [] : renderPolicyRules(policy, credential).filter((rule) => rule !== undefined);
   const text = rules.map(({ namespace, path, bits }) => {
-    const words = Object.entries(CAN).filter(([, bit]) => (bits & ~ENTERPRISE & bit) !== 0);
+    const words = Object.entries(CAPABILITY_BITS).filter(([, bit]) => (bits & ~ENTERPRISE_CAPABILITY_BITS & bit) !== 0);
     const full = (namespace + path).slice(place.length);
     return `path ${JSON.stringify(full)} { capabilities = ${JSON.stringify(words.map(([word]) => word))} }`;
   });
@@ -162,12 +183,12 @@ function renderedText(world: World, key: PolicyKey, credential: Credential, plac
 }
 
 /** Gathers what a proof asked of sets of policies, each once, and for each set every share besides. */
-export function gatherQuestions({ wallets }: Topology): {
-  readonly take: (world: World, probe: Probe) => void;
-  readonly all: () => readonly Question[];
+export function createCapabilityQueryCollector({ wallets }: WalletTopology): {
+  readonly take: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
+  readonly all: () => readonly CapabilityQuery[];
 } {
-  const questions = new Map<Credential, { readonly world: World; readonly paths: Set<string> }>();
-  const sharesOn = (world: World): readonly string[] =>
+  const questions = new Map<ModelledCredential, { readonly world: ClusterAccessModel; readonly paths: Set<string> }>();
+  const sharesOn = (world: ClusterAccessModel): readonly string[] =>
     wallets.flatMap(({ name, nodes }) =>
       nodes
         .filter(({ cluster }) => cluster === world.export.cluster)

@@ -2,13 +2,13 @@ import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 
 /** The version of what `quorate separation export` writes. See FORMAT.md. */
-export const EXPORT_FORMAT = 'quorate-separation/2';
+export const SEPARATION_EXPORT_FORMAT = 'quorate-separation/2';
 /** The first version, which does not say who signs what logins trust. It is still read. */
-const OLD_FORMAT = 'quorate-separation/1';
+const LEGACY_EXPORT_FORMAT = 'quorate-separation/1';
 /** What its SSH signature is for: one that was made for a record or a roster is void here. */
-export const EXPORT_NAMESPACE = 'quorate-separation';
+export const EXPORT_SIGNATURE_NAMESPACE = 'quorate-separation';
 /** Bytes. A cluster with 5,000 entities comes to about 4 MiB. */
-export const LARGEST_EXPORT = 256 << 20;
+export const MAX_EXPORT_BYTES = 256 << 20;
 
 const text = v.pipe(v.string(), v.maxLength(4096));
 const texts = v.array(text);
@@ -129,7 +129,7 @@ const namespace = v.strictObject({
 });
 
 const exportSchema = v.strictObject({
-  format: v.picklist([EXPORT_FORMAT, OLD_FORMAT]),
+  format: v.picklist([SEPARATION_EXPORT_FORMAT, LEGACY_EXPORT_FORMAT]),
   /** As `quorate.yaml` calls it. */
   cluster: text,
   clusterId: v.pipe(v.string(), v.uuid()),
@@ -157,15 +157,15 @@ export type ExportedEntity = v.InferOutput<typeof entity>;
 export type ExportedGroup = v.InferOutput<typeof group>;
 export type ExportedToken = v.InferOutput<typeof token>;
 export type ExportedMount = v.InferOutput<typeof mount>;
-export type Unread = SeparationExport['unread'][number];
+export type UnreadablePath = SeparationExport['unread'][number];
 
 /** Whether an export is of the first version, and so lacks what a whole proof needs. */
-export function isOld({ format }: SeparationExport): boolean {
-  return format === OLD_FORMAT;
+export function isLegacyExport({ format }: SeparationExport): boolean {
+  return format === LEGACY_EXPORT_FORMAT;
 }
 
 /** The bytes of an export, which are signed as they are. */
-export function exportText(value: SeparationExport): string {
+export function serialiseSeparationExport(value: SeparationExport): string {
   return `${JSON.stringify(value, undefined, 1)}\n`;
 }
 
@@ -174,13 +174,13 @@ export function exportText(value: SeparationExport): string {
  * @param file for messages.
  * @throws QuorateError `document-invalid`, with the places that are wrong and never their values.
  */
-export function parseExport(content: string, file: string): SeparationExport {
+export function parseSeparationExport(content: string, file: string): SeparationExport {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), exportSchema), content, { abortEarly: true });
   if (result.success) return result.output;
   const place = v.getDotPath(result.issues[0]);
   throw new QuorateError(
     'document-invalid',
-    `${file} is not in the format ${EXPORT_FORMAT}${place === null ? '' : ` (at ${place})`}`,
+    `${file} is not in the format ${SEPARATION_EXPORT_FORMAT}${place === null ? '' : ` (at ${place})`}`,
     {
       hint: 'Create the file with quorate separation export. This file may be incomplete, or from another version.',
     },

@@ -1,7 +1,7 @@
 /** Where the shares of wallets are, and who opens the seals before them: what a proof is about. */
-export interface Topology {
+export interface WalletTopology {
   readonly wallets: readonly TopologyWallet[];
-  readonly custodians: readonly Custodians[];
+  readonly custodians: readonly SealCustodians[];
   /** The names of each of those who have several. */
   readonly people?: readonly (readonly string[])[];
   /** The ids that clusters must have, by name. */
@@ -26,26 +26,26 @@ export interface TopologyNode {
   /** The node's own login, where it is described: it is nobody else's, whatever it is called. */
   readonly login?: { readonly mount: string; readonly role: string };
   /** The custodians who can together decrypt a backup of the node's share. */
-  readonly backup?: { readonly threshold: number; readonly holders: readonly Holder[] };
+  readonly backup?: { readonly threshold: number; readonly holders: readonly TopologyCustodian[] };
 }
 
 /** Who holds the shares of one seal. */
-export interface Custodians {
+export interface SealCustodians {
   readonly cluster: string;
   /** Of a namespace with a seal of its own; empty for the cluster's. */
   readonly namespace: string;
   readonly clusterId?: string;
   readonly threshold: number;
-  readonly holders: readonly Holder[];
+  readonly holders: readonly TopologyCustodian[];
 }
 
-export interface Holder {
+export interface TopologyCustodian {
   readonly name: string;
   /** Fingerprints of OpenPGP and SSH keys. */
   readonly keys: readonly string[];
 }
 
-export interface NodeRef {
+export interface WalletNodeRef {
   readonly wallet: string;
   readonly node: string;
 }

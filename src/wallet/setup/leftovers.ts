@@ -1,27 +1,33 @@
 import type { Config, WalletConfig } from '../../config/config.ts';
-import { atOnce } from '../../core/at-once.ts';
+import { mapConcurrent } from '../../core/at-once.ts';
 import { listPath, readPath } from '../../vault/api/commands.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Members } from '../../vault/responses.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { ResponseFields } from '../../vault/responses.ts';
 import {
   type AuthMounts,
   type AuthRole,
-  type Leftover,
-  leftoverRole,
+  type StaleResource,
+  describeStaleRole,
   MAX_CONCURRENT_READS,
   readAuthRoles,
 } from '../../vault/setup/leftovers.ts';
-import { loginPath } from '../../vault/setup/logins.ts';
-import { hasSetupSettings, managedRole } from './resources.ts';
-import { identifyPolicy, nodePolicy, operatorPolicy, policyPath, policyPrefix } from './policies.ts';
+import { getAuthRolePath } from '../../vault/setup/logins.ts';
+import { hasGeneratedRoleSettings, getManagedNodeRole } from './resources.ts';
+import {
+  identifyWalletPolicy,
+  getNodePolicyName,
+  getOperatorPolicyName,
+  getAclPolicyPath,
+  getWalletPolicyPrefix,
+} from './policies.ts';
 
 type NodeConfig = WalletConfig['nodes'][string];
 
 /** A node, and an administrator's session in the node's namespace. */
-export interface NodeSession {
+export interface NodeAdminSession {
   readonly node: string;
   readonly config: NodeConfig;
-  readonly session: Session;
+  readonly session: PeerSession;
   readonly clusterId: string | undefined;
 }
 
@@ -29,15 +35,15 @@ export interface NodeSession {
 interface Namespace {
   readonly mounts: AuthMounts;
   /** The selected nodes that are in this namespace. */
-  readonly nodes: readonly [NodeSession, ...NodeSession[]];
+  readonly nodes: readonly [NodeAdminSession, ...NodeAdminSession[]];
   /** The names of the nodes that are known to be in another namespace or cluster. */
   readonly elsewhere: readonly string[];
 }
 
-export interface NodeLeftovers {
+export interface ObsoleteNodeResources {
   readonly node: string;
   /** In the order of removal: a role is recognised by its policy, so policies go last. */
-  readonly leftovers: readonly Leftover[];
+  readonly leftovers: readonly StaleResource[];
   /** Roles and policies that give access to the wallet, are not in the file, and are not removed. */
   readonly warnings: readonly string[];
 }
@@ -48,7 +54,9 @@ const ROLE_METHODS = ['approle', 'cert', 'jwt', 'kubernetes'] as const;
  * Groups nodes by what the servers report, because the file and the environment can name one namespace in several ways.
  * Every namespace has a token mount with a unique accessor.
  */
-export function groupByNamespace(nodes: readonly (NodeSession & { readonly mounts: AuthMounts })[]): Namespace[] {
+export function groupNodesByNamespace(
+  nodes: readonly (NodeAdminSession & { readonly mounts: AuthMounts })[],
+): Namespace[] {
   const groups = Map.groupBy(nodes, ({ clusterId, mounts }) =>
     JSON.stringify([clusterId, mounts['token/']?.['accessor']]),
   );
@@ -65,18 +73,18 @@ export function groupByNamespace(nodes: readonly (NodeSession & { readonly mount
  * keep their roles and policies.
  * @throws QuorateError `denied`, `server-error`, and as a request does.
  */
-export async function findLeftovers(
+export async function findObsoleteNodeResources(
   wallets: Config['wallets'],
   wallet: string,
   namespace: Namespace,
   signal: AbortSignal,
-): Promise<NodeLeftovers[]> {
+): Promise<ObsoleteNodeResources[]> {
   const { nodes, mounts } = namespace;
   const [first] = nodes;
   const policies = await readWalletPolicies(wallets, wallet, namespace, signal);
   const skipped = managedRolePaths(wallets, nodes);
   const roles = await readAuthRoles(first.session, { mounts, methods: ROLE_METHODS, skipped }, signal);
-  const results = nodes.map(({ node }) => ({ node, leftovers: [] as Leftover[], warnings: [] as string[] }));
+  const results = nodes.map(({ node }) => ({ node, leftovers: [] as StaleResource[], warnings: [] as string[] }));
   for (const { name, owner, isGenerated } of policies) {
     const result = results.find(({ node }) => node === (owner ?? first).node);
     if (result === undefined) continue;
@@ -85,7 +93,7 @@ export async function findLeftovers(
     };
     let isInUse = false;
     for (const role of roles.filter((one) => grantsPolicy(one, name))) {
-      const isFromSetup = isGenerated && hasSetupSettings(role.settings);
+      const isFromSetup = isGenerated && hasGeneratedRoleSettings(role.settings);
       // After a rename, the hand-made role of a node still grants the policy with the old name.
       const users = owner === undefined ? nodes : [owner];
       if (users.some(({ config }) => logsInWith(config, role.path))) {
@@ -97,7 +105,7 @@ export async function findLeftovers(
             `${role.path} grants ${name}, and was kept because a node has no role in quorate.yaml. Delete the role if no node uses it.`,
           );
       } else if (isFromSetup) {
-        result.leftovers.push(leftoverRole(role));
+        result.leftovers.push(describeStaleRole(role));
       } else {
         warn(
           `${role.path} grants ${name}, and was kept because quorate did not create it. Delete the role if no node uses it.`,
@@ -113,7 +121,7 @@ export async function findLeftovers(
       warn(
         `the policy ${name} belongs to no node in this namespace, and was kept because a node's role may need it. Give that role the node's current policy.`,
       );
-    else result.leftovers.push({ path: policyPath(name), lines: [] });
+    else result.leftovers.push({ path: getAclPolicyPath(name), lines: [] });
   }
   return results;
 }
@@ -121,7 +129,7 @@ export async function findLeftovers(
 interface WalletPolicy {
   readonly name: string;
   /** The node whose policy this is; undefined if the node is no longer in this namespace. */
-  readonly owner: NodeSession | undefined;
+  readonly owner: NodeAdminSession | undefined;
   /** False for an obsolete policy whose text a setup did not write. */
   readonly isGenerated: boolean;
 }
@@ -138,25 +146,29 @@ async function readWalletPolicies(
     Object.entries(wallets).flatMap(([name, config]) =>
       Object.keys(config.nodes)
         .filter((node) => name !== wallet || !elsewhere.includes(node))
-        .flatMap((node) => [nodePolicy(name, node), operatorPolicy(name, node)]),
+        .flatMap((node) => [getNodePolicyName(name, node), getOperatorPolicyName(name, node)]),
     ),
   );
   const obsolete = (await session.list(listPath('listAclPolicies'), { signal })).filter(
-    (name) => name.startsWith(policyPrefix(wallet)) && !described.has(name),
+    (name) => name.startsWith(getWalletPolicyPrefix(wallet)) && !described.has(name),
   );
   const candidates = [
-    ...nodes.map((owner) => ({ name: nodePolicy(wallet, owner.node), owner })),
+    ...nodes.map((owner) => ({ name: getNodePolicyName(wallet, owner.node), owner })),
     ...obsolete.map((name) => ({ name, owner: undefined })),
   ];
-  const policies = await atOnce(candidates, MAX_CONCURRENT_READS, async ({ name, owner }): Promise<WalletPolicy[]> => {
-    const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as Members | null;
-    const found = identifyPolicy(String(live?.['policy']));
-    if (owner === undefined) return found?.wallet === wallet ? [{ name, owner, isGenerated: found.isGenerated }] : [];
-    // A wallet of another quorate.yaml can have a policy of the same name; the roles that grant it are that wallet's.
-    const isOfOtherWallet =
-      found?.isGenerated === true && found.wallet !== wallet && name.startsWith(policyPrefix(found.wallet));
-    return [{ name, owner, isGenerated: !isOfOtherWallet }];
-  });
+  const policies = await mapConcurrent(
+    candidates,
+    MAX_CONCURRENT_READS,
+    async ({ name, owner }): Promise<WalletPolicy[]> => {
+      const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as ResponseFields | null;
+      const found = identifyWalletPolicy(String(live?.['policy']));
+      if (owner === undefined) return found?.wallet === wallet ? [{ name, owner, isGenerated: found.isGenerated }] : [];
+      // A wallet of another quorate.yaml can have a policy of the same name; the roles that grant it are that wallet's.
+      const isOfOtherWallet =
+        found?.isGenerated === true && found.wallet !== wallet && name.startsWith(getWalletPolicyPrefix(found.wallet));
+      return [{ name, owner, isGenerated: !isOfOtherWallet }];
+    },
+  );
   return policies.flat();
 }
 
@@ -164,13 +176,13 @@ async function readWalletPolicies(
  * Collects the roles that the setup of any wallet manages in the namespace. Each wallet's setup compares its own roles, so
  * the search skips them all: its number of requests does not grow with the number of wallets.
  */
-function managedRolePaths(wallets: Config['wallets'], nodes: readonly NodeSession[]): Set<string> {
+function managedRolePaths(wallets: Config['wallets'], nodes: readonly NodeAdminSession[]): Set<string> {
   const isHere = ({ cluster, namespace }: NodeConfig): boolean =>
     nodes.some(({ config }) => config.cluster === cluster && config.namespace === namespace);
   return new Set(
     Object.entries(wallets).flatMap(([wallet, config]) =>
       Object.entries(config.nodes).flatMap(([node, one]) =>
-        isHere(one) ? (managedRole(wallet, node, one)?.path ?? []) : [],
+        isHere(one) ? (getManagedNodeRole(wallet, node, one)?.path ?? []) : [],
       ),
     ),
   );
@@ -185,7 +197,7 @@ function grantsPolicy({ settings }: AuthRole, policy: string): boolean {
 function logsInWith({ auth, role }: NodeConfig, path: string): boolean {
   if (auth?.method !== 'cert' && auth?.method !== 'jwt' && auth?.method !== 'kubernetes') return false;
   // The servers store role names in lower case.
-  const named = loginPath({ method: auth.method, mount: auth.mount, name: auth.role?.toLowerCase() ?? '' });
+  const named = getAuthRolePath({ method: auth.method, mount: auth.mount, name: auth.role?.toLowerCase() ?? '' });
   // A certificate login without a role name tries every role of the mount.
   return auth.role === undefined ? role === undefined && path.startsWith(named) : path === named;
 }

@@ -1,9 +1,15 @@
-import { appRoleId, type NodeAuth, nodeLogin, type NodeRoleConfig } from '../../config/wallets.ts';
+import { resolveAppRoleId, type NodeAuth, resolveNodeAuth, type NodeRoleConfig } from '../../config/wallets.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { Members } from '../../vault/responses.ts';
-import { loginPath } from '../../vault/setup/logins.ts';
-import { plain, type Resource } from '../../vault/setup/resource.ts';
-import { nodePolicy, nodePolicyText, operatorPolicy, operatorPolicyText, policyPath } from './policies.ts';
+import type { ResponseFields } from '../../vault/responses.ts';
+import { getAuthRolePath } from '../../vault/setup/logins.ts';
+import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
+import {
+  getNodePolicyName,
+  renderNodePolicy,
+  getOperatorPolicyName,
+  renderOperatorPolicy,
+  getAclPolicyPath,
+} from './policies.ts';
 
 /** A node as a setup needs to know it: a part of its description in `quorate.yaml`. */
 interface SetupNode {
@@ -18,31 +24,37 @@ interface SetupNode {
  * Old versions of an entry hold ciphertext whose key is destroyed, or what was stated before: kept, so that a wrong
  * write can be taken back by the store's administrator, but not for ever.
  */
-const VERSIONS = 32;
+const MAX_KV_VERSIONS = 32;
 
 /**
  * What a node of a wallet needs on its own server, in the order in which it is written.
  * @param certificate the PEM that the role's `certificate` names.
  * @throws QuorateError `policy` when the role and the login of a node do not fit.
  */
-export function nodeResources(
+export function buildNodeResources(
   wallet: string,
   node: string,
   described: SetupNode,
   certificate?: string,
-): readonly Resource[] {
+): readonly VaultResource[] {
   const { mount } = described;
   return [
     { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
-    plain(`${mount}/config`, { cas_required: true, max_versions: VERSIONS, delete_version_after: '0s' }),
-    plain(policyPath(nodePolicy(wallet, node)), { policy: nodePolicyText(mount, wallet) }),
-    plain(policyPath(operatorPolicy(wallet, node)), { policy: operatorPolicyText(mount, wallet) }),
+    createPlainResource(`${mount}/config`, {
+      cas_required: true,
+      max_versions: MAX_KV_VERSIONS,
+      delete_version_after: '0s',
+    }),
+    createPlainResource(getAclPolicyPath(getNodePolicyName(wallet, node)), { policy: renderNodePolicy(mount, wallet) }),
+    createPlainResource(getAclPolicyPath(getOperatorPolicyName(wallet, node)), {
+      policy: renderOperatorPolicy(mount, wallet),
+    }),
     ...roleResources(wallet, node, described, certificate),
   ];
 }
 
 /** Returns the role that the setup creates for a node; undefined if the node's role is managed by hand. */
-export function managedRole(
+export function getManagedNodeRole(
   wallet: string,
   node: string,
   { role: given, auth }: SetupNode,
@@ -52,14 +64,14 @@ export function managedRole(
     (auth?.method === 'approle'
       ? { 'method': 'approle', 'ttl': '10m', 'secret-id-uses': 1, 'secret-id-ttl': '24h' }
       : undefined);
-  const login = nodeLogin(wallet, node, { role, auth });
+  const login = resolveNodeAuth(wallet, node, { role, auth });
   if (role === undefined || login === undefined) return undefined;
   const { mount, role: name } = login;
-  return { role, mount, path: loginPath({ method: role.method, mount, name }) };
+  return { role, mount, path: getAuthRolePath({ method: role.method, mount, name }) };
 }
 
 /** Checks for the token settings that `roleResources` gives every role. Roles have no field that names their creator. */
-export function hasSetupSettings(role: Members): boolean {
+export function hasGeneratedRoleSettings(role: ResponseFields): boolean {
   const policies = role['token_policies'];
   return (
     Array.isArray(policies) &&
@@ -75,8 +87,8 @@ function roleResources(
   node: string,
   described: SetupNode,
   certificate: string | undefined,
-): readonly Resource[] {
-  const managed = managedRole(wallet, node, described);
+): readonly VaultResource[] {
+  const managed = getManagedNodeRole(wallet, node, described);
   if (managed === undefined) return [];
   const { role, mount, path } = managed;
   const { auth, network } = described;
@@ -96,21 +108,23 @@ function roleResources(
       // Somebody else must have said whose tokens such a mount believes.
       kind: role.method === 'kubernetes' || role.method === 'jwt' ? 'foreign' : 'mount',
     },
-    plain(path, {
-      token_policies: [nodePolicy(wallet, node)],
+    createPlainResource(path, {
+      token_policies: [getNodePolicyName(wallet, node)],
       token_no_default_policy: true,
       // Nothing is written for one: a fleet that boots at once costs the server no disk.
       token_type: 'batch',
       token_ttl: role.ttl,
       token_max_ttl: role.ttl,
       token_bound_cidrs: network,
-      ...whoLogsIn(role, network, certificate),
+      ...buildRoleBindings(role, network, certificate),
     }),
-    ...(role.method === 'approle' ? [plain(`${path}/role-id`, { role_id: appRoleId(wallet, node, auth) })] : []),
+    ...(role.method === 'approle'
+      ? [createPlainResource(`${path}/role-id`, { role_id: resolveAppRoleId(wallet, node, auth) })]
+      : []),
   ];
 }
 
-function whoLogsIn(
+function buildRoleBindings(
   role: NodeRoleConfig,
   network: readonly string[],
   certificate: string | undefined,

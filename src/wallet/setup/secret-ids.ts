@@ -1,20 +1,20 @@
 import { lstat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { WalletConfig } from '../../config/config.ts';
-import { assertFault, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { fillExclusive } from '../../core/files/files.ts';
-import { makeFolder } from '../../core/files/make-folder.ts';
-import type { Session } from '../../vault/peer.ts';
-import type { Members } from '../../vault/responses.ts';
-import { serverCli } from '../../vault/server-cli.ts';
-import { managedRole } from './resources.ts';
-import type { NodeSession } from './leftovers.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { writeExclusiveWith } from '../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import type { ResponseFields } from '../../vault/responses.ts';
+import { getVaultCliName } from '../../vault/server-cli.ts';
+import { getManagedNodeRole } from './resources.ts';
+import type { NodeAdminSession } from './leftovers.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */
 export interface SecretIdFile {
   readonly node: string;
-  readonly session: Session;
+  readonly session: PeerSession;
   readonly rolePath: string;
   readonly file: string;
   readonly exists: boolean;
@@ -25,14 +25,14 @@ export interface SecretIdFile {
  * subfolder each. All nodes of the wallet count for that, so a node's file does not depend on the selection.
  * @throws QuorateError `file-invalid` if the folder cannot be inspected.
  */
-export async function planSecretIds(
+export async function planSecretIdFiles(
   wallet: string,
   { nodes }: WalletConfig,
-  selected: readonly NodeSession[],
+  selected: readonly NodeAdminSession[],
   folder: string,
 ): Promise<SecretIdFile[]> {
   const appRoles = Object.entries(nodes).flatMap(([node, config]) => {
-    const managed = managedRole(wallet, node, config);
+    const managed = getManagedNodeRole(wallet, node, config);
     if (managed?.role.method !== 'approle') return [];
     const configured = config.auth?.method === 'approle' ? config.auth['secret-id-file'] : undefined;
     return [{ node, rolePath: managed.path, name: basename(configured ?? `${node}.secret-id`) }];
@@ -57,24 +57,24 @@ async function hasEntry(path: string): Promise<boolean> {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return false;
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
 }
 
 /**
  * Issues a secret id into a new file with mode 0600. The file is created first, so most file errors occur before a secret id
  * exists; after a later error the secret id is destroyed.
- * @throws QuorateError as `fillExclusive` and a request do; `lease-unrevoked` if the secret id could not be destroyed.
+ * @throws QuorateError as `writeExclusiveWith` and a request do; `lease-unrevoked` if the secret id could not be destroyed.
  */
 export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): Promise<void> {
   const { node, session, rolePath, file } = target;
   if (signal.aborted) throw new QuorateError('cancelled', `cancelled before a secret id was issued for ${node}`);
-  await makeFolder(dirname(file));
+  await ensurePrivateFolder(dirname(file));
   let accessor: string | undefined;
   try {
-    await fillExclusive(file, async (handle) => {
+    await writeExclusiveWith(file, async (handle) => {
       // Not cancellable: only the reply has the accessor that is needed to destroy the secret id.
-      const data = (await session.write(`${rolePath}/secret-id`, {})) as Members | null;
+      const data = (await session.write(`${rolePath}/secret-id`, {})) as ResponseFields | null;
       const { secret_id: secretId, secret_id_accessor: issued } = data ?? {};
       if (typeof issued === 'string') accessor = issued;
       if (typeof secretId !== 'string') {
@@ -93,11 +93,13 @@ async function destroySecretId({ node, session, rolePath, file }: SecretIdFile, 
   try {
     await session.write(path, { secret_id_accessor: accessor });
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     throw new QuorateError(
       'lease-unrevoked',
       `${file} could not be written, and the new secret id of ${node} could not be destroyed: ${error.message}`,
-      { hint: `Destroy it on the cluster of ${node}: ${serverCli()} write ${path} secret_id_accessor=${accessor}` },
+      {
+        hint: `Destroy it on the cluster of ${node}: ${getVaultCliName()} write ${path} secret_id_accessor=${accessor}`,
+      },
     );
   }
 }

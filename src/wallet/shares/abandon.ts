@@ -1,10 +1,30 @@
-import { isChecked } from './commitment.ts';
-import type { Header } from './envelope.ts';
-import { ABANDONED, describeSet, type EpochView, isHopeless, type Wallet, type WalletView } from './epochs.ts';
-import { conflict, lastSigned, publish, readNodeView, rememberCommitted, stateOf } from './node-state.ts';
-import { destroyEpoch, findLoss, heldEpochs, publishAcknowledged, reportReadable } from './own-share.ts';
-import type { Node, NodeState } from './ports.ts';
-import { statementText } from './statement.ts';
+import { isVerifiableScheme } from './commitment.ts';
+import type { ShareHeader } from './envelope.ts';
+import {
+  ABANDONED_STATEMENT,
+  buildShareSetKey,
+  type EpochState,
+  isEpochUncommittable,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import {
+  nodeEpochConflictError,
+  getLastSignedEpoch,
+  signAndPublishStatement,
+  readNodeWalletState,
+  saveCommittedEpoch,
+  requireNodeState,
+} from './node-state.ts';
+import {
+  destroyEpoch,
+  findShareLossError,
+  listStoredEpochs,
+  publishEpochAcknowledgement,
+  publishShareReadability,
+} from './own-share.ts';
+import type { MpcNode, NodeState } from './ports.ts';
+import { serialiseStatement } from './statement.ts';
 
 /**
  * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node has
@@ -12,51 +32,60 @@ import { statementText } from './statement.ts';
  * @throws QuorateError `epoch-conflict` when this node has signed the commit record and can read its share, or when fewer
  * than a threshold of other nodes have acknowledged theirs; `epoch-stale`; `node-busy`.
  */
-export function abandon(wallet: Wallet, node: Node, epoch: number): Promise<'epoch' | 'share'> {
+export function abandonEpochOrLostShare(wallet: Wallet, node: MpcNode, epoch: number): Promise<'epoch' | 'share'> {
   return node.state.exclusively(async () => {
-    const { view } = await readNodeView(wallet, node);
+    const { view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
     const isAwaited = current?.epoch === epoch && !current.acknowledged.has(node.name);
-    if (!isAwaited || (await findLoss(wallet, node, current)) === undefined) {
+    if (!isAwaited || (await findShareLossError(wallet, node, current)) === undefined) {
       await abandonEpoch(wallet, node, view, epoch);
       return 'epoch';
     }
     if (current.acknowledged.size < wallet.threshold) {
       const needed = `${wallet.threshold} nodes have acknowledged theirs`;
-      throw conflict(wallet, epoch, `this node can only abandon its lost share once ${needed}`);
+      throw nodeEpochConflictError(wallet, epoch, `this node can only abandon its lost share once ${needed}`);
     }
-    await rememberCommitted(wallet, node, current);
-    await reportReadable(wallet, node, current, false);
-    await publishAcknowledged(wallet, node, current);
+    await saveCommittedEpoch(wallet, node, current);
+    await publishShareReadability(wallet, node, current, false);
+    await publishEpochAcknowledgement(wallet, node, current);
     return 'share';
   });
 }
 
 /**
  * Without this node's signature the epoch's commit record can never exist. The decision is on disk and published before
- * the share is destroyed; if the process is killed in between, `discardDeadEpochs` finishes the work.
+ * the share is destroyed; if the process is killed in between, `discardFailedEpochs` finishes the work.
  * @throws QuorateError `epoch-conflict` when this node has signed the commit record, or that of an earlier open epoch.
  */
-export async function abandonEpoch(wallet: Wallet, node: Node, view: WalletView, epoch: number): Promise<void> {
-  const state = await stateOf(node);
-  const signed = lastSigned(state);
+export async function abandonEpoch(wallet: Wallet, node: MpcNode, view: WalletState, epoch: number): Promise<void> {
+  const state = await requireNodeState(node);
+  const signed = getLastSignedEpoch(state);
   if (epoch <= state.committed || epoch === signed || view.epochs.get(epoch)?.votes.has(node.name) === true) {
-    throw conflict(wallet, epoch, "this node has already signed the epoch's commit record, which cannot be undone");
+    throw nodeEpochConflictError(
+      wallet,
+      epoch,
+      "this node has already signed the epoch's commit record, which cannot be undone",
+    );
   }
-  if (signed > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
-  const open = findOpenVote(node.name, state, view);
-  if (open !== undefined) throw conflict(wallet, epoch, `epoch ${open}, which this node has signed, is in progress`);
+  if (signed > epoch) throw nodeEpochConflictError(wallet, epoch, 'a later epoch is in progress');
+  const open = findPendingSignedEpoch(node.name, state, view);
+  if (open !== undefined)
+    throw nodeEpochConflictError(wallet, epoch, `epoch ${open}, which this node has signed, is in progress`);
   // The decision for a later epoch already keeps the node from signing this one.
   if ((state.decided?.epoch ?? 0) <= epoch) {
     await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });
   }
-  await publish(node, 'abandoned', statementText(ABANDONED, { wallet: wallet.name, epoch }));
+  await signAndPublishStatement(
+    node,
+    'abandoned',
+    serialiseStatement(ABANDONED_STATEMENT, { wallet: wallet.name, epoch }),
+  );
   await destroyEpoch(node, epoch);
 }
 
 /** Whether a node at epoch `committed` signs no commit record of an epoch, or has signed one that cannot be completed. */
-export function isOver(one: EpochView, node: string, committed: number): boolean {
-  return isHopeless(one) || (one.staged.get(node)?.header.previous ?? committed) !== committed;
+export function isEpochUnsignable(one: EpochState, node: string, committed: number): boolean {
+  return isEpochUncommittable(one) || (one.staged.get(node)?.header.previous ?? committed) !== committed;
 }
 
 /**
@@ -65,17 +94,17 @@ export function isOver(one: EpochView, node: string, committed: number): boolean
  * might have signed it as well. Committed epochs are only destroyed by `retire`.
  * @returns the epoch that it abandoned now; the next call takes the next one.
  */
-export async function discardDeadEpochs(
+export async function discardFailedEpochs(
   wallet: Wallet,
-  node: Node,
+  node: MpcNode,
   state: NodeState,
-  view: WalletView,
+  view: WalletState,
 ): Promise<number | undefined> {
   const current = view.epochs.get(view.committed);
   const previous = current?.previous ?? 0;
-  const signed = lastSigned(state);
-  const open = findOpenVote(node.name, state, view);
-  for (const epoch of await heldEpochs(node)) {
+  const signed = getLastSignedEpoch(state);
+  const open = findPendingSignedEpoch(node.name, state, view);
+  for (const epoch of await listStoredEpochs(node)) {
     if (epoch === view.committed || epoch <= previous) continue;
     const known = view.epochs.get(epoch);
     if (epoch < view.committed) {
@@ -89,7 +118,8 @@ export async function discardDeadEpochs(
     }
     const isDead =
       epoch <= (state.decided?.epoch ?? 0) ||
-      (known !== undefined && (isOver(known, node.name, view.committed) || isMoved(known, node.name, view)));
+      (known !== undefined &&
+        (isEpochUnsignable(known, node.name, view.committed) || isRestagedLater(known, node.name, view)));
     if (!isDead || signed > epoch || open !== undefined) continue;
     await abandonEpoch(wallet, node, view, epoch);
     return epoch;
@@ -98,25 +128,32 @@ export async function discardDeadEpochs(
 }
 
 /** Whether the node has staged the share of this run again, under a later number. */
-function isMoved({ epoch, staged }: EpochView, node: string, { epochs }: WalletView): boolean {
+function isRestagedLater({ epoch, staged }: EpochState, node: string, { epochs }: WalletState): boolean {
   const header = staged.get(node)?.header;
-  if (header === undefined || !namesRun(header)) return false;
+  if (header === undefined || !identifiesProtocolRun(header)) return false;
   return [...epochs.values()].some((later) => {
     const again = later.staged.get(node)?.header;
     return (
-      later.epoch > epoch && again !== undefined && !isHopeless(later) && describeSet(again) === describeSet(header)
+      later.epoch > epoch &&
+      again !== undefined &&
+      !isEpochUncommittable(later) &&
+      buildShareSetKey(again) === buildShareSetKey(header)
     );
   });
 }
 
 /** Whether a header tells its run from all others. Without that, the shares of two runs look the same. */
-export function namesRun({ run, from, scheme }: Header): boolean {
-  return (run ?? from) !== undefined || isChecked(scheme);
+export function identifiesProtocolRun({ run, from, scheme }: ShareHeader): boolean {
+  return (run ?? from) !== undefined || isVerifiableScheme(scheme);
 }
 
 /** The epoch whose commit record this node has signed, if that can still be completed. */
-export function findOpenVote(node: string, { committed, decided }: NodeState, view: WalletView): number | undefined {
+export function findPendingSignedEpoch(
+  node: string,
+  { committed, decided }: NodeState,
+  view: WalletState,
+): number | undefined {
   if (decided === undefined || decided.decision === 'abandoned' || decided.epoch <= committed) return undefined;
   const known = view.epochs.get(decided.epoch);
-  return known !== undefined && isOver(known, node, committed) ? undefined : decided.epoch;
+  return known !== undefined && isEpochUnsignable(known, node, committed) ? undefined : decided.epoch;
 }

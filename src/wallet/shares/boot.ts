@@ -1,41 +1,59 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
-import { challengeOf, missingBackups, publishConfirmed, unconfirmedNodes } from './confirmation.ts';
-import type { Header } from './envelope.ts';
-import { allAcknowledged, type EpochView, type Published, viewOf, type Wallet, type WalletView } from './epochs.ts';
-import { followed, missingState, rememberCommitted, requireCommitted, stateOf } from './node-state.ts';
-import { publishAcknowledged, withOwnShare } from './own-share.ts';
-import type { Node, NodeState } from './ports.ts';
+import { type CommitmentCheckResult, verifyShareCommitment } from './commitment.ts';
+import {
+  computeEpochChallenge,
+  listNodesWithoutBackup,
+  publishEpochConfirmation,
+  listUnconfirmedNodes,
+} from './confirmation.ts';
+import type { ShareHeader } from './envelope.ts';
+import {
+  isAcknowledgedByAllNodes,
+  type EpochState,
+  type PublishedStatement,
+  computeWalletState,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import {
+  limitToFollowedEpoch,
+  missingNodeStateError,
+  saveCommittedEpoch,
+  requireCommittedEpoch,
+  requireNodeState,
+} from './node-state.ts';
+import { publishEpochAcknowledgement, withDecryptedShare } from './own-share.ts';
+import type { MpcNode, NodeState } from './ports.ts';
 
 /** One share as it is handed over. The receiver wipes it. */
-export interface BootedShare {
+export interface DecryptedBootShare {
   readonly epoch: number;
-  readonly header: Header;
+  readonly header: ShareHeader;
   readonly share: Uint8Array;
-  readonly commitment: CommitmentCheck;
+  readonly commitment: CommitmentCheckResult;
   /** The index of every node, by name. */
-  readonly indexes: Readonly<Record<string, Header['index']>>;
+  readonly indexes: Readonly<Record<string, ShareHeader['index']>>;
   /** The message of the epoch's test signature, in hexadecimal. */
   readonly challenge: string;
 }
 
-export interface Boot {
+export interface NodeBootResult {
   /** The committed epoch first; the one before it too while not every node has acknowledged the move. */
-  readonly shares: readonly [BootedShare, ...BootedShare[]];
+  readonly shares: readonly [DecryptedBootShare, ...DecryptedBootShare[]];
   /** Why the acknowledgement could not be published; the next boot or `shares refresh` tries again. */
   readonly unacknowledged?: QuorateError;
 }
 
 /** What stands in for a node's state where that is missing. */
-export interface MissingState {
+export interface MissingStateOptions {
   /** Believe the store: there was no epoch before that this node could be rolled back to. */
   readonly firstBoot?: boolean;
   /**
    * What each node's store holds. Only the others' count, and all of them have to be there: a thief may have rolled this
    * node's back as a whole, and in it is what the others had acknowledged then.
    */
-  readonly elsewhere?: ReadonlyMap<string, readonly Published[]>;
+  readonly elsewhere?: ReadonlyMap<string, readonly PublishedStatement[]>;
 }
 
 /**
@@ -43,12 +61,16 @@ export interface MissingState {
  * @throws QuorateError `state-missing`, `epoch-stale`, `epoch-uncommitted`, `epoch-conflict`, `statement-invalid`,
  * `share-undecryptable`, `share-invalid`, `commitment-mismatch`, `node-busy`; as the store does while it is read.
  */
-export async function bootNode(wallet: Wallet, node: Node, missing: MissingState = {}): Promise<Boot> {
-  const known = viewOf(wallet, await node.store.statements());
+export async function bootNode(
+  wallet: Wallet,
+  node: MpcNode,
+  missing: MissingStateOptions = {},
+): Promise<NodeBootResult> {
+  const known = computeWalletState(wallet, await node.store.statements());
   const remembered = await node.state.read();
   const state = remembered ?? assumedState(wallet, node.name, known, missing);
-  const view = followed(wallet, state, known);
-  const current = requireCommitted(wallet, view);
+  const view = limitToFollowedEpoch(wallet, state, known);
+  const current = requireCommittedEpoch(wallet, view);
   try {
     return await start(wallet, node, view, current);
   } catch (error) {
@@ -60,16 +82,16 @@ export async function bootNode(wallet: Wallet, node: Node, missing: MissingState
   }
 }
 
-function epochBefore({ epochs }: WalletView, current: EpochView): EpochView | undefined {
+function epochBefore({ epochs }: WalletState, current: EpochState): EpochState | undefined {
   const before = epochs.get(current.previous);
   return before?.commit === undefined ? undefined : before;
 }
 
-async function start(wallet: Wallet, node: Node, view: WalletView, current: EpochView): Promise<Boot> {
-  const shares: [BootedShare, ...BootedShare[]] = [await boot(wallet, node, current)];
+async function start(wallet: Wallet, node: MpcNode, view: WalletState, current: EpochState): Promise<NodeBootResult> {
+  const shares: [DecryptedBootShare, ...DecryptedBootShare[]] = [await boot(wallet, node, current)];
   try {
     const before = epochBefore(view, current);
-    if (!allAcknowledged(wallet, current) && before !== undefined) {
+    if (!isAcknowledgedByAllNodes(wallet, current) && before !== undefined) {
       // A node that was restored has only the committed epoch.
       await boot(wallet, node, before).then(
         (share) => shares.push(share),
@@ -78,12 +100,12 @@ async function start(wallet: Wallet, node: Node, view: WalletView, current: Epoc
         },
       );
     }
-    const isUnconfirmed = unconfirmedNodes(wallet, view, current).includes(node.name);
+    const isUnconfirmed = listUnconfirmedNodes(wallet, view, current).includes(node.name);
     const isChecked = shares[0].commitment === 'checked';
     await remember(wallet, node, current, isUnconfirmed && !isChecked);
-    const confirms = isUnconfirmed && isChecked && missingBackups(wallet, current).length === 0;
+    const confirms = isUnconfirmed && isChecked && listNodesWithoutBackup(wallet, current).length === 0;
     const unacknowledged = await acknowledgeLate(wallet, node, current, confirms);
-    return { shares, ...defined({ unacknowledged }) };
+    return { shares, ...omitUndefined({ unacknowledged }) };
   } catch (error) {
     for (const { share } of shares) share.fill(0);
     throw error;
@@ -91,22 +113,22 @@ async function start(wallet: Wallet, node: Node, view: WalletView, current: Epoc
 }
 
 /** The state is on disk before a share is handed over: from then on an older epoch is refused. */
-async function remember(wallet: Wallet, node: Node, current: EpochView, awaitsSignature: boolean): Promise<void> {
+async function remember(wallet: Wallet, node: MpcNode, current: EpochState, awaitsSignature: boolean): Promise<void> {
   const state = await node.state.read();
   if (state?.committed === current.epoch && (!awaitsSignature || state.booted === current.epoch)) return;
   await node.state.exclusively(async () => {
-    await rememberCommitted(wallet, node, current);
-    if (awaitsSignature) await node.state.write({ ...(await stateOf(node)), booted: current.epoch });
+    await saveCommittedEpoch(wallet, node, current);
+    if (awaitsSignature) await node.state.write({ ...(await requireNodeState(node)), booted: current.epoch });
   });
 }
 
-function boot(wallet: Wallet, node: Node, view: EpochView): Promise<BootedShare> {
-  return withOwnShare(wallet, node, view, async ({ header, share }) => ({
+function boot(wallet: Wallet, node: MpcNode, view: EpochState): Promise<DecryptedBootShare> {
+  return withDecryptedShare(wallet, node, view, async ({ header, share }) => ({
     epoch: view.epoch,
     header,
-    commitment: await verifyCommitment(header, share),
+    commitment: await verifyShareCommitment(header, share),
     indexes: Object.fromEntries([...view.staged].map(([name, staged]) => [name, staged.header.index])),
-    challenge: challengeOf(view),
+    challenge: computeEpochChallenge(view),
     share: Uint8Array.from(share),
   }));
 }
@@ -114,14 +136,14 @@ function boot(wallet: Wallet, node: Node, view: EpochView): Promise<BootedShare>
 /** The acknowledgement may come later: a store that takes no writes, or a lost signing key, is no reason not to start. */
 async function acknowledgeLate(
   wallet: Wallet,
-  node: Node,
-  current: EpochView,
+  node: MpcNode,
+  current: EpochState,
   confirms: boolean,
 ): Promise<QuorateError | undefined> {
   if (current.acknowledged.has(node.name)) return undefined;
   try {
-    await publishAcknowledged(wallet, node, current);
-    if (confirms) await publishConfirmed(wallet, node, current, { type: 'commitment' });
+    await publishEpochAcknowledgement(wallet, node, current);
+    if (confirms) await publishEpochConfirmation(wallet, node, current, { type: 'commitment' });
     return undefined;
   } catch (error) {
     if (isQuorateError(error)) return error;
@@ -129,7 +151,7 @@ async function acknowledgeLate(
   }
 }
 
-function assumedState(wallet: Wallet, node: string, view: WalletView, missing: MissingState): NodeState {
+function assumedState(wallet: Wallet, node: string, view: WalletState, missing: MissingStateOptions): NodeState {
   if (missing.firstBoot === true) return { committed: 0 };
   if (missing.elsewhere !== undefined) {
     const others = [...wallet.nodes.keys()].filter((name) => name !== node);
@@ -143,7 +165,7 @@ function assumedState(wallet: Wallet, node: string, view: WalletView, missing: M
         },
       );
     }
-    const seen = viewOf(
+    const seen = computeWalletState(
       wallet,
       others.flatMap((name) => missing.elsewhere?.get(name) ?? []),
     );
@@ -152,5 +174,5 @@ function assumedState(wallet: Wallet, node: string, view: WalletView, missing: M
     if (agreed && known.commit === view.epochs.get(view.committed)?.commit) return { committed: seen.committed };
     if (agreed && seen.committed > view.committed) return { committed: seen.committed }; // refused as rolled back
   }
-  throw missingState(node);
+  throw missingNodeStateError(node);
 }

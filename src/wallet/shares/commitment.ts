@@ -1,13 +1,13 @@
 import { QuorateError } from '../../core/errors.ts';
-import { counted } from '../../core/layout.ts';
-import type { Header } from './envelope.ts';
+import { formatCount } from '../../core/layout.ts';
+import type { ShareHeader } from './envelope.ts';
 
 /** Whether a share was found to fit the public commitment of its set. */
-export type CommitmentCheck = 'checked' | 'unchecked';
+export type CommitmentCheckResult = 'checked' | 'unchecked';
 
-const CHECKED = ['feldman-secp256k1', 'feldman-ed25519'] as const;
+const VERIFIABLE_SCHEMES = ['feldman-secp256k1', 'feldman-ed25519'] as const;
 
-type Public = Pick<Header, 'scheme' | 'threshold' | 'index' | 'commitment'>;
+type PublicShareData = Pick<ShareHeader, 'scheme' | 'threshold' | 'index' | 'commitment'>;
 
 /**
  * Checks a share against its set's Feldman commitment (Feldman 1987): share · G = Σ Cₖ · indexᵏ. The share is a scalar of
@@ -15,12 +15,15 @@ type Public = Pick<Header, 'scheme' | 'threshold' | 'index' | 'commitment'>;
  * not looked into: `unchecked`.
  * @throws QuorateError `commitment-mismatch`, `share-invalid` (no scalar of that curve).
  */
-export async function verifyCommitment(header: Public, share: Uint8Array): Promise<CommitmentCheck> {
-  if (!isChecked(header.scheme)) return 'unchecked';
+export async function verifyShareCommitment(
+  header: PublicShareData,
+  share: Uint8Array,
+): Promise<CommitmentCheckResult> {
+  if (!isVerifiableScheme(header.scheme)) return 'unchecked';
   const fits =
     header.scheme === 'feldman-secp256k1'
-      ? fitsOn((await import('@noble/curves/secp256k1.js')).secp256k1.Point, header, share, 'big')
-      : fitsOn((await import('@noble/curves/ed25519.js')).ed25519.Point, header, share, 'little');
+      ? matchesCommitment((await import('@noble/curves/secp256k1.js')).secp256k1.Point, header, share, 'big')
+      : matchesCommitment((await import('@noble/curves/ed25519.js')).ed25519.Point, header, share, 'little');
   if (!fits) throw mismatch('the share does not match the public commitment');
   return 'checked';
 }
@@ -31,16 +34,16 @@ export async function verifyCommitment(header: Public, share: Uint8Array): Promi
  * @returns the wallet's public key, in hexadecimal, however its point was spelt; undefined for schemes that are not known here.
  * @throws QuorateError `commitment-mismatch`.
  */
-export async function verifyPublic(header: Public): Promise<string | undefined> {
-  if (!isChecked(header.scheme)) return undefined;
+export async function verifyPublicCommitment(header: PublicShareData): Promise<string | undefined> {
+  if (!isVerifiableScheme(header.scheme)) return undefined;
   return header.scheme === 'feldman-secp256k1'
-    ? publicOn((await import('@noble/curves/secp256k1.js')).secp256k1.Point, header)
-    : publicOn((await import('@noble/curves/ed25519.js')).ed25519.Point, header);
+    ? verifyCommitmentOnCurve((await import('@noble/curves/secp256k1.js')).secp256k1.Point, header)
+    : verifyCommitmentOnCurve((await import('@noble/curves/ed25519.js')).ed25519.Point, header);
 }
 
 /** Whether quorate checks the shares of a scheme itself. */
-export function isChecked(scheme: string): boolean {
-  return CHECKED.some((one) => one === scheme);
+export function isVerifiableScheme(scheme: string): boolean {
+  return VERIFIABLE_SCHEMES.some((one) => one === scheme);
 }
 
 interface Point<P> {
@@ -59,9 +62,9 @@ interface Curve<P extends Point<P>> {
   fromHex(hex: string): P;
 }
 
-function fitsOn<P extends Point<P>>(
+function matchesCommitment<P extends Point<P>>(
   curve: Curve<P>,
-  header: Public,
+  header: PublicShareData,
   share: Uint8Array,
   order: 'big' | 'little',
 ): boolean {
@@ -69,13 +72,13 @@ function fitsOn<P extends Point<P>>(
   const scalar = scalarOf(share, order);
   if (scalar === undefined || scalar >= curve.Fn.ORDER) {
     throw new QuorateError('share-invalid', "the share is not a valid scalar for its scheme's curve", {
-      hint: `It must have 32 bytes, ${order}-endian, and be between zero and the order of the group. It has ${counted(share.length, 'byte', 'bytes')}.`,
+      hint: `It must have 32 bytes, ${order}-endian, and be between zero and the order of the group. It has ${formatCount(share.length, 'byte', 'bytes')}.`,
     });
   }
   return curve.BASE.multiply(scalar).equals(publicShare(curve, points, header.index));
 }
 
-function publicOn<P extends Point<P>>(curve: Curve<P>, header: Public): string {
+function verifyCommitmentOnCurve<P extends Point<P>>(curve: Curve<P>, header: PublicShareData): string {
   const points = pointsOf(curve, header);
   const [key] = points;
   if (key === undefined || key.equals(curve.ZERO) || publicShare(curve, points, header.index).equals(curve.ZERO)) {
@@ -84,7 +87,7 @@ function publicOn<P extends Point<P>>(curve: Curve<P>, header: Public): string {
   return key.toHex();
 }
 
-function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }: Public): readonly P[] {
+function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }: PublicShareData): readonly P[] {
   if (commitment.length !== threshold) {
     throw mismatch(
       `a threshold of ${threshold} requires ${threshold} points in the commitment, not ${commitment.length}`,
@@ -103,7 +106,7 @@ function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }
 }
 
 /** Horner's rule from the highest coefficient down. */
-function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], index: Header['index']): P {
+function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], index: ShareHeader['index']): P {
   if (BigInt(index) === 0n || BigInt(index) >= curve.Fn.ORDER) {
     throw new QuorateError(
       'commitment-mismatch',

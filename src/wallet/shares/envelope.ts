@@ -1,31 +1,34 @@
 import { createHash, randomBytes } from 'node:crypto';
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { type Opener, sealTo } from './hpke.ts';
+import { type HpkeDecryptor, hpkeEncrypt } from './hpke.ts';
 import {
   base64Schema,
   epochSchema,
-  hashSchema,
-  nameSchema,
-  readSigned,
-  type Signed,
-  statementText,
+  statementHashSchema,
+  walletOrNodeNameSchema,
+  parseSignedStatement,
+  type SignedStatement,
+  serialiseStatement,
 } from './statement.ts';
 
 /** The commitment schemes whose shares quorate checks itself; any other name is for a verifier program. */
-export const schemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));
-export const runSchema = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._:-]{1,128}$/));
-export const pointSchema = v.pipe(v.string(), v.regex(/^(?:[0-9a-f]{2}){1,128}$/));
-export const MAX_POINTS = 255;
+export const sharingSchemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));
+export const protocolRunIdSchema = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._:-]{1,128}$/));
+export const curvePointSchema = v.pipe(v.string(), v.regex(/^(?:[0-9a-f]{2}){1,128}$/));
+export const MAX_COMMITMENT_POINTS = 255;
 
 /** Larger indexes are decimal strings, because JSON numbers lose digits. Each index has one spelling. */
-export const MAX_NUMERIC_INDEX = 65_535;
-export const MAX_INDEX = 2n ** 256n - 1n;
+export const MAX_NUMERIC_SHARE_INDEX = 65_535;
+export const MAX_SHARE_INDEX = 2n ** 256n - 1n;
 const indexSchema = v.union([
-  v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(MAX_NUMERIC_INDEX)),
+  v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(MAX_NUMERIC_SHARE_INDEX)),
   v.pipe(
     v.string(),
-    v.check((text) => /^[1-9]\d{4,77}$/.test(text) && BigInt(text) > MAX_NUMERIC_INDEX && BigInt(text) <= MAX_INDEX),
+    v.check(
+      (text) =>
+        /^[1-9]\d{4,77}$/.test(text) && BigInt(text) > MAX_NUMERIC_SHARE_INDEX && BigInt(text) <= MAX_SHARE_INDEX,
+    ),
   ),
 ]);
 
@@ -33,48 +36,48 @@ const indexSchema = v.union([
  * What is public about one node's share of one epoch, and bound to its ciphertext as associated data.
  * `hash` is the SHA-256 of the salted share, so that a share with little entropy cannot be guessed from it.
  */
-export const headerSchema = v.strictObject({
-  wallet: nameSchema,
-  node: nameSchema,
+export const shareHeaderSchema = v.strictObject({
+  wallet: walletOrNodeNameSchema,
+  node: walletOrNodeNameSchema,
   epoch: epochSchema,
   /** The committed epoch that this one is to follow; 0 for a wallet's first. */
   previous: v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(2 ** 32 - 1)),
-  scheme: schemeSchema,
+  scheme: sharingSchemeSchema,
   threshold: v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
   /** The node's x-coordinate or party id in the scheme. */
   index: indexSchema,
   /** The scheme's public commitment, the same for all nodes of an epoch: points in hexadecimal, constant term first. */
-  commitment: v.pipe(v.array(pointSchema), v.maxLength(MAX_POINTS)),
+  commitment: v.pipe(v.array(curvePointSchema), v.maxLength(MAX_COMMITMENT_POINTS)),
   /** The run of the MPC protocol that produced the share, the same on all nodes. */
-  run: v.exactOptional(runSchema),
+  run: v.exactOptional(protocolRunIdSchema),
   /** The earlier epoch whose share this is, when the nodes go back to it. */
   from: v.exactOptional(epochSchema),
-  hash: hashSchema,
+  hash: statementHashSchema,
 });
 
-export type Header = v.InferOutput<typeof headerSchema>;
+export type ShareHeader = v.InferOutput<typeof shareHeaderSchema>;
 
 /** A sealed key share, as the store holds it; format and test vectors are in FORMAT.md. */
-export const SHARE = {
+export const SHARE_ENVELOPE_FORMAT = {
   format: 'quorate-share/1',
   schema: v.strictObject({
-    header: headerSchema,
+    header: shareHeaderSchema,
     key: v.pipe(v.string(), v.regex(/^(?:x25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/)),
     enc: base64Schema,
     ciphertext: base64Schema,
   }),
 } as const;
 
-export const MAX_SHARE_BYTES = 4 << 20;
-const SALT_LENGTH = 32;
-const INFO = new TextEncoder().encode(SHARE.format);
+export const MAX_MPC_SHARE_BYTES = 4 << 20;
+const SALT_BYTES = 32;
+const INFO = new TextEncoder().encode(SHARE_ENVELOPE_FORMAT.format);
 
 /** @throws QuorateError `share-invalid` for a share that is empty or too large. */
 export function assertShareSize({ length }: Uint8Array): void {
-  if (length > 0 && length <= MAX_SHARE_BYTES) return;
+  if (length > 0 && length <= MAX_MPC_SHARE_BYTES) return;
   throw new QuorateError(
     'share-invalid',
-    `a key share must have 1 to ${MAX_SHARE_BYTES} bytes, but this one has ${length}`,
+    `a key share must have 1 to ${MAX_MPC_SHARE_BYTES} bytes, but this one has ${length}`,
     {
       hint: 'Check that the program succeeded, and that this is the right file or file descriptor.',
     },
@@ -86,23 +89,27 @@ export function assertShareSize({ length }: Uint8Array): void {
  * @returns the statement's text, which the node signs.
  * @throws QuorateError `share-invalid` (empty, too large), `key-unusable`.
  */
-export async function sealShare(share: Uint8Array, header: Omit<Header, 'hash'>, key: string): Promise<string> {
+export async function encryptShareEnvelope(
+  share: Uint8Array,
+  header: Omit<ShareHeader, 'hash'>,
+  key: string,
+): Promise<string> {
   assertShareSize(share);
-  const salted = new Uint8Array(SALT_LENGTH + share.length);
+  const salted = new Uint8Array(SALT_BYTES + share.length);
   try {
-    salted.set(randomBytes(SALT_LENGTH));
-    salted.set(share, SALT_LENGTH);
-    return await sealSalted(salted, { ...header, hash: sha256(salted) }, key);
+    salted.set(randomBytes(SALT_BYTES));
+    salted.set(share, SALT_BYTES);
+    return await encryptSaltedShare(salted, { ...header, hash: sha256(salted) }, key);
   } finally {
     salted.fill(0);
   }
 }
 
 /** Encrypts a share that has its salt already, as a backup holds it. @throws QuorateError as `assertSaltedShare`. */
-export async function sealSalted(salted: Uint8Array, header: Header, key: string): Promise<string> {
+export async function encryptSaltedShare(salted: Uint8Array, header: ShareHeader, key: string): Promise<string> {
   assertSaltedShare(salted, header);
-  const { enc, ciphertext } = await sealTo(key, salted, INFO, headerBytes(header));
-  return statementText(SHARE, { header, key, enc: base64(enc), ciphertext: base64(ciphertext) });
+  const { enc, ciphertext } = await hpkeEncrypt(key, salted, INFO, headerBytes(header));
+  return serialiseStatement(SHARE_ENVELOPE_FORMAT, { header, key, enc: base64(enc), ciphertext: base64(ciphertext) });
 }
 
 /**
@@ -110,8 +117,8 @@ export async function sealSalted(salted: Uint8Array, header: Header, key: string
  * @returns the salt and the share, which the caller wipes.
  * @throws QuorateError `statement-invalid`, `share-undecryptable`, `share-invalid` (its hash does not fit).
  */
-export async function openSalted(envelope: Signed, opener: Opener): Promise<Uint8Array> {
-  const { header, key, enc, ciphertext } = readSigned(SHARE, envelope);
+export async function decryptSaltedShare(envelope: SignedStatement, opener: HpkeDecryptor): Promise<Uint8Array> {
+  const { header, key, enc, ciphertext } = parseSignedStatement(SHARE_ENVELOPE_FORMAT, envelope);
   if (key !== opener.key) {
     throw new QuorateError('share-undecryptable', 'the key share was encrypted to a different key', {
       hint: `Check that this is the right node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
@@ -129,20 +136,20 @@ export async function openSalted(envelope: Signed, opener: Opener): Promise<Uint
 }
 
 /** The share within its salted form. A view: wiping the salted form wipes it too. */
-export function withoutSalt(salted: Uint8Array): Uint8Array {
-  return salted.subarray(SALT_LENGTH);
+export function stripShareSalt(salted: Uint8Array): Uint8Array {
+  return salted.subarray(SALT_BYTES);
 }
 
 /** @throws QuorateError `share-invalid` unless these are the salt and the share that the header names. */
-export function assertSaltedShare(salted: Uint8Array, header: Header): void {
-  if (salted.length > SALT_LENGTH && sha256(salted) === header.hash) return;
+export function assertSaltedShare(salted: Uint8Array, header: ShareHeader): void {
+  if (salted.length > SALT_BYTES && sha256(salted) === header.hash) return;
   throw new QuorateError('share-invalid', 'the key share does not match its header', {
     hint: 'Do not start the node with this share: the program that encrypted it is faulty.',
   });
 }
 
 /** SHA-256 of a statement's text, in hexadecimal: how other statements name it. */
-export function hashOf(text: string): string {
+export function hashStatementText(text: string): string {
   return createHash('sha256').update(text, 'utf8').digest('hex');
 }
 
@@ -150,8 +157,10 @@ export function sha256(data: Uint8Array): string {
   return createHash('sha256').update(data).digest('hex');
 }
 
-function headerBytes(header: Header): Uint8Array {
-  return new TextEncoder().encode(statementText({ format: SHARE.format, schema: headerSchema }, header));
+function headerBytes(header: ShareHeader): Uint8Array {
+  return new TextEncoder().encode(
+    serialiseStatement({ format: SHARE_ENVELOPE_FORMAT.format, schema: shareHeaderSchema }, header),
+  );
 }
 
 function base64(data: Uint8Array): string {

@@ -1,59 +1,59 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hashOf, headerSchema, type Header, pointSchema } from './envelope.ts';
-import type { PinnedKey } from './signing.ts';
+import { hashStatementText, shareHeaderSchema, type ShareHeader, curvePointSchema } from './envelope.ts';
+import type { PinnedSigningKey } from './signing.ts';
 import {
   epochSchema,
-  hashSchema,
+  statementHashSchema,
   isSignedWith,
-  nameSchema,
-  readSigned,
-  type Signed,
-  signedSchema,
+  walletOrNodeNameSchema,
+  parseSignedStatement,
+  type SignedStatement,
+  signedStatementSchema,
 } from './statement.ts';
 
 /** "My share of this epoch is stored under this hash, and I can read it." */
-export const STAGED = {
+export const STAGED_STATEMENT = {
   format: 'quorate-staged/1',
-  schema: v.strictObject({ header: headerSchema, envelope: hashSchema }),
+  schema: v.strictObject({ header: shareHeaderSchema, envelope: statementHashSchema }),
 } as const;
 
 /**
  * The commit record of an epoch: all nodes sign this same text. It exists, and decides, once every node has: a node
  * that signed it for an epoch signs nothing else for that epoch, and a node that abandoned the epoch never signs it.
  */
-export const COMMIT = {
+export const COMMIT_STATEMENT = {
   format: 'quorate-commit/1',
   schema: v.strictObject({
-    wallet: nameSchema,
+    wallet: walletOrNodeNameSchema,
     epoch: epochSchema,
     previous: v.pipe(v.number(), v.integer(), v.minValue(0)),
     /** The hashes of all staged envelopes, by node in alphabetical order. */
-    staged: v.array(v.strictObject({ node: nameSchema, envelope: hashSchema })),
+    staged: v.array(v.strictObject({ node: walletOrNodeNameSchema, envelope: statementHashSchema })),
   }),
 } as const;
 
 /** "I have not signed the commit record of this epoch, and never will." */
-export const ABANDONED = {
+export const ABANDONED_STATEMENT = {
   format: 'quorate-abandoned/1',
-  schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema }),
+  schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
 
 /** "I hold the commit record of this epoch, and a share of it that I can read." */
-export const ACKNOWLEDGED = {
+export const ACKNOWLEDGED_STATEMENT = {
   format: 'quorate-acknowledged/1',
-  schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema, commit: hashSchema }),
+  schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema, commit: statementHashSchema }),
 } as const;
 
 /** "I have destroyed my private keys of this epoch and of all earlier ones." */
-export const RETIRED = {
+export const RETIRED_STATEMENT = {
   format: 'quorate-retired/1',
-  schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema }),
+  schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
 
 const plainText = (length: number): v.GenericSchema<string> =>
   v.pipe(v.string(), v.minLength(1), v.maxLength(length), v.regex(/^[^\p{C}\u2028\u2029]*$/u));
-export const decisionSchema = v.strictObject({
+export const manualConfirmationSchema = v.strictObject({
   type: v.literal('decision'),
   by: plainText(80),
   reason: plainText(400),
@@ -67,65 +67,75 @@ const evidenceSchema = v.variant('type', [
   v.strictObject({
     type: v.literal('signature'),
     algorithm: v.picklist(['ed25519', 'ecdsa', 'bip340']),
-    signature: pointSchema,
+    signature: curvePointSchema,
   }),
-  decisionSchema,
+  manualConfirmationSchema,
 ]);
-export type Evidence = v.InferOutput<typeof evidenceSchema>;
+export type ConfirmationEvidence = v.InferOutput<typeof evidenceSchema>;
 
 /** "I have this evidence, all backups are reported, and I have read my share again since." */
-export const CONFIRMED = {
+export const CONFIRMED_STATEMENT = {
   format: 'quorate-confirmed/1',
-  schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema, commit: hashSchema, evidence: evidenceSchema }),
+  schema: v.strictObject({
+    wallet: walletOrNodeNameSchema,
+    epoch: epochSchema,
+    commit: statementHashSchema,
+    evidence: evidenceSchema,
+  }),
 } as const;
 
 /** "I have read these copies of the backup of my share back." */
-export const BACKED_UP = {
+export const BACKED_UP_STATEMENT = {
   format: 'quorate-backed-up/1',
   schema: v.strictObject({
-    wallet: nameSchema,
+    wallet: walletOrNodeNameSchema,
     epoch: epochSchema,
-    commit: hashSchema,
-    manifest: hashSchema,
+    commit: statementHashSchema,
+    manifest: statementHashSchema,
     /** The hash of the threshold and the custodians, so that a changed list is noticed. */
-    custodians: hashSchema,
+    custodians: statementHashSchema,
     copies: v.array(v.strictObject({ offDisk: v.boolean(), region: v.exactOptional(plainText(64)) })),
   }),
 } as const;
-export type BackupReport = v.InferOutput<typeof BACKED_UP.schema>;
+export type BackupReport = v.InferOutput<typeof BACKED_UP_STATEMENT.schema>;
 
 /** "I cannot read my share of this epoch", or, after a restore, "I can again". The highest `sequence` counts. */
-export const READABLE = {
+export const READABLE_STATEMENT = {
   format: 'quorate-readable/1',
-  schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema, sequence: epochSchema, readable: v.boolean() }),
+  schema: v.strictObject({
+    wallet: walletOrNodeNameSchema,
+    epoch: epochSchema,
+    sequence: epochSchema,
+    readable: v.boolean(),
+  }),
 } as const;
 
-export const KINDS = {
-  'staged': STAGED,
-  'commit': COMMIT,
-  'abandoned': ABANDONED,
-  'acknowledged': ACKNOWLEDGED,
-  'retired': RETIRED,
-  'confirmed': CONFIRMED,
-  'backed-up': BACKED_UP,
-  'readable': READABLE,
+export const STATEMENT_FORMATS = {
+  'staged': STAGED_STATEMENT,
+  'commit': COMMIT_STATEMENT,
+  'abandoned': ABANDONED_STATEMENT,
+  'acknowledged': ACKNOWLEDGED_STATEMENT,
+  'retired': RETIRED_STATEMENT,
+  'confirmed': CONFIRMED_STATEMENT,
+  'backed-up': BACKED_UP_STATEMENT,
+  'readable': READABLE_STATEMENT,
 };
-export type Kind = keyof typeof KINDS;
+export type StatementType = keyof typeof STATEMENT_FORMATS;
 
 /** A signed statement as the stores hold it; every store's list grows towards the union of all. */
-export const publishedSchema = v.strictObject({
-  kind: v.picklist(Object.keys(KINDS) as Kind[]),
-  ...signedSchema.entries,
+export const publishedStatementSchema = v.strictObject({
+  kind: v.picklist(Object.keys(STATEMENT_FORMATS) as StatementType[]),
+  ...signedStatementSchema.entries,
 });
-export type Published = v.InferOutput<typeof publishedSchema>;
+export type PublishedStatement = v.InferOutput<typeof publishedStatementSchema>;
 
 /** The wallet as it is pinned: who its nodes are, and the threshold of its scheme. */
 export interface Wallet {
   readonly name: string;
   readonly threshold: number;
   /** The nodes' signing keys, by name. */
-  readonly nodes: ReadonlyMap<string, PinnedKey>;
-  readonly formerKeys?: readonly FormerKey[];
+  readonly nodes: ReadonlyMap<string, PinnedSigningKey>;
+  readonly formerKeys?: readonly FormerSigningKey[];
   /** The nodes that must have a backup, each with the hash of its custodians where this machine knows them. */
   readonly backups?: ReadonlyMap<string, string | undefined>;
   /** The key that owns the funds, in hexadecimal, where it is pinned. */
@@ -134,14 +144,14 @@ export interface Wallet {
 }
 
 /** A signing key that was replaced. It counts for statements about epochs up to its last one. */
-export interface FormerKey {
+export interface FormerSigningKey {
   readonly node: string;
-  readonly key: PinnedKey;
+  readonly key: PinnedSigningKey;
   readonly lastEpoch: number;
 }
 
 /** Whether the statement's node signed it, with a key that counts for the epoch. */
-export function isSignedByNode(wallet: Wallet, format: string, signed: Signed, epoch: number): boolean {
+export function isSignedByNode(wallet: Wallet, format: string, signed: SignedStatement, epoch: number): boolean {
   if (!wallet.nodes.has(signed.node)) return false;
   return (
     isSignedWith(format, signed, wallet.nodes.get(signed.node)) ||
@@ -151,15 +161,15 @@ export function isSignedByNode(wallet: Wallet, format: string, signed: Signed, e
   );
 }
 
-export interface EpochView {
+export interface EpochState {
   readonly epoch: number;
-  readonly staged: ReadonlyMap<string, { readonly header: Header; readonly envelope: string }>;
+  readonly staged: ReadonlyMap<string, { readonly header: ShareHeader; readonly envelope: string }>;
   /** The commit records that each node signed, as texts. An honest node signs one. */
   readonly votes: ReadonlyMap<string, ReadonlySet<string>>;
   readonly abandoned: ReadonlySet<string>;
   readonly acknowledged: ReadonlySet<string>;
   readonly retired: ReadonlySet<string>;
-  readonly confirmed: ReadonlyMap<string, Evidence>;
+  readonly confirmed: ReadonlyMap<string, ConfirmationEvidence>;
   readonly backups: ReadonlyMap<string, readonly BackupReport[]>;
   /** Each node's last report on whether it can read its share; most nodes never need to make one. */
   readonly readable: ReadonlyMap<string, { readonly sequence: number; readonly readable: boolean }>;
@@ -173,11 +183,11 @@ export interface EpochView {
   /** The committed epoch that this one follows; 0 for a first epoch, and for one without a commit record. */
   readonly previous: number;
   /** The signed statements that make up the staged shares and the commit record. */
-  readonly record: readonly Published[];
+  readonly record: readonly PublishedStatement[];
 }
 
-export interface WalletView {
-  readonly epochs: ReadonlyMap<number, EpochView>;
+export interface WalletState {
+  readonly epochs: ReadonlyMap<number, EpochState>;
   /** The last epoch with a commit record; 0 when there is none. */
   readonly committed: number;
   /** How many statements were signed by nobody who is pinned, or are of another wallet. */
@@ -189,7 +199,7 @@ export interface WalletView {
  * does what makes no sense. No single node can make this fail.
  * @throws QuorateError `epoch-conflict` when every node signed two commit records of one epoch.
  */
-export function viewOf(wallet: Wallet, statements: readonly Published[]): WalletView {
+export function computeWalletState(wallet: Wallet, statements: readonly PublishedStatement[]): WalletState {
   const known = views.get(statements);
   if (known?.wallet === wallet) return known.view;
   const view = evaluate(wallet, statements);
@@ -198,40 +208,47 @@ export function viewOf(wallet: Wallet, statements: readonly Published[]): Wallet
 }
 
 /** A store returns the same list while nothing changes, and a waiting node evaluates it at every step. */
-const views = new WeakMap<readonly Published[], { readonly wallet: Wallet; readonly view: WalletView }>();
+const views = new WeakMap<readonly PublishedStatement[], { readonly wallet: Wallet; readonly view: WalletState }>();
 
-function evaluate(wallet: Wallet, statements: readonly Published[]): WalletView {
+function evaluate(wallet: Wallet, statements: readonly PublishedStatement[]): WalletState {
   const epochs = new Map<number, Draft>();
   let rejected = 0;
   for (const one of statements) {
     if (!accept(wallet, one, epochs)) rejected += 1;
   }
-  for (const draft of epochs.values()) settle(wallet, draft);
+  for (const draft of epochs.values()) finaliseEpoch(wallet, draft);
   const committed = Math.max(0, ...[...epochs.values()].filter((one) => one.commit !== undefined).map((e) => e.epoch));
   return { epochs, committed, rejected };
 }
 
 /** Whether every node holds the commit record. */
-export function allAcknowledged(wallet: Wallet, epoch: EpochView): boolean {
+export function isAcknowledgedByAllNodes(wallet: Wallet, epoch: EpochState): boolean {
   return [...wallet.nodes.keys()].every((name) => epoch.acknowledged.has(name));
 }
 
 /** Whether a node has reported that it cannot read its share of the epoch. */
-export function isLost({ readable }: EpochView, node: string): boolean {
+export function isShareLost({ readable }: EpochState, node: string): boolean {
   return readable.get(node)?.readable === false;
 }
 
 /** Whether no honest node signs the epoch's commit record any more: a node abandoned it, or contradicted itself. */
-export function isHopeless({ commit, abandoned, contradicted }: EpochView): boolean {
+export function isEpochUncommittable({ commit, abandoned, contradicted }: EpochState): boolean {
   return commit === undefined && (abandoned.size > 0 || contradicted.size > 0);
 }
 
 /** The values that all shares of one epoch have in common, as a text that can be compared. */
-export function describeSet({ previous, scheme, threshold, commitment, run, from }: Omit<Header, 'hash'>): string {
+export function buildShareSetKey({
+  previous,
+  scheme,
+  threshold,
+  commitment,
+  run,
+  from,
+}: Omit<ShareHeader, 'hash'>): string {
   return JSON.stringify([previous, scheme, threshold, commitment, run, from]);
 }
 
-export function emptyEpoch(epoch: number): EpochView {
+export function createEmptyEpochState(epoch: number): EpochState {
   return newDraft(epoch);
 }
 
@@ -241,30 +258,36 @@ export function emptyEpoch(epoch: number): EpochView {
  * @throws QuorateError `epoch-conflict` when the nodes' shares are not of one set: other previous epoch, scheme,
  * threshold, commitment or run, or one index twice; when a node contradicted itself.
  */
-export function commitOf(wallet: Wallet, view: EpochView): v.InferOutput<typeof COMMIT.schema> | undefined {
+export function buildCommitRecord(
+  wallet: Wallet,
+  view: EpochState,
+): v.InferOutput<typeof COMMIT_STATEMENT.schema> | undefined {
   const names = [...wallet.nodes.keys()].sort();
   const staged = names.map((node) => ({ node, found: view.staged.get(node) }));
   const [first] = staged;
   const [liar] = view.contradicted;
   if (view.commit === undefined && liar !== undefined) {
-    throw conflict(wallet, view.epoch, `${liar} has signed two contradictory statements`);
+    throw epochConflictError(wallet, view.epoch, `${liar} has signed two contradictory statements`);
   }
   if (first?.found === undefined) return undefined;
-  const indices = new Set<Header['index']>();
+  const indices = new Set<ShareHeader['index']>();
   const envelopes: { node: string; envelope: string }[] = [];
   for (const { node, found } of staged) {
     if (found === undefined) return undefined;
     if (found.header.from !== first.found.header.from) {
       const hint =
         'Nothing was committed. Run quorate shares revert or quorate shares restore --go-back with the same epoch on every node.';
-      throw conflict(wallet, view.epoch, `${node} and ${first.node} did not revert to the same epoch`, hint);
+      throw epochConflictError(wallet, view.epoch, `${node} and ${first.node} did not revert to the same epoch`, hint);
     }
-    if (describeSet(found.header) !== describeSet(first.found.header) || found.header.threshold !== wallet.threshold) {
+    if (
+      buildShareSetKey(found.header) !== buildShareSetKey(first.found.header) ||
+      found.header.threshold !== wallet.threshold
+    ) {
       const what = found.header.run === first.found.header.run ? 'sets' : 'runs';
-      throw conflict(wallet, view.epoch, `${node} and ${first.node} staged shares from different ${what}`);
+      throw epochConflictError(wallet, view.epoch, `${node} and ${first.node} staged shares from different ${what}`);
     }
     if (indices.has(found.header.index))
-      throw conflict(wallet, view.epoch, `two nodes staged shares with the same index`);
+      throw epochConflictError(wallet, view.epoch, `two nodes staged shares with the same index`);
     indices.add(found.header.index);
     envelopes.push({ node, envelope: found.envelope });
   }
@@ -272,21 +295,21 @@ export function commitOf(wallet: Wallet, view: EpochView): v.InferOutput<typeof 
 }
 
 interface Staged {
-  readonly header: Header;
+  readonly header: ShareHeader;
   readonly envelope: string;
 }
 
-interface Draft extends EpochView {
+interface Draft extends EpochState {
   readonly staged: Map<string, Staged>;
   readonly votes: Map<string, Set<string>>;
   readonly abandoned: Set<string>;
   readonly acknowledged: Set<string>;
   readonly retired: Set<string>;
   readonly contradicted: Set<string>;
-  readonly confirmed: Map<string, Evidence>;
+  readonly confirmed: Map<string, ConfirmationEvidence>;
   readonly backups: Map<string, BackupReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
-  readonly record: Published[];
+  readonly record: PublishedStatement[];
   /** Statements that count only if they name the epoch's commit record. */
   readonly pending: { readonly commit: string; readonly apply: () => void }[];
   /** All that a node staged, by text. */
@@ -315,26 +338,29 @@ function newDraft(epoch: number): Draft {
 }
 
 /** The epoch that a statement is about; undefined where no pinned node of the wallet signed it, or it makes no sense. */
-export function epochOf(wallet: Wallet, one: Published): number | undefined {
+export function getVerifiedStatementEpoch(wallet: Wallet, one: PublishedStatement): number | undefined {
   const subject = readSubject(one);
   if (subject?.wallet !== wallet.name || (subject.node ?? one.node) !== one.node) return undefined;
-  return isSignedByNode(wallet, KINDS[one.kind].format, one, subject.epoch) ? subject.epoch : undefined;
+  return isSignedByNode(wallet, STATEMENT_FORMATS[one.kind].format, one, subject.epoch) ? subject.epoch : undefined;
 }
 
-function accept(wallet: Wallet, one: Published, epochs: Map<number, Draft>): boolean {
-  const epoch = epochOf(wallet, one);
+function accept(wallet: Wallet, one: PublishedStatement, epochs: Map<number, Draft>): boolean {
+  const epoch = getVerifiedStatementEpoch(wallet, one);
   if (epoch === undefined) return false;
   const draft = epochs.get(epoch) ?? newDraft(epoch);
   epochs.set(epoch, draft);
-  take(one, draft);
+  applyStatement(one, draft);
   if (one.kind === 'staged' || one.kind === 'commit') draft.record.push(one);
   return true;
 }
 
 /** The wallet and the epoch that a statement is about; undefined for nonsense, which must not stop other nodes. */
-function readSubject(one: Published): { wallet: string; epoch: number; node?: string } | undefined {
+function readSubject(one: PublishedStatement): { wallet: string; epoch: number; node?: string } | undefined {
   try {
-    const statement = readSigned<(typeof KINDS)[Kind]['schema']>(KINDS[one.kind], one);
+    const statement = parseSignedStatement<(typeof STATEMENT_FORMATS)[StatementType]['schema']>(
+      STATEMENT_FORMATS[one.kind],
+      one,
+    );
     return 'header' in statement ? statement.header : statement;
   } catch (error) {
     if (isQuorateError(error, 'statement-invalid')) return undefined;
@@ -342,22 +368,25 @@ function readSubject(one: Published): { wallet: string; epoch: number; node?: st
   }
 }
 
-function take(one: Published, draft: Draft): void {
+function applyStatement(one: PublishedStatement, draft: Draft): void {
   const { node, text } = one;
   switch (one.kind) {
     case 'staged': {
       const own = draft.stagings.get(node) ?? new Map<string, Staged>();
-      draft.stagings.set(node, own.set(text, readSigned(STAGED, one)));
+      draft.stagings.set(node, own.set(text, parseSignedStatement(STAGED_STATEMENT, one)));
       return;
     }
     case 'commit':
       draft.votes.set(node, (draft.votes.get(node) ?? new Set()).add(text));
       return;
     case 'acknowledged':
-      draft.pending.push({ commit: readSigned(ACKNOWLEDGED, one).commit, apply: () => draft.acknowledged.add(node) });
+      draft.pending.push({
+        commit: parseSignedStatement(ACKNOWLEDGED_STATEMENT, one).commit,
+        apply: () => draft.acknowledged.add(node),
+      });
       return;
     case 'confirmed': {
-      const { commit, evidence } = readSigned(CONFIRMED, one);
+      const { commit, evidence } = parseSignedStatement(CONFIRMED_STATEMENT, one);
       const apply = (): void => {
         // Evidence that comes later takes the place of a decision, in any order of the statements.
         if (evidence.type !== 'decision' || !draft.confirmed.has(node)) draft.confirmed.set(node, evidence);
@@ -366,13 +395,13 @@ function take(one: Published, draft: Draft): void {
       return;
     }
     case 'backed-up': {
-      const report = readSigned(BACKED_UP, one);
+      const report = parseSignedStatement(BACKED_UP_STATEMENT, one);
       const apply = (): unknown => draft.backups.set(node, [...(draft.backups.get(node) ?? []), report]);
       draft.pending.push({ commit: report.commit, apply });
       return;
     }
     case 'readable': {
-      const { sequence, readable } = readSigned(READABLE, one);
+      const { sequence, readable } = parseSignedStatement(READABLE_STATEMENT, one);
       const last = draft.readable.get(node)?.sequence ?? 0;
       // A store that was rolled back can make a node use a number twice: then the loss counts.
       if (sequence > last || (sequence === last && !readable)) draft.readable.set(node, { sequence, readable });
@@ -384,20 +413,20 @@ function take(one: Published, draft: Draft): void {
   }
 }
 
-function settle(wallet: Wallet, draft: Draft): void {
+function finaliseEpoch(wallet: Wallet, draft: Draft): void {
   const nodes = [...wallet.nodes.keys()].sort();
   const votes = new Map(draft.record.flatMap((one) => (one.kind === 'commit' ? [[one.text, one]] : [])));
   const decided = [...votes.values()].filter((one) => {
     if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;
     // A record that names other nodes is of another wallet with the same name.
     return (
-      readSigned(COMMIT, one)
+      parseSignedStatement(COMMIT_STATEMENT, one)
         .staged.map(({ node }) => node)
         .join() === nodes.join()
     );
   });
   if (decided.length > 1) {
-    throw conflict(
+    throw epochConflictError(
       wallet,
       draft.epoch,
       'every node has signed two different commit records for this epoch',
@@ -405,11 +434,11 @@ function settle(wallet: Wallet, draft: Draft): void {
     );
   }
   const [vote] = decided;
-  const record = vote && readSigned(COMMIT, vote);
+  const record = vote && parseSignedStatement(COMMIT_STATEMENT, vote);
   if (vote !== undefined) {
     draft.commit = vote.text;
     draft.previous = record?.previous ?? 0;
-    const hash = hashOf(vote.text);
+    const hash = hashStatementText(vote.text);
     for (const { commit, apply } of draft.pending) if (commit === hash) apply();
   }
   const named = new Map(record?.staged.map(({ node, envelope }) => [node, envelope]));
@@ -424,7 +453,7 @@ function settle(wallet: Wallet, draft: Draft): void {
   }
 }
 
-function conflict(
+function epochConflictError(
   wallet: Wallet,
   epoch: number,
   what: string,

@@ -1,11 +1,11 @@
 import { accessSync, closeSync, constants, existsSync, openSync, unlinkSync, writeSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { delimiter, join } from 'node:path';
-import { joined } from '../../core/bytes.ts';
+import { concatBytes } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { isTmpfs, SHARED_MEMORY } from '../../core/platform/memory.ts';
+import { isTmpfs, SHARED_MEMORY_FOLDER } from '../../core/platform/memory.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { BootedShare } from './boot.ts';
+import type { DecryptedBootShare } from './boot.ts';
 
 /** The descriptor on which the program finds its shares. */
 const SHARES_DESCRIPTOR = 3;
@@ -15,7 +15,12 @@ const SHARES_DESCRIPTOR = 3;
  * base64, the committed epoch first. The caller wipes it.
  * @param tls JSON: the node's certificate and whom it trusts, as `tls`.
  */
-export function handOverBytes(wallet: string, node: string, shares: readonly BootedShare[], tls?: Secret): Uint8Array {
+export function serialiseShareHandover(
+  wallet: string,
+  node: string,
+  shares: readonly DecryptedBootShare[],
+  tls?: Secret,
+): Uint8Array {
   const parts: Uint8Array[] = [];
   const text = (part: string): void => {
     parts.push(new TextEncoder().encode(part));
@@ -25,7 +30,7 @@ export function handOverBytes(wallet: string, node: string, shares: readonly Boo
     const { scheme, threshold, index, commitment, run } = header;
     const described = JSON.stringify({ epoch, scheme, threshold, index, commitment, run, indexes, challenge });
     text(`${position === 0 ? '' : ','}${described.slice(0, -1)},"share":"`);
-    parts.push(base64Bytes(share));
+    parts.push(encodeBase64Bytes(share));
     text('"}');
   }
   text(']');
@@ -34,7 +39,7 @@ export function handOverBytes(wallet: string, node: string, shares: readonly Boo
     parts.push(tls.expose((bytes) => Uint8Array.from(bytes)));
   }
   text('}\n');
-  const whole = joined(parts);
+  const whole = concatBytes(parts);
   for (const part of parts) part.fill(0);
   return whole;
 }
@@ -43,7 +48,7 @@ export function handOverBytes(wallet: string, node: string, shares: readonly Boo
  * The file of the program that `name` means, by PATH where it has no slash.
  * @throws QuorateError `program-missing`, with the exit status that env(1) gives: 127, or 126 when it cannot be run.
  */
-export function findProgram(name: string, path: string): string {
+export function findNodeProgram(name: string, path: string): string {
   const candidates = name.includes('/') ? [name] : path.split(delimiter).map((folder) => join(folder, name));
   const there = candidates.filter((file) => existsSync(file));
   for (const file of there) {
@@ -61,11 +66,11 @@ export function findProgram(name: string, path: string): string {
 }
 
 /**
- * Returns a folder in memory for `becomeProgram`.
+ * Returns a folder in memory for `execWithShares`.
  * @throws QuorateError `file-missing`; `file-invalid` if the system's folder is on a disk or is read-only.
  */
-export function findMemoryFolder(env: Readonly<Record<string, string | undefined>>): string {
-  for (const folder of [SHARED_MEMORY, env['XDG_RUNTIME_DIR'] ?? '']) {
+export function findWritableTmpfs(env: Readonly<Record<string, string | undefined>>): string {
+  for (const folder of [SHARED_MEMORY_FOLDER, env['XDG_RUNTIME_DIR'] ?? '']) {
     try {
       accessSync(folder, constants.W_OK);
       if (isTmpfs(folder) === true) return folder;
@@ -74,18 +79,18 @@ export function findMemoryFolder(env: Readonly<Record<string, string | undefined
     }
   }
   throw new QuorateError(
-    existsSync(SHARED_MEMORY) ? 'file-invalid' : 'file-missing',
+    existsSync(SHARED_MEMORY_FOLDER) ? 'file-invalid' : 'file-missing',
     'no writable tmpfs found: key shares must never be written to disk',
-    { hint: `Mount a tmpfs at ${SHARED_MEMORY}, or set XDG_RUNTIME_DIR to a folder on one.` },
+    { hint: `Mount a tmpfs at ${SHARED_MEMORY_FOLDER}, or set XDG_RUNTIME_DIR to a folder on one.` },
   );
 }
 
 /**
  * Becomes the node's program: no process of quorate stays behind. The program finds `bytes` on descriptor 3, in a file
  * of memory that has no name any more. Wipes `bytes`.
- * @param folder a result of `findMemoryFolder`.
+ * @param folder a result of `findWritableTmpfs`.
  */
-export function becomeProgram(
+export function execWithShares(
   file: string,
   args: readonly string[],
   bytes: Uint8Array,
@@ -126,15 +131,15 @@ export function becomeProgram(
 }
 
 /** Whether the folder is in memory. @throws QuorateError `file-missing`. */
-export function isInMemory(folder: string): boolean {
+export function isFolderOnTmpfs(folder: string): boolean {
   const result = isTmpfs(folder);
   if (result === undefined) throw new QuorateError('file-missing', `${folder} does not exist`);
   return result;
 }
 
 /** @throws QuorateError `file-invalid` unless the folder is in memory. */
-export function refuseDisk(folder: string): void {
-  if (!isInMemory(folder)) {
+export function assertFolderOnTmpfs(folder: string): void {
+  if (!isFolderOnTmpfs(folder)) {
     throw new QuorateError('file-invalid', `${folder} is on a disk: key shares must never be written to disk`, {
       hint: 'Use a tmpfs, such as a RuntimeDirectory under /run.',
     });
@@ -149,7 +154,7 @@ function writeWhole(descriptor: number, bytes: Uint8Array): void {
 const ALPHABET = new TextEncoder().encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
 
 /** Base64 without a string in between, which could not be wiped. */
-export function base64Bytes(data: Uint8Array): Uint8Array {
+export function encodeBase64Bytes(data: Uint8Array): Uint8Array {
   const out = new Uint8Array(4 * Math.ceil(data.length / 3)).fill('='.charCodeAt(0));
   for (let at = 0, to = 0; at < data.length; at += 3, to += 4) {
     const left = data.length - at;

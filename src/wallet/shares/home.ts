@@ -3,12 +3,19 @@ import { promises } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { exclusively } from '../../core/files/exclusively.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { createWhole, ifThere, readSecretFile, readText, replaceFile, syncFolder } from '../../core/files/files.ts';
-import { type Opener, openerFromPem } from './hpke.ts';
+import { withFileLock } from '../../core/files/exclusively.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import {
+  createFileAtomically,
+  ignoreMissingFile,
+  readSecretFile,
+  readTextFile,
+  replaceFile,
+  syncFolder,
+} from '../../core/files/files.ts';
+import { type HpkeDecryptor, createDecryptorFromPem } from './hpke.ts';
 import type { NodeKeys, NodeState, NodeStateFile } from './ports.ts';
-import { absentSigner, type Signer, signerFromPem } from './signing.ts';
+import { createUnavailableSigner, type NodeSigner, createSignerFromPem } from './signing.ts';
 
 /**
  * A node's own folder, 0700, on the node's own disk and in no backup that leaves it: its signing key, and for each
@@ -17,12 +24,12 @@ import { absentSigner, type Signer, signerFromPem } from './signing.ts';
  */
 
 /** For another process of this node to be done with a wallet's state, in milliseconds. */
-const PATIENCE = 120_000;
+const STATE_LOCK_TIMEOUT_MS = 120_000;
 const MAX_RECORD_BYTES = 2 << 20;
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
-const SIGNING_KEY = 'signing.key';
+const SIGNING_KEY_FILE = 'signing.key';
 /** What systemd calls the signing key where it brings that to the node's unit. */
-const CREDENTIAL = 'quorate-signing-key';
+const SIGNING_KEY_CREDENTIAL = 'quorate-signing-key';
 
 const stateSchema = v.strictObject({
   committed: v.pipe(v.number(), v.integer(), v.minValue(0)),
@@ -39,16 +46,16 @@ const stateSchema = v.strictObject({
  * @returns the signer, and whether it was made now.
  * @throws QuorateError `file-mode`, `key-unusable`, and as files do.
  */
-export async function enrollNode(
+export async function ensureFileSigningKey(
   home: string,
   credentials?: string,
-): Promise<{ readonly signer: Signer; readonly made: boolean }> {
-  const given = await givenSigner(credentials);
+): Promise<{ readonly signer: NodeSigner; readonly made: boolean }> {
+  const given = await loadCredentialSigner(credentials);
   if (given !== undefined) return { signer: given, made: false };
   const pem = generateKeyPairSync('ed25519').privateKey.export(PKCS8).toString();
   try {
-    await createWhole(join(home, SIGNING_KEY), pem);
-    return { signer: signerFromPem(pem), made: true };
+    await createFileAtomically(join(home, SIGNING_KEY_FILE), pem);
+    return { signer: createSignerFromPem(pem), made: true };
   } catch (error) {
     if (!isQuorateError(error, 'file-exists')) throw error;
     const signer = await findSigner(home);
@@ -58,27 +65,31 @@ export async function enrollNode(
 }
 
 /** A systemd credential takes precedence over the file in the node's folder. */
-async function findSigner(home: string, credentials?: string): Promise<Signer | undefined> {
-  return (await givenSigner(credentials)) ?? signerIn(join(home, SIGNING_KEY));
+async function findSigner(home: string, credentials?: string): Promise<NodeSigner | undefined> {
+  return (await loadCredentialSigner(credentials)) ?? loadSigner(join(home, SIGNING_KEY_FILE));
 }
 
 /** The error for a node whose signing key is not in its folder. */
 function missingSigningKey(home: string): QuorateError {
-  return new QuorateError('file-missing', `${join(home, SIGNING_KEY)} does not exist: this node has no signing key`, {
-    hint:
-      'Check --home. On a new node, run quorate shares enroll. If the key is lost, run that too, and then have an ' +
-      'operator run quorate shares replace-key.',
-  });
+  return new QuorateError(
+    'file-missing',
+    `${join(home, SIGNING_KEY_FILE)} does not exist: this node has no signing key`,
+    {
+      hint:
+        'Check --home. On a new node, run quorate shares enroll. If the key is lost, run that too, and then have an ' +
+        'operator run quorate shares replace-key.',
+    },
+  );
 }
 
-async function givenSigner(credentials = ''): Promise<Signer | undefined> {
-  return credentials === '' ? undefined : signerIn(join(credentials, CREDENTIAL));
+async function loadCredentialSigner(credentials = ''): Promise<NodeSigner | undefined> {
+  return credentials === '' ? undefined : loadSigner(join(credentials, SIGNING_KEY_CREDENTIAL));
 }
 
-const signerIn = (file: string): Promise<Signer | undefined> => keyIn(file, signerFromPem);
+const loadSigner = (file: string): Promise<NodeSigner | undefined> => loadPrivateKey(file, createSignerFromPem);
 
 /** What `read` makes of the private key in a file; undefined where there is none. */
-async function keyIn<T>(file: string, read: (pem: string) => T): Promise<T | undefined> {
+async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promise<T | undefined> {
   const pem = await readSecretFile(file).catch((error: unknown) => {
     if (isQuorateError(error, 'file-missing')) return undefined;
     throw error;
@@ -94,15 +105,16 @@ async function keyIn<T>(file: string, read: (pem: string) => T): Promise<T | und
  * The node's keys for one wallet, in files. @param credentials the folder of systemd's credentials, which may have the
  * signing key in place of `home`. @throws QuorateError `file-mode`, `key-unusable`.
  */
-export async function fileKeys(home: string, wallet: string, credentials?: string): Promise<NodeKeys> {
+export async function openFileNodeKeys(home: string, wallet: string, credentials?: string): Promise<NodeKeys> {
   const fileOf = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
-  const read = (epoch: number): Promise<Opener | undefined> => keyIn(fileOf(epoch), openerFromPem);
+  const read = (epoch: number): Promise<HpkeDecryptor | undefined> =>
+    loadPrivateKey(fileOf(epoch), createDecryptorFromPem);
   return {
-    signer: (await findSigner(home, credentials)) ?? absentSigner(missingSigningKey(home)),
+    signer: (await findSigner(home, credentials)) ?? createUnavailableSigner(missingSigningKey(home)),
     opener: read,
     make: async (epoch) => {
       const pem = generateKeyPairSync('x25519').privateKey.export(PKCS8).toString();
-      await createWhole(fileOf(epoch), pem).catch((error: unknown) => {
+      await createFileAtomically(fileOf(epoch), pem).catch((error: unknown) => {
         if (!isQuorateError(error, 'file-exists')) throw error;
       });
       const opener = await read(epoch);
@@ -112,7 +124,7 @@ export async function fileKeys(home: string, wallet: string, credentials?: strin
     },
     epochs: async () => {
       const names = await promises.readdir(home).catch((error: unknown) => {
-        throw fileError(home, error);
+        throw toFileError(home, error);
       });
       return names.flatMap((name) => {
         const number = /\.epoch-([1-9]\d*)\.key$/.exec(name)?.[1] ?? '';
@@ -124,12 +136,12 @@ export async function fileKeys(home: string, wallet: string, credentials?: strin
 }
 
 /** What this node must not forget of one wallet. */
-export function stateFile(home: string, wallet: string): NodeStateFile {
+export function openNodeStateFile(home: string, wallet: string): NodeStateFile {
   const file = join(home, `${wallet}.state.json`);
   const recordFile = join(home, `${wallet}.commit.json`);
   return {
     read: async () => {
-      const text = await readText(file).catch((error: unknown) => {
+      const text = await readTextFile(file).catch((error: unknown) => {
         if (isQuorateError(error, 'file-missing')) return undefined;
         throw error;
       });
@@ -137,20 +149,21 @@ export function stateFile(home: string, wallet: string): NodeStateFile {
     },
     write: (state) => replaceFile(file, `${JSON.stringify(state)}\n`),
     readRecord: async () => {
-      const text = await ifThere(readText(recordFile, MAX_RECORD_BYTES));
-      const { publishedSchema } = await import('./epochs.ts');
-      const result = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(publishedSchema)), text ?? '[]');
+      const text = await ignoreMissingFile(readTextFile(recordFile, MAX_RECORD_BYTES));
+      const { publishedStatementSchema } = await import('./epochs.ts');
+      const result = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(publishedStatementSchema)), text ?? '[]');
       if (result.success) return result.output;
       throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record`, {
         hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',
       });
     },
     writeRecord: (record) => replaceFile(recordFile, `${JSON.stringify(record)}\n`),
-    exclusively: (work) => exclusively(join(home, `${wallet}.lock`), { patience: PATIENCE, busy }, work),
+    exclusively: (work) =>
+      withFileLock(join(home, `${wallet}.lock`), { patience: STATE_LOCK_TIMEOUT_MS, busy: nodeBusyError }, work),
   };
 }
 
-function busy(): QuorateError {
+function nodeBusyError(): QuorateError {
   return new QuorateError('node-busy', "another quorate process holds the lock on this node's state", {
     hint: 'Stop any hung quorate shares or quorate node boot process on this machine, and try again. Nothing is lost.',
   });

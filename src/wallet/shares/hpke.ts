@@ -8,7 +8,7 @@ import {
 } from 'node:crypto';
 import * as hpke from 'hpke';
 import { QuorateError } from '../../core/errors.ts';
-import { parseRawKey, rawKeyText } from './public-key.ts';
+import { parseRawPublicKey, formatRawPublicKey } from './public-key.ts';
 
 /**
  * How a share is encrypted to its node: HPKE (RFC 9180) in base mode with HKDF-SHA256 and AES-256-GCM, and X25519, or
@@ -20,36 +20,36 @@ type EncryptionScheme = 'x25519' | 'p256';
 type EncryptionKey = string;
 
 /** What was encrypted: the encapsulated key, and the ciphertext with its tag (16 bytes longer than the plaintext). */
-interface Sealed {
+interface HpkeCiphertext {
   readonly enc: Uint8Array;
   readonly ciphertext: Uint8Array;
 }
 
 /** Opens what was sealed to one key. The private half stays where it is. */
-export interface Opener {
+export interface HpkeDecryptor {
   readonly key: EncryptionKey;
   /** The plaintext, which the caller wipes. @throws QuorateError `share-undecryptable`. */
-  open(sealed: Sealed, info: Uint8Array, aad: Uint8Array): Promise<Uint8Array>;
+  open(sealed: HpkeCiphertext, info: Uint8Array, aad: Uint8Array): Promise<Uint8Array>;
 }
 
-const RAW_LENGTH: Readonly<Record<EncryptionScheme, number>> = { x25519: 32, p256: 65 };
+const RAW_KEY_BYTES: Readonly<Record<EncryptionScheme, number>> = { x25519: 32, p256: 65 };
 const KEM: Readonly<Record<EncryptionScheme, hpke.KEMFactory<hpke.CryptoKey>>> = {
   x25519: hpke.KEM_DHKEM_X25519_HKDF_SHA256,
   p256: hpke.KEM_DHKEM_P256_HKDF_SHA256,
 };
-const TAG_LENGTH = 16;
+const TAG_BYTES = 16;
 
 /**
  * Encrypts `plaintext` to `key`; `info` and `aad` must be the same when it is opened.
  * @throws QuorateError `key-unusable`.
  */
-export async function sealTo(
+export async function hpkeEncrypt(
   key: EncryptionKey,
   plaintext: Uint8Array,
   info: Uint8Array,
   aad: Uint8Array,
-): Promise<Sealed> {
-  const parsed = parseRawKey(key, RAW_LENGTH);
+): Promise<HpkeCiphertext> {
+  const parsed = parseRawPublicKey(key, RAW_KEY_BYTES);
   if (parsed === undefined) throw unusable();
   const suite = new hpke.CipherSuite(KEM[parsed.scheme], hpke.KDF_HKDF_SHA256, hpke.AEAD_AES_256_GCM);
   const recipient = await suite.DeserializePublicKey(parsed.raw).catch(() => {
@@ -63,7 +63,7 @@ export async function sealTo(
  * An opener over a private key in memory, as PKCS#8 PEM.
  * @throws QuorateError `key-unusable`.
  */
-export function openerFromPem(pem: string): Opener {
+export function createDecryptorFromPem(pem: string): HpkeDecryptor {
   let privateKey: KeyObject;
   try {
     privateKey = createPrivateKey(pem);
@@ -72,8 +72,8 @@ export function openerFromPem(pem: string): Opener {
   }
   const scheme = schemeOf(privateKey);
   const spki = createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
-  const head = spki.subarray(0, -RAW_LENGTH[scheme]);
-  return openerOf(scheme, spki.subarray(head.length), (enc) => {
+  const head = spki.subarray(0, -RAW_KEY_BYTES[scheme]);
+  return createDecryptor(scheme, spki.subarray(head.length), (enc) => {
     // No point of the curve is refused here, and one whose secret would be zero (RFC 9180, 7.1.4) by the next line.
     const publicKey = createPublicKey({ key: Buffer.concat([head, enc]), format: 'der', type: 'spki' });
     return Promise.resolve(diffieHellman({ privateKey, publicKey }));
@@ -85,17 +85,20 @@ export function openerFromPem(pem: string): Opener {
  * @param publicKey the raw point, 65 bytes.
  * @param secretWith the x-coordinate (32 bytes) of the private key times the given point (65 bytes, uncompressed).
  */
-export function openerOfToken(publicKey: Uint8Array, secretWith: (point: Uint8Array) => Promise<Uint8Array>): Opener {
-  return openerOf('p256', publicKey, secretWith);
+export function createHsmDecryptor(
+  publicKey: Uint8Array,
+  secretWith: (point: Uint8Array) => Promise<Uint8Array>,
+): HpkeDecryptor {
+  return createDecryptor('p256', publicKey, secretWith);
 }
 
-function openerOf(
+function createDecryptor(
   scheme: EncryptionScheme,
   publicKey: Uint8Array,
   secretWith: (enc: Uint8Array) => Promise<Uint8Array>,
-): Opener {
+): HpkeDecryptor {
   return {
-    key: rawKeyText(scheme, publicKey),
+    key: formatRawPublicKey(scheme, publicKey),
     open: async ({ enc, ciphertext }, info, aad) => {
       const secrets: Uint8Array[] = [];
       const suite = openingSuite(scheme, publicKey, secretWith, secrets);
@@ -162,9 +165,9 @@ function openingSuite(
 }
 
 function openGcm(key: Uint8Array, nonce: Uint8Array, aad: Uint8Array, sealed: Uint8Array): Uint8Array {
-  const decipher = createDecipheriv('aes-256-gcm', key, nonce, { authTagLength: TAG_LENGTH });
-  decipher.setAAD(aad).setAuthTag(sealed.subarray(-TAG_LENGTH));
-  const plaintext = decipher.update(sealed.subarray(0, -TAG_LENGTH));
+  const decipher = createDecipheriv('aes-256-gcm', key, nonce, { authTagLength: TAG_BYTES });
+  decipher.setAAD(aad).setAuthTag(sealed.subarray(-TAG_BYTES));
+  const plaintext = decipher.update(sealed.subarray(0, -TAG_BYTES));
   try {
     decipher.final();
     return new Uint8Array(plaintext);

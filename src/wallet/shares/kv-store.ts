@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import type { Session } from '../../vault/peer.ts';
-import { amendVersioned, readVersioned, type VersionedPlace } from '../../vault/versioned.ts';
-import { type Header, SHARE } from './envelope.ts';
-import { type Kind, type Published, publishedSchema, type Wallet } from './epochs.ts';
-import { withStatements } from './merging.ts';
-import { PartStore, type StoredEnvelope, storedEnvelopeSchema } from './parts.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/versioned.ts';
+import { type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import { type StatementType, type PublishedStatement, publishedStatementSchema, type Wallet } from './epochs.ts';
+import { addStatementsToList } from './merging.ts';
+import { EnvelopePartStore, type StoredEnvelope, storedEnvelopeSchema } from './parts.ts';
 import type { NodeStore } from './ports.ts';
-import { readSigned, type Signed } from './statement.ts';
+import { parseSignedStatement, type SignedStatement } from './statement.ts';
 
 /** An envelope stays in the list while that is below this size, which leaves room for those that are in parts. */
 const MAX_INLINE_CHARACTERS = 768 << 10;
@@ -19,58 +19,63 @@ const MAX_INLINE_ENVELOPE_CHARACTERS = 380 << 10;
  * Versions up to 47e7b612 refuse a list with a kind that they do not know, and ignore a statement that they cannot verify.
  * So that a node which is not upgraded yet still boots, the later kinds are stored as `retired`, with a prefix to the text.
  */
-const PREFIXED_KINDS: readonly Kind[] = ['confirmed', 'backed-up', 'readable'];
+const PREFIXED_KINDS: readonly StatementType[] = ['confirmed', 'backed-up', 'readable'];
 
 const envelopesSchema = v.strictObject({ envelopes: v.array(storedEnvelopeSchema) });
-const listSchema = v.array(v.pipe(publishedSchema, v.transform(fromStored)));
+const listSchema = v.array(v.pipe(publishedStatementSchema, v.transform(fromStored)));
 /** One text, because servers count those of a request (OpenBao 2.7.2 takes 1000); a list as such is read as well. */
 const statementsSchema = v.strictObject({
   statements: v.union([v.pipe(v.string(), v.parseJson(), listSchema), listSchema]),
 });
 
 /** Where a node's envelopes of one wallet are: only the node writes there. */
-export function envelopesPlace(mount: string, wallet: string): VersionedPlace {
+export function getEnvelopesKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/envelopes` };
 }
 
 /** Where what all nodes of a wallet have stated is: the node and the operator write there. */
-export function statementsPlace(mount: string, wallet: string): VersionedPlace {
+export function getStatementsKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/statements` };
 }
 
 /** A node's place in the KV store, version 2, of its own cluster or namespace. */
-export function kvStore(session: Session, mount: string, wallet: Wallet, signal?: AbortSignal): NodeStore {
-  const envelopes = envelopesPlace(mount, wallet.name);
-  const statements = statementsPlace(mount, wallet.name);
-  const before = rememberedOf(wallet);
+export function createKvNodeStore(
+  session: PeerSession,
+  mount: string,
+  wallet: Wallet,
+  signal?: AbortSignal,
+): NodeStore {
+  const envelopes = getEnvelopesKvPath(mount, wallet.name);
+  const statements = getStatementsKvPath(mount, wallet.name);
+  const before = getStatementCache(wallet);
   /** Most readings find what the one before found. */
-  let last: { readonly data: unknown; readonly list: readonly Published[] } | undefined;
-  const parts = new PartStore(session, mount, wallet.name, signal);
+  let last: { readonly data: unknown; readonly list: readonly PublishedStatement[] } | undefined;
+  const parts = new EnvelopePartStore(session, mount, wallet.name, signal);
   const list = async (): Promise<readonly StoredEnvelope[]> =>
-    envelopesIn((await readVersioned(session, envelopes, signal)).data);
+    parseEnvelopes((await readKvV2Entry(session, envelopes, signal)).data);
   const amend = (change: (there: readonly StoredEnvelope[]) => Promise<readonly StoredEnvelope[]>): Promise<void> =>
-    amendVersioned(
+    updateKvV2Entry(
       session,
       envelopes,
       async (data) => {
-        const there = envelopesIn(data);
+        const there = parseEnvelopes(data);
         const all = await change(there);
         return isDeepStrictEqual(all, there) ? undefined : { envelopes: all };
       },
       signal,
     );
-  const put = (epoch: number, envelope: Signed, replace: boolean): Promise<void> => {
+  const put = (epoch: number, envelope: SignedStatement, replace: boolean): Promise<void> => {
     let item: StoredEnvelope | undefined;
     return amend(async (there) => {
       const others = there.filter((one) => epochOf(one) !== epoch);
       item ??= fitsInline(others, envelope) ? envelope : await parts.write(envelope);
-      return withEnvelope(wallet.name, replace ? others : there, epoch, item);
+      return addEnvelopeToList(wallet.name, replace ? others : there, epoch, item);
     });
   };
   return {
     headers: async () => (await list()).map(headerOf),
     envelopes: async (epochs) => {
-      const whole: Signed[] = [];
+      const whole: SignedStatement[] = [];
       for (const one of await list()) {
         const envelope = epochs?.includes(epochOf(one)) === false ? undefined : await parts.read(one);
         if (envelope !== undefined) whole.push(envelope);
@@ -88,38 +93,39 @@ export function kvStore(session: Session, mount: string, wallet: Wallet, signal?
         return left;
       }),
     statements: async () => {
-      const { data } = await readVersioned(session, statements, signal);
-      if (last === undefined || !isDeepStrictEqual(last.data, data)) last = { data, list: statementsIn(data, before) };
+      const { data } = await readKvV2Entry(session, statements, signal);
+      if (last === undefined || !isDeepStrictEqual(last.data, data))
+        last = { data, list: parseStatements(data, before) };
       return last.list;
     },
     publish: (more) =>
-      amendVersioned(
+      updateKvV2Entry(
         session,
         statements,
         (data) => {
-          const there = statementsIn(data, before);
-          const all = withStatements(wallet, there, more);
-          return isDeepStrictEqual(all, there) ? undefined : statementsEntry(all);
+          const there = parseStatements(data, before);
+          const all = addStatementsToList(wallet, there, more);
+          return isDeepStrictEqual(all, there) ? undefined : serialiseStatementsEntry(all);
         },
         signal,
       ),
   };
 }
 
-export function statementsEntry(statements: readonly Published[]): { readonly statements: string } {
+export function serialiseStatementsEntry(statements: readonly PublishedStatement[]): { readonly statements: string } {
   return { statements: JSON.stringify(statements.map(toStored)) };
 }
 
-function toStored(one: Published): Published {
+function toStored(one: PublishedStatement): PublishedStatement {
   return PREFIXED_KINDS.includes(one.kind) ? { ...one, kind: 'retired', text: `${one.kind} ${one.text}` } : one;
 }
 
-function fromStored(one: Published): Published {
+function fromStored(one: PublishedStatement): PublishedStatement {
   const kind = one.kind === 'retired' ? PREFIXED_KINDS.find((name) => one.text.startsWith(`${name} `)) : undefined;
   return kind === undefined ? one : { ...one, kind, text: one.text.slice(kind.length + 1) };
 }
 
-function fitsInline(others: readonly StoredEnvelope[], { text }: Signed): boolean {
+function fitsInline(others: readonly StoredEnvelope[], { text }: SignedStatement): boolean {
   const total = others.reduce((sum, one) => sum + one.text.length, text.length);
   return text.length <= MAX_INLINE_ENVELOPE_CHARACTERS && total <= MAX_INLINE_CHARACTERS;
 }
@@ -128,12 +134,12 @@ function fitsInline(others: readonly StoredEnvelope[], { text }: Signed): boolea
  * A store's envelopes with one more; `there` itself where it is one of them.
  * @throws QuorateError `epoch-conflict` when another one of that epoch is stored.
  */
-export function withEnvelope(
+export function addEnvelopeToList(
   wallet: string,
-  there: readonly Signed[],
+  there: readonly SignedStatement[],
   epoch: number,
-  envelope: Signed,
-): readonly Signed[] {
+  envelope: SignedStatement,
+): readonly SignedStatement[] {
   const same = there.find((one) => epochOf(one) === epoch);
   if (same?.text === envelope.text) return there;
   if (same !== undefined) {
@@ -144,11 +150,11 @@ export function withEnvelope(
   return [...there, envelope].sort((a, b) => epochOf(a) - epochOf(b));
 }
 
-function envelopesIn(data: unknown): readonly StoredEnvelope[] {
+function parseEnvelopes(data: unknown): readonly StoredEnvelope[] {
   return data === undefined ? [] : parsed(envelopesSchema, data, 'envelopes').envelopes;
 }
 
-function statementsIn(data: unknown, before: Remembered): readonly Published[] {
+function parseStatements(data: unknown, before: StatementCache): readonly PublishedStatement[] {
   return data === undefined
     ? []
     : parsed(statementsSchema, data, 'statements').statements.map((one) => before.same(one));
@@ -156,17 +162,17 @@ function statementsIn(data: unknown, before: Remembered): readonly Published[] {
 
 /**
  * The statements of a wallet as they were first read. Every node's store holds the same ones, and is read many times: what
- * was found out about one, such as whose signature it has, is remembered with the object (`isSignedWith`, `readSigned`).
+ * was found out about one, such as whose signature it has, is remembered with the object (`isSignedWith`, `parseSignedStatement`).
  */
-class Remembered {
-  readonly #bySignature = new Map<string, Published>();
+class StatementCache {
+  readonly #bySignature = new Map<string, PublishedStatement>();
   #characters = 0;
 
-  same(one: Published): Published {
+  same(one: PublishedStatement): PublishedStatement {
     const known = this.#bySignature.get(one.signature);
     if (known !== undefined && isDeepStrictEqual(known, one)) return known;
     this.#characters += one.text.length;
-    if (this.#characters > MOST_REMEMBERED) {
+    if (this.#characters > MAX_CACHED_CHARACTERS) {
       this.#bySignature.clear();
       this.#characters = one.text.length;
     }
@@ -176,12 +182,12 @@ class Remembered {
 }
 
 /** In characters; a store holds a million. */
-const MOST_REMEMBERED = 1 << 25;
-const remembered = new WeakMap<Wallet, Remembered>();
+const MAX_CACHED_CHARACTERS = 1 << 25;
+const statementCaches = new WeakMap<Wallet, StatementCache>();
 
-function rememberedOf(wallet: Wallet): Remembered {
-  const known = remembered.get(wallet) ?? new Remembered();
-  remembered.set(wallet, known);
+function getStatementCache(wallet: Wallet): StatementCache {
+  const known = statementCaches.get(wallet) ?? new StatementCache();
+  statementCaches.set(wallet, known);
   return known;
 }
 
@@ -193,10 +199,10 @@ function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: strin
   });
 }
 
-function headerOf(envelope: Signed): Header {
-  return readSigned(SHARE, envelope).header;
+function headerOf(envelope: SignedStatement): ShareHeader {
+  return parseSignedStatement(SHARE_ENVELOPE_FORMAT, envelope).header;
 }
 
-function epochOf(envelope: Signed): number {
+function epochOf(envelope: SignedStatement): number {
   return headerOf(envelope).epoch;
 }

@@ -1,22 +1,32 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { allAcknowledged, epochOf, type Published, viewOf, type Wallet } from './epochs.ts';
+import {
+  isAcknowledgedByAllNodes,
+  getVerifiedStatementEpoch,
+  type PublishedStatement,
+  computeWalletState,
+  type Wallet,
+} from './epochs.ts';
 
-type Lists = readonly (readonly Published[])[];
+type Lists = readonly (readonly PublishedStatement[])[];
 /** Signed statements by what they state: two signatures of one node under one text are one statement. */
-type SignedStatements = ReadonlyMap<string, { readonly one: Published; readonly epoch: number }>;
+type SignedStatements = ReadonlyMap<string, { readonly one: PublishedStatement; readonly epoch: number }>;
 
 /**
  * What the lists say together: every statement once that a pinned node signed, but none about an epoch that all nodes have
  * left behind.
  */
-export function knownFrom(wallet: Wallet, ...lists: Lists): readonly Published[] {
-  return neededOf(wallet, signedIn(wallet, lists));
+export function mergeVerifiedStatements(wallet: Wallet, ...lists: Lists): readonly PublishedStatement[] {
+  return pruneStatements(wallet, indexVerifiedStatements(wallet, lists));
 }
 
 /** How many of the statements that are known a list lacks. */
-export function lacking(wallet: Wallet, list: readonly Published[], known: readonly Published[]): number {
-  const there = signedIn(wallet, [list]);
-  return known.filter((one) => !there.has(nameOf(one))).length;
+export function countMissingStatements(
+  wallet: Wallet,
+  list: readonly PublishedStatement[],
+  known: readonly PublishedStatement[],
+): number {
+  const there = indexVerifiedStatements(wallet, [list]);
+  return known.filter((one) => !there.has(getStatementKey(one))).length;
 }
 
 /**
@@ -24,13 +34,13 @@ export function lacking(wallet: Wallet, list: readonly Published[], known: reado
  * the list, because whoever merges may have pinned another key than the nodes.
  * @throws QuorateError `statement-invalid` when one that is to be added is not signed by a pinned node.
  */
-export function withStatements(
+export function addStatementsToList(
   wallet: Wallet,
-  there: readonly Published[],
-  more: readonly Published[],
-): readonly Published[] {
-  const signed = signedIn(wallet, [there, more]);
-  if (!more.every((one) => signed.has(nameOf(one)))) {
+  there: readonly PublishedStatement[],
+  more: readonly PublishedStatement[],
+): readonly PublishedStatement[] {
+  const signed = indexVerifiedStatements(wallet, [there, more]);
+  if (!more.every((one) => signed.has(getStatementKey(one)))) {
     throw new QuorateError(
       'statement-invalid',
       `${wallet.name}: the new statements are not signed by a node of this wallet`,
@@ -39,24 +49,24 @@ export function withStatements(
       },
     );
   }
-  return [...neededOf(wallet, signed), ...there.filter((one) => !signed.has(nameOf(one)))];
+  return [...pruneStatements(wallet, signed), ...there.filter((one) => !signed.has(getStatementKey(one)))];
 }
 
-function nameOf({ kind, node, text }: Published): string {
+function getStatementKey({ kind, node, text }: PublishedStatement): string {
   return `${kind} ${node} ${text}`;
 }
 
-function signedIn(wallet: Wallet, lists: Lists): SignedStatements {
-  const signed = new Map<string, { one: Published; epoch: number }>();
+function indexVerifiedStatements(wallet: Wallet, lists: Lists): SignedStatements {
+  const signed = new Map<string, { one: PublishedStatement; epoch: number }>();
   for (const one of lists.flat()) {
-    const name = nameOf(one);
-    const epoch = signed.has(name) ? undefined : epochOf(wallet, one);
+    const name = getStatementKey(one);
+    const epoch = signed.has(name) ? undefined : getVerifiedStatementEpoch(wallet, one);
     if (epoch !== undefined) signed.set(name, { one, epoch });
   }
   return signed;
 }
 
-function neededOf(wallet: Wallet, signed: SignedStatements): readonly Published[] {
+function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly PublishedStatement[] {
   const all = [...signed.values()];
   const statements = all.map(({ one }) => one);
   const first = firstNeeded(wallet, statements);
@@ -74,10 +84,10 @@ function neededOf(wallet: Wallet, signed: SignedStatements): readonly Published[
  * The epoch before the last one that every node has acknowledged. No node goes back behind that: before it acknowledged, its
  * own state knew the epoch. What is said of older ones would only fill the stores.
  */
-function firstNeeded(wallet: Wallet, statements: readonly Published[]): number {
+function firstNeeded(wallet: Wallet, statements: readonly PublishedStatement[]): number {
   try {
-    const acknowledged = [...viewOf(wallet, statements).epochs.values()]
-      .filter((one) => allAcknowledged(wallet, one))
+    const acknowledged = [...computeWalletState(wallet, statements).epochs.values()]
+      .filter((one) => isAcknowledgedByAllNodes(wallet, one))
       .toSorted((a, b) => b.epoch - a.epoch);
     const [last] = acknowledged;
     return last?.previous ?? 0;

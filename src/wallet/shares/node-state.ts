@@ -1,17 +1,25 @@
 import { QuorateError } from '../../core/errors.ts';
-import { counted } from '../../core/layout.ts';
-import { type EpochView, type Kind, KINDS, type Published, viewOf, type Wallet, type WalletView } from './epochs.ts';
-import type { Node, NodeState } from './ports.ts';
+import { formatCount } from '../../core/layout.ts';
+import {
+  type EpochState,
+  type StatementType,
+  STATEMENT_FORMATS,
+  type PublishedStatement,
+  computeWalletState,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import type { MpcNode, NodeState } from './ports.ts';
 import { signStatement } from './statement.ts';
 
 /** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */
-export async function stateOf(node: Node): Promise<NodeState> {
+export async function requireNodeState(node: MpcNode): Promise<NodeState> {
   const state = await node.state.read();
   if (state !== undefined) return state;
-  throw missingState(node.name);
+  throw missingNodeStateError(node.name);
 }
 
-export function missingState(node: string): QuorateError {
+export function missingNodeStateError(node: string): QuorateError {
   return new QuorateError(
     'state-missing',
     `${node} has no local state, so it cannot detect whether its store was rolled back`,
@@ -27,7 +35,7 @@ export function missingState(node: string): QuorateError {
  * What the store says, up to the epoch that this node goes to by it.
  * @throws QuorateError `epoch-stale` when the store knows less than this node: it was rolled back, or cut off.
  */
-export function followed(wallet: Wallet, state: NodeState, view: WalletView): WalletView {
+export function limitToFollowedEpoch(wallet: Wallet, state: NodeState, view: WalletState): WalletState {
   const committed = Math.max(
     0,
     ...[...view.epochs.values()].filter((one) => follows(wallet, state, one)).map(({ epoch }) => epoch),
@@ -35,7 +43,7 @@ export function followed(wallet: Wallet, state: NodeState, view: WalletView): Wa
   if (committed >= state.committed) return { ...view, committed };
   const what = `${wallet.name}: the store is at epoch ${committed}, but this node has already used epoch ${state.committed}`;
   if (view.rejected > 0) {
-    const rejected = counted(view.rejected, 'statement', 'statements');
+    const rejected = formatCount(view.rejected, 'statement', 'statements');
     throw new QuorateError('epoch-stale', `${what}; ignored ${rejected} with an invalid signature or content`, {
       hint:
         'Restore the nodes and signing keys that committed the epoch in quorate.yaml. To change a key, use ' +
@@ -50,26 +58,29 @@ export function followed(wallet: Wallet, state: NodeState, view: WalletView): Wa
   });
 }
 
-/** Reads the node's state, and then the wallet as the node follows it. @throws QuorateError as `stateOf` and `followed`. */
-export async function readNodeView(
+/** Reads the node's state, and then the wallet as the node follows it. @throws QuorateError as `requireNodeState` and `followed`. */
+export async function readNodeWalletState(
   wallet: Wallet,
-  node: Node,
-): Promise<{ readonly state: NodeState; readonly view: WalletView }> {
-  const state = await stateOf(node);
-  return { state, view: followed(wallet, state, viewOf(wallet, await node.store.statements())) };
+  node: MpcNode,
+): Promise<{ readonly state: NodeState; readonly view: WalletState }> {
+  const state = await requireNodeState(node);
+  return {
+    state,
+    view: limitToFollowedEpoch(wallet, state, computeWalletState(wallet, await node.store.statements())),
+  };
 }
 
-/** The epoch that this node follows. @throws QuorateError `epoch-uncommitted`, and as `readNodeView`. */
-export async function committedEpoch(
+/** The epoch that this node follows. @throws QuorateError `epoch-uncommitted`, and as `readNodeWalletState`. */
+export async function readCommittedEpoch(
   wallet: Wallet,
-  node: Node,
-): Promise<{ readonly view: WalletView; readonly current: EpochView }> {
-  const { view } = await readNodeView(wallet, node);
-  return { view, current: requireCommitted(wallet, view) };
+  node: MpcNode,
+): Promise<{ readonly view: WalletState; readonly current: EpochState }> {
+  const { view } = await readNodeWalletState(wallet, node);
+  return { view, current: requireCommittedEpoch(wallet, view) };
 }
 
 /** @throws QuorateError `epoch-uncommitted`. */
-export function requireCommitted(wallet: Wallet, view: WalletView): EpochView {
+export function requireCommittedEpoch(wallet: Wallet, view: WalletState): EpochState {
   const current = view.epochs.get(view.committed);
   if (current?.commit !== undefined) return current;
   const unknownKeys =
@@ -85,13 +96,15 @@ export function requireCommitted(wallet: Wallet, view: WalletView): EpochView {
  * need every node, so no two honest ones ever go different ways. When a threshold of nodes has acknowledged the earlier
  * one, an honest one is among them, which never signs the later one.
  */
-function follows(wallet: Wallet, state: NodeState, one: EpochView): boolean {
+function follows(wallet: Wallet, state: NodeState, one: EpochState): boolean {
   if (one.commit === undefined) return false;
-  return one.epoch <= state.committed || one.epoch >= lastSigned(state) || one.acknowledged.size >= wallet.threshold;
+  return (
+    one.epoch <= state.committed || one.epoch >= getLastSignedEpoch(state) || one.acknowledged.size >= wallet.threshold
+  );
 }
 
 /** The last epoch whose commit record the node has decided to sign; 0 when there is none since the committed one. */
-export function lastSigned({ decided, signed = 0 }: NodeState): number {
+export function getLastSignedEpoch({ decided, signed = 0 }: NodeState): number {
   return decided === undefined || decided.decision === 'abandoned' ? signed : decided.epoch;
 }
 
@@ -99,7 +112,7 @@ export function lastSigned({ decided, signed = 0 }: NodeState): number {
  * The state of a node that has seen the commit record of `current`; what it decided beyond that stays.
  * @throws QuorateError `node-busy` when another process has signed a later epoch since.
  */
-export async function rememberCommitted(wallet: Wallet, node: Node, current: EpochView): Promise<void> {
+export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current: EpochState): Promise<void> {
   const { epoch } = current;
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
@@ -122,9 +135,9 @@ export async function rememberCommitted(wallet: Wallet, node: Node, current: Epo
  * Writes the node's own copy of the commit record into its store, for the case that no store has it any more.
  * @throws QuorateError `epoch-stale` when the node has no copy; `statement-invalid`.
  */
-export async function republishRecord(wallet: Wallet, node: Node): Promise<number> {
+export async function republishCommitRecord(wallet: Wallet, node: MpcNode): Promise<number> {
   const record = await node.state.readRecord();
-  const { committed } = viewOf(wallet, record);
+  const { committed } = computeWalletState(wallet, record);
   if (committed === 0) {
     throw new QuorateError('epoch-stale', `${node.name} has no copy of a commit record of ${wallet.name}`, {
       hint: 'Run this command on another node, or restore a cluster snapshot taken after the last refresh.',
@@ -135,14 +148,17 @@ export async function republishRecord(wallet: Wallet, node: Node): Promise<numbe
 }
 
 /** What this node may not do, or cannot. */
-export function conflict(wallet: Wallet, epoch: number, what: string): QuorateError {
+export function nodeEpochConflictError(wallet: Wallet, epoch: number, what: string): QuorateError {
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, {
     hint: "Run quorate shares status to see each node's progress.",
   });
 }
 
 /** Signs a statement as this node and adds it to its store. Throws as the signer and the store do. */
-export async function publish(node: Node, kind: Kind, text: string): Promise<void> {
-  const signed: Published = { kind, ...(await signStatement(KINDS[kind].format, text, node.name, node.keys.signer)) };
+export async function signAndPublishStatement(node: MpcNode, kind: StatementType, text: string): Promise<void> {
+  const signed: PublishedStatement = {
+    kind,
+    ...(await signStatement(STATEMENT_FORMATS[kind].format, text, node.name, node.keys.signer)),
+  };
   await node.store.publish([signed]);
 }

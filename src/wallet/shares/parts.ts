@@ -1,10 +1,10 @@
 import * as v from 'valibot';
-import { atOnce } from '../../core/at-once.ts';
+import { mapConcurrent } from '../../core/at-once.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Session } from '../../vault/peer.ts';
-import { amendVersioned, readVersioned, type VersionedPlace } from '../../vault/versioned.ts';
-import { hashOf, SHARE } from './envelope.ts';
-import { readStatement, type Signed, signedSchema, statementText } from './statement.ts';
+import type { PeerSession } from '../../vault/peer.ts';
+import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/versioned.ts';
+import { hashStatementText, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import { parseStatement, type SignedStatement, signedStatementSchema, serialiseStatement } from './statement.ts';
 
 /*
  * Integrated storage limits an entry to 1 MiB, so the ciphertext of a large share is stored in entries of its own. The
@@ -18,20 +18,20 @@ const CONCURRENT_PARTS = 4;
 
 /** An item of the list of envelopes. With `parts`, the ciphertext in its text is empty. */
 export const storedEnvelopeSchema = v.strictObject({
-  ...signedSchema.entries,
+  ...signedStatementSchema.entries,
   parts: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_PARTS))),
 });
 export type StoredEnvelope = v.InferOutput<typeof storedEnvelopeSchema>;
 
 const partSchema = v.strictObject({ part: v.string() });
 
-export class PartStore {
-  readonly #session: Session;
+export class EnvelopePartStore {
+  readonly #session: PeerSession;
   readonly #mount: string;
   readonly #wallet: string;
   readonly #signal: AbortSignal | undefined;
 
-  constructor(session: Session, mount: string, wallet: string, signal?: AbortSignal) {
+  constructor(session: PeerSession, mount: string, wallet: string, signal?: AbortSignal) {
     this.#session = session;
     this.#mount = mount;
     this.#wallet = wallet;
@@ -39,26 +39,26 @@ export class PartStore {
   }
 
   /** Writes the parts and reads them back. @returns the item for the list, which is written after them. */
-  async write(envelope: Signed): Promise<StoredEnvelope> {
-    const { ciphertext, ...rest } = readStatement(SHARE, envelope.text);
+  async write(envelope: SignedStatement): Promise<StoredEnvelope> {
+    const { ciphertext, ...rest } = parseStatement(SHARE_ENVELOPE_FORMAT, envelope.text);
     const parts = Math.ceil(ciphertext.length / PART_CHARACTERS);
-    const stored = { ...envelope, text: statementText(SHARE, { ...rest, ciphertext: '' }), parts };
-    await atOnce([...partNames(stored).entries()], CONCURRENT_PARTS, ([number, name]) => {
+    const stored = { ...envelope, text: serialiseStatement(SHARE_ENVELOPE_FORMAT, { ...rest, ciphertext: '' }), parts };
+    await mapConcurrent([...partNames(stored).entries()], CONCURRENT_PARTS, ([number, name]) => {
       const entry = { part: ciphertext.slice(number * PART_CHARACTERS, (number + 1) * PART_CHARACTERS) };
       const change = (data: unknown): object | undefined => (readPart(data) === entry.part ? undefined : entry);
-      return amendVersioned(this.#session, this.#place(name), change, this.#signal);
+      return updateKvV2Entry(this.#session, this.#place(name), change, this.#signal);
     });
     return stored;
   }
 
   /** The whole envelope; undefined when a part is missing. Its signature covers the parts. */
-  async read(stored: StoredEnvelope): Promise<Signed | undefined> {
+  async read(stored: StoredEnvelope): Promise<SignedStatement | undefined> {
     if (stored.parts === undefined) return stored;
-    const parts = await atOnce(partNames(stored), CONCURRENT_PARTS, async (name) =>
-      readPart((await readVersioned(this.#session, this.#place(name), this.#signal)).data),
+    const parts = await mapConcurrent(partNames(stored), CONCURRENT_PARTS, async (name) =>
+      readPart((await readKvV2Entry(this.#session, this.#place(name), this.#signal)).data),
     );
     if (parts.includes(undefined)) return undefined;
-    const text = JSON.stringify({ ...readStatement(SHARE, stored.text), ciphertext: parts.join('') });
+    const text = JSON.stringify({ ...parseStatement(SHARE_ENVELOPE_FORMAT, stored.text), ciphertext: parts.join('') });
     return { node: stored.node, text, signature: stored.signature };
   }
 
@@ -71,14 +71,14 @@ export class PartStore {
       const unused = (await this.#session.list(`${folder}/`, options)).filter(
         (name) => /^\d+-[0-9a-f]+-\d+$/.test(name) && Number.parseInt(name, 10) <= epoch && !needed.has(name),
       );
-      await atOnce(unused, CONCURRENT_PARTS, (name) => this.#session.delete(`${folder}/${name}`, options));
+      await mapConcurrent(unused, CONCURRENT_PARTS, (name) => this.#session.delete(`${folder}/${name}`, options));
     } catch (error) {
       if (!isQuorateError(error, 'denied')) throw error;
       throw new QuorateError('denied', error.message, { hint: this.#hint() });
     }
   }
 
-  #place(name: string): VersionedPlace {
+  #place(name: string): KvV2Location {
     return { mount: this.#mount, path: `${this.#wallet}/parts/${name}`, hint: this.#hint() };
   }
 
@@ -90,7 +90,7 @@ export class PartStore {
 /** The names differ from envelope to envelope, so a second attempt never overwrites the parts of the first. */
 function partNames({ text, parts = 0 }: StoredEnvelope): string[] {
   if (parts === 0) return [];
-  const prefix = `${readStatement(SHARE, text).header.epoch}-${hashOf(text).slice(0, 16)}`;
+  const prefix = `${parseStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${hashStatementText(text).slice(0, 16)}`;
   return Array.from({ length: parts }, (_, number) => `${prefix}-${number + 1}`);
 }
 

@@ -1,27 +1,27 @@
-import type { Header } from './envelope.ts';
-import type { BackupReport, EpochView, Published } from './epochs.ts';
-import type { Opener } from './hpke.ts';
-import type { Signer } from './signing.ts';
-import type { Signed } from './statement.ts';
+import type { ShareHeader } from './envelope.ts';
+import type { BackupReport, EpochState, PublishedStatement } from './epochs.ts';
+import type { HpkeDecryptor } from './hpke.ts';
+import type { NodeSigner } from './signing.ts';
+import type { SignedStatement } from './statement.ts';
 
 /** A node's own place in the store: its envelopes, and what all nodes of the wallet have stated. */
 export interface NodeStore {
   /** The headers of the stored envelopes, oldest epoch first. Their signatures are not checked. */
-  headers(): Promise<readonly Header[]>;
+  headers(): Promise<readonly ShareHeader[]>;
   /** The signed envelopes of these epochs, or of all, oldest first. One that lacks a part is left out. */
-  envelopes(epochs?: readonly number[]): Promise<readonly Signed[]>;
+  envelopes(epochs?: readonly number[]): Promise<readonly SignedStatement[]>;
   /**
    * Stores an envelope beside those that are there, by check-and-set; a lost reply is settled by reading back.
    * @throws QuorateError `epoch-conflict` when another envelope of that epoch is stored.
    */
-  addEnvelope(epoch: number, envelope: Signed): Promise<void>;
+  addEnvelope(epoch: number, envelope: SignedStatement): Promise<void>;
   /** Stores an envelope in place of the epoch's present one, if there is any. */
-  replaceEnvelope(epoch: number, envelope: Signed): Promise<void>;
+  replaceEnvelope(epoch: number, envelope: SignedStatement): Promise<void>;
   /** Takes an epoch's envelope out of the current version. */
   dropEnvelope(epoch: number): Promise<void>;
-  statements(): Promise<readonly Published[]>;
+  statements(): Promise<readonly PublishedStatement[]>;
   /** Adds statements to the list; those that are there already change nothing. Check-and-set, as above. */
-  publish(statements: readonly Published[]): Promise<void>;
+  publish(statements: readonly PublishedStatement[]): Promise<void>;
 }
 
 /** What a node must not forget, and what no store can tell it: kept on the node, durable before it is published. */
@@ -48,8 +48,8 @@ export interface NodeStateFile {
   /** On disk when it returns: the old state or the new one after a crash, never half of either. */
   write(state: NodeState): Promise<void>;
   /** The node's copy of the committed epoch's record; empty where it has none. */
-  readRecord(): Promise<readonly Published[]>;
-  writeRecord(record: readonly Published[]): Promise<void>;
+  readRecord(): Promise<readonly PublishedStatement[]>;
+  writeRecord(record: readonly PublishedStatement[]): Promise<void>;
   /**
    * Runs `work` while no other process of this node is at such work for the wallet: what it reads is still so when it
    * writes, and what it decides nobody else decides otherwise. Not to be nested.
@@ -60,27 +60,27 @@ export interface NodeStateFile {
 
 /** The node's private keys, in files, credentials or a token. */
 export interface NodeKeys {
-  readonly signer: Signer;
+  readonly signer: NodeSigner;
   /** The public key of an epoch, made when there is none yet. */
   make(epoch: number): Promise<string>;
   /** undefined when there is none (any more). */
-  opener(epoch: number): Promise<Opener | undefined>;
+  opener(epoch: number): Promise<HpkeDecryptor | undefined>;
   epochs(): Promise<readonly number[]>;
   /** Destroys the private key; done already is done. */
   destroy(epoch: number): Promise<void>;
 }
 
 /** One node, as the steps of a move work on it. */
-export interface Node {
+export interface MpcNode {
   readonly name: string;
   readonly store: NodeStore;
   readonly state: NodeStateFile;
   readonly keys: NodeKeys;
   /** Runs the wallet's verifier, if it has one. @throws QuorateError `commitment-mismatch` when that refuses. */
   readonly verify?: (
-    headers: readonly Omit<Header, 'hash'>[],
+    headers: readonly Omit<ShareHeader, 'hash'>[],
     own: { readonly node: string; readonly share: Uint8Array },
   ) => Promise<void>;
   /** Reads the backup of a committed epoch back from all configured folders, after writing it where it is missing. */
-  readonly backUp?: (epoch: EpochView) => Promise<BackupReport>;
+  readonly backUp?: (epoch: EpochState) => Promise<BackupReport>;
 }

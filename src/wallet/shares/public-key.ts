@@ -9,7 +9,7 @@ interface RawKey<S extends string> {
  * @param lengths the schemes, and the bytes of their raw keys.
  * @returns undefined for anything else. Whether it is a point of the curve is not looked into.
  */
-export function parseRawKey<S extends string>(
+export function parseRawPublicKey<S extends string>(
   text: string,
   lengths: Readonly<Record<S, number>>,
 ): RawKey<S> | undefined {
@@ -21,6 +21,6 @@ export function parseRawKey<S extends string>(
 }
 
 /** The text of a raw key. */
-export function rawKeyText(scheme: string, raw: Uint8Array): string {
+export function formatRawPublicKey(scheme: string, raw: Uint8Array): string {
   return `${scheme}:${Buffer.from(raw).toString('base64')}`;
 }

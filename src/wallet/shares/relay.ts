@@ -1,28 +1,31 @@
-import { epochOf, type Published, viewOf, type Wallet } from './epochs.ts';
-import { knownFrom, lacking } from './merging.ts';
+import { getVerifiedStatementEpoch, type PublishedStatement, computeWalletState, type Wallet } from './epochs.ts';
+import { mergeVerifiedStatements, countMissingStatements } from './merging.ts';
 import type { NodeStore } from './ports.ts';
 
 /** One node's store, as an operator reaches it; the fault where it cannot be reached. */
-export interface Reached {
+export interface NodeStoreConnection {
   readonly node: string;
   readonly store?: Pick<NodeStore, 'statements' | 'publish' | 'envelopes'>;
   readonly fault?: Error;
 }
 
 /** What the stores that were reached know together. */
-export interface Gathered {
-  readonly statements: readonly Published[];
+export interface CollectedStatements {
+  readonly statements: readonly PublishedStatement[];
   /** What each store holds, by its node: those that were read. */
-  readonly lists: ReadonlyMap<string, readonly Published[]>;
+  readonly lists: ReadonlyMap<string, readonly PublishedStatement[]>;
   /** How many of them each store lacks; undefined for one that was not reached. */
   readonly lacks: ReadonlyMap<string, number | undefined>;
   readonly faults: ReadonlyMap<string, Error>;
 }
 
 /** Reads all stores. Nothing secret is in them. */
-export async function gather(wallet: Wallet, reached: readonly Reached[]): Promise<Gathered> {
+export async function collectStatements(
+  wallet: Wallet,
+  reached: readonly NodeStoreConnection[],
+): Promise<CollectedStatements> {
   const faults = new Map<string, Error>();
-  const lists = new Map<string, readonly Published[]>();
+  const lists = new Map<string, readonly PublishedStatement[]>();
   await Promise.all(
     reached.map(async ({ node, store, fault }) => {
       if (store === undefined) {
@@ -36,11 +39,16 @@ export async function gather(wallet: Wallet, reached: readonly Reached[]): Promi
       }
     }),
   );
-  const statements = knownFrom(wallet, ...lists.values());
+  const statements = mergeVerifiedStatements(wallet, ...lists.values());
   const lacks = new Map(
     reached.map(({ node }) => {
       const list = lists.get(node);
-      return [node, list === undefined ? undefined : lacking(wallet, list, statementsFor(node, statements))];
+      return [
+        node,
+        list === undefined
+          ? undefined
+          : countMissingStatements(wallet, list, selectStatementsToRelay(node, statements)),
+      ];
     }),
   );
   return { statements, lists, lacks, faults };
@@ -50,26 +58,29 @@ export async function gather(wallet: Wallet, reached: readonly Reached[]): Promi
  * The statements that an operator copies into a node's store. The node's own acknowledgements are not among them: it
  * repeats them when it has read its share, and until then their absence shows that the store was rolled back.
  */
-export function statementsFor(node: string, statements: readonly Published[]): readonly Published[] {
+export function selectStatementsToRelay(
+  node: string,
+  statements: readonly PublishedStatement[],
+): readonly PublishedStatement[] {
   return statements.filter((one) => one.node !== node || one.kind !== 'acknowledged');
 }
 
 /** The signs of trouble that only the single stores show, and not their union. */
-export interface StoreSigns {
+export interface StoreAnomalies {
   /** The nodes whose own store lacks their acknowledgement of the committed epoch, which another store has. */
   readonly rolledBack: readonly string[];
   /** The nodes in whose name a store has statements that no pinned key has signed. */
   readonly unknownSigners: readonly string[];
 }
 
-export function inspectStores(
+export function findStoreAnomalies(
   wallet: Wallet,
-  { statements, lists }: Pick<Gathered, 'statements' | 'lists'>,
-): StoreSigns {
-  const { epochs, committed } = viewOf(wallet, statements);
-  const isOwnAcknowledgement = (node: string) => (one: Published) =>
-    one.kind === 'acknowledged' && one.node === node && epochOf(wallet, one) === committed;
-  const unsigned = [...lists.values()].flat().filter((one) => epochOf(wallet, one) === undefined);
+  { statements, lists }: Pick<CollectedStatements, 'statements' | 'lists'>,
+): StoreAnomalies {
+  const { epochs, committed } = computeWalletState(wallet, statements);
+  const isOwnAcknowledgement = (node: string) => (one: PublishedStatement) =>
+    one.kind === 'acknowledged' && one.node === node && getVerifiedStatementEpoch(wallet, one) === committed;
+  const unsigned = [...lists.values()].flat().filter((one) => getVerifiedStatementEpoch(wallet, one) === undefined);
   return {
     rolledBack: [...lists]
       .filter(
@@ -86,12 +97,12 @@ export function inspectStores(
  * Copies to each store the statements that it lacks.
  * @param check may throw to keep the statements from being copied.
  */
-export async function relay(
+export async function relayStatements(
   wallet: Wallet,
-  reached: readonly Reached[],
-  check?: (statements: readonly Published[]) => Promise<void>,
-): Promise<Gathered & { readonly carried: number }> {
-  const gathered = await gather(wallet, reached);
+  reached: readonly NodeStoreConnection[],
+  check?: (statements: readonly PublishedStatement[]) => Promise<void>,
+): Promise<CollectedStatements & { readonly carried: number }> {
+  const gathered = await collectStatements(wallet, reached);
   await check?.(gathered.statements);
   const faults = new Map(gathered.faults);
   let carried = 0;
@@ -100,7 +111,7 @@ export async function relay(
       const lacks = gathered.lacks.get(node) ?? 0;
       if (store === undefined || faults.has(node) || lacks === 0) return;
       try {
-        await store.publish(statementsFor(node, gathered.statements));
+        await store.publish(selectStatementsToRelay(node, gathered.statements));
         carried += lacks;
       } catch (error) {
         faults.set(node, error instanceof Error ? error : new Error('cannot write to the store'));

@@ -1,51 +1,55 @@
 import { QuorateError } from '../../core/errors.ts';
-import { isChecked, verifyCommitment } from './commitment.ts';
+import { isVerifiableScheme, verifyShareCommitment } from './commitment.ts';
 import {
-  challengeOf,
-  isGoingBack,
-  keepingNodes,
-  lostNodes,
-  missingBackups,
-  publishConfirmed,
-  unconfirmedNodes,
+  computeEpochChallenge,
+  isRevertInProgress,
+  listNodesKeepingPreviousEpoch,
+  listNodesWithLostShare,
+  listNodesWithoutBackup,
+  publishEpochConfirmation,
+  listUnconfirmedNodes,
 } from './confirmation.ts';
-import { hashOf, type Header } from './envelope.ts';
+import { hashStatementText, type ShareHeader } from './envelope.ts';
 import {
-  BACKED_UP,
+  BACKED_UP_STATEMENT,
   type BackupReport,
-  type EpochView,
-  type Evidence,
-  RETIRED,
+  type EpochState,
+  type ConfirmationEvidence,
+  RETIRED_STATEMENT,
   type Wallet,
-  type WalletView,
+  type WalletState,
 } from './epochs.ts';
-import { committedEpoch, conflict, publish, stateOf } from './node-state.ts';
-import { destroyEpoch, heldEpochs, readOwnHeader, withOwnShare } from './own-share.ts';
-import type { Node } from './ports.ts';
-import { statementText } from './statement.ts';
-import { isSameKey } from './wallet-key.ts';
+import { readCommittedEpoch, nodeEpochConflictError, signAndPublishStatement, requireNodeState } from './node-state.ts';
+import { destroyEpoch, listStoredEpochs, readVerifiedShareHeader, withDecryptedShare } from './own-share.ts';
+import type { MpcNode } from './ports.ts';
+import { serialiseStatement } from './statement.ts';
+import { isSamePublicKey } from './wallet-key.ts';
 
 /** Evidence that a person brings: a test signature in hexadecimal, or the decision to go on without any. */
-export type OfferedEvidence = { readonly signature: string } | Extract<Evidence, { type: 'decision' }>;
+export type SubmittedEvidence = { readonly signature: string } | Extract<ConfirmationEvidence, { type: 'decision' }>;
 
 /**
  * Confirms the committed epoch for this node.
  * @throws QuorateError `signature-invalid`, `commitment-mismatch` (the wallet's key is not known), `epoch-conflict`,
- * `backup-missing`, and as `withOwnShare`.
+ * `backup-missing`, and as `withDecryptedShare`.
  */
-export function confirm(
+export function confirmEpoch(
   wallet: Wallet,
-  node: Node,
-  offered: OfferedEvidence,
+  node: MpcNode,
+  offered: SubmittedEvidence,
   epoch?: number,
-): Promise<{ readonly epoch: number; readonly evidence: Evidence }> {
+): Promise<{ readonly epoch: number; readonly evidence: ConfirmationEvidence }> {
   return node.state.exclusively(async () => {
-    const { current } = await committedEpoch(wallet, node);
+    const { current } = await readCommittedEpoch(wallet, node);
     if (epoch !== undefined && epoch !== current.epoch) {
-      throw conflict(wallet, epoch, `cannot confirm this epoch, because the committed epoch is ${current.epoch}`);
+      throw nodeEpochConflictError(
+        wallet,
+        epoch,
+        `cannot confirm this epoch, because the committed epoch is ${current.epoch}`,
+      );
     }
     const evidence = 'type' in offered ? offered : await checkSignature(wallet, node, current, offered.signature);
-    const missing = missingBackups(wallet, current);
+    const missing = listNodesWithoutBackup(wallet, current);
     if (missing.length > 0) {
       throw new QuorateError(
         'backup-missing',
@@ -55,40 +59,40 @@ export function confirm(
         },
       );
     }
-    await readOwnHeader(wallet, node, current);
-    await publishConfirmed(wallet, node, current, evidence);
+    await readVerifiedShareHeader(wallet, node, current);
+    await publishEpochConfirmation(wallet, node, current, evidence);
     return { epoch: current.epoch, evidence };
   });
 }
 
 /** Confirms the committed epoch if the node can find evidence by itself. @returns whether it did. */
-export async function confirmUnattended(
+export async function confirmEpochAutomatically(
   wallet: Wallet,
-  node: Node,
-  view: WalletView,
-  current: EpochView,
+  node: MpcNode,
+  view: WalletState,
+  current: EpochState,
 ): Promise<boolean> {
-  if (!unconfirmedNodes(wallet, view, current).includes(node.name)) return false;
-  if (missingBackups(wallet, current).length > 0) return false;
-  const type = await checkOwnShare(wallet, node, current);
+  if (!listUnconfirmedNodes(wallet, view, current).includes(node.name)) return false;
+  if (listNodesWithoutBackup(wallet, current).length > 0) return false;
+  const type = await verifyStoredShare(wallet, node, current);
   if (type === undefined) return false;
-  await readOwnHeader(wallet, node, current);
-  await publishConfirmed(wallet, node, current, { type });
+  await readVerifiedShareHeader(wallet, node, current);
+  await publishEpochConfirmation(wallet, node, current, { type });
   return true;
 }
 
 /**
  * Decrypts the node's share, and runs every check on it that the wallet has.
  * @returns the check that looked at the share itself, if any did.
- * @throws QuorateError `commitment-mismatch`, and as `withOwnShare`.
+ * @throws QuorateError `commitment-mismatch`, and as `withDecryptedShare`.
  */
-export function checkOwnShare(
+export function verifyStoredShare(
   wallet: Wallet,
-  node: Node,
-  epoch: EpochView,
+  node: MpcNode,
+  epoch: EpochState,
 ): Promise<'commitment' | 'verifier' | undefined> {
-  return withOwnShare(wallet, node, epoch, async ({ header, share }) => {
-    if ((await verifyCommitment(header, share)) === 'checked') return 'commitment';
+  return withDecryptedShare(wallet, node, epoch, async ({ header, share }) => {
+    if ((await verifyShareCommitment(header, share)) === 'checked') return 'commitment';
     if (node.verify === undefined) return undefined;
     await node.verify(
       [...epoch.staged.values()].map((one) => one.header),
@@ -98,11 +102,16 @@ export function checkOwnShare(
   });
 }
 
-async function checkSignature(wallet: Wallet, node: Node, current: EpochView, signature: string): Promise<Evidence> {
-  const header = await readOwnHeader(wallet, node, current);
+async function checkSignature(
+  wallet: Wallet,
+  node: MpcNode,
+  current: EpochState,
+  signature: string,
+): Promise<ConfirmationEvidence> {
+  const header = await readVerifiedShareHeader(wallet, node, current);
   const key = await findWalletKey(wallet, node, header);
-  const { findAlgorithm } = await import('./test-signature.ts');
-  const algorithm = findAlgorithm(signature, challengeOf(current), key);
+  const { findValidSignatureAlgorithm } = await import('./test-signature.ts');
+  const algorithm = findValidSignatureAlgorithm(signature, computeEpochChallenge(current), key);
   if (algorithm === undefined) {
     throw new QuorateError(
       'signature-invalid',
@@ -113,15 +122,15 @@ async function checkSignature(wallet: Wallet, node: Node, current: EpochView, si
     );
   }
   const hasOlderShares = (await node.keys.epochs()).some((epoch) => epoch < current.epoch);
-  if (hasOlderShares && !isChecked(header.scheme)) await assertMadeAfterBoot(node, current.epoch, signature);
+  if (hasOlderShares && !isVerifiableScheme(header.scheme)) await assertMadeAfterBoot(node, current.epoch, signature);
   return { type: 'signature', algorithm, signature };
 }
 
 /** The earlier shares can sign the challenge too. A signature that was seen before the boot stays refused after it. */
-async function assertMadeAfterBoot(node: Node, epoch: number, signature: string): Promise<void> {
-  const state = await stateOf(node);
+async function assertMadeAfterBoot(node: MpcNode, epoch: number, signature: string): Promise<void> {
+  const state = await requireNodeState(node);
   const { booted, early = [] } = state;
-  const hash = hashOf(signature);
+  const hash = hashStatementText(signature);
   if (booted === epoch && !early.includes(hash)) return;
   if (!early.includes(hash)) await node.state.write({ ...state, early: [...early, hash] });
   throw new QuorateError(
@@ -132,10 +141,14 @@ async function assertMadeAfterBoot(node: Node, epoch: number, signature: string)
 }
 
 /** The key that an epoch names counts only if the shares that would be destroyed name it too, or if it is pinned. */
-async function findWalletKey(wallet: Wallet, node: Node, { epoch, commitment: [key] }: Header): Promise<string> {
+async function findWalletKey(
+  wallet: Wallet,
+  node: MpcNode,
+  { epoch, commitment: [key] }: ShareHeader,
+): Promise<string> {
   if (wallet.publicKey !== undefined) return wallet.publicKey;
   const older = (await node.store.headers()).filter((one) => one.epoch < epoch);
-  const other = older.find(({ commitment: [own = ''] }) => !isSameKey(own, key ?? ''));
+  const other = older.find(({ commitment: [own = ''] }) => !isSamePublicKey(own, key ?? ''));
   if (key !== undefined && other === undefined) return key;
   throw new QuorateError(
     'commitment-mismatch',
@@ -144,25 +157,35 @@ async function findWalletKey(wallet: Wallet, node: Node, { epoch, commitment: [k
   );
 }
 
-export async function publishBackup(node: Node, report: BackupReport): Promise<void> {
-  await publish(node, 'backed-up', statementText(BACKED_UP, report));
+export async function publishBackupReport(node: MpcNode, report: BackupReport): Promise<void> {
+  await signAndPublishStatement(node, 'backed-up', serialiseStatement(BACKED_UP_STATEMENT, report));
 }
 
 /**
  * Destroys the node's shares of all epochs before the committed one, once every node has confirmed that.
  * @returns whether it did.
  */
-export async function retire(wallet: Wallet, node: Node, view: WalletView, current: EpochView): Promise<boolean> {
+export async function retireEarlierEpochs(
+  wallet: Wallet,
+  node: MpcNode,
+  view: WalletState,
+  current: EpochState,
+): Promise<boolean> {
   const { previous } = current;
-  if (previous === 0 || isGoingBack(view) || lostNodes(wallet, current).length > 0) return false;
-  if (unconfirmedNodes(wallet, view, current).length > 0 || missingBackups(wallet, current).length > 0) return false;
+  if (previous === 0 || isRevertInProgress(view) || listNodesWithLostShare(wallet, current).length > 0) return false;
+  if (listUnconfirmedNodes(wallet, view, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0)
+    return false;
   // A restored disk or store can have brought back an epoch that was retired.
-  const older = (await heldEpochs(node)).filter((epoch) => epoch < current.epoch);
-  if (older.length === 0 && !keepingNodes(wallet, view, current).includes(node.name)) return false;
+  const older = (await listStoredEpochs(node)).filter((epoch) => epoch < current.epoch);
+  if (older.length === 0 && !listNodesKeepingPreviousEpoch(wallet, view, current).includes(node.name)) return false;
   // The statements may be old. The backup and the share are read once more, the share last.
-  if (node.backUp !== undefined) await publishBackup(node, await node.backUp(current));
-  await readOwnHeader(wallet, node, current);
+  if (node.backUp !== undefined) await publishBackupReport(node, await node.backUp(current));
+  await readVerifiedShareHeader(wallet, node, current);
   for (const epoch of older) await destroyEpoch(node, epoch);
-  await publish(node, 'retired', statementText(RETIRED, { wallet: wallet.name, epoch: previous }));
+  await signAndPublishStatement(
+    node,
+    'retired',
+    serialiseStatement(RETIRED_STATEMENT, { wallet: wallet.name, epoch: previous }),
+  );
   return true;
 }

@@ -1,35 +1,35 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import {
-  type Header,
-  MAX_INDEX,
-  MAX_NUMERIC_INDEX,
-  MAX_POINTS,
-  MAX_SHARE_BYTES,
-  pointSchema,
-  runSchema,
-  schemeSchema,
+  type ShareHeader,
+  MAX_SHARE_INDEX,
+  MAX_NUMERIC_SHARE_INDEX,
+  MAX_COMMITMENT_POINTS,
+  MAX_MPC_SHARE_BYTES,
+  curvePointSchema,
+  protocolRunIdSchema,
+  sharingSchemeSchema,
 } from './envelope.ts';
 import { epochSchema } from './statement.ts';
 
 /** Values as MPC programs and people write them, brought into the one spelling of a header. No message quotes a value. */
 
 /** The largest share in hexadecimal, and the largest commitment. */
-export const MAX_DOCUMENT_BYTES = 2 * MAX_SHARE_BYTES + (128 << 10);
+export const MAX_SHARE_DOCUMENT_BYTES = 2 * MAX_MPC_SHARE_BYTES + (128 << 10);
 
 /** A share and its public data, as far as a document gives them. The receiver wipes the share. */
 export interface ShareDocument {
   readonly share: Uint8Array;
   readonly scheme: string | undefined;
-  readonly index: Header['index'] | undefined;
+  readonly index: ShareHeader['index'] | undefined;
   readonly commitment: readonly string[] | undefined;
   readonly run: string | undefined;
   readonly epoch: number | undefined;
 }
 
-type Refuse = (problem: string) => QuorateError;
-const asUsage: Refuse = (problem) => new QuorateError('usage', `--${problem}`);
-const asDocument: Refuse = (problem) =>
+type ErrorFactory = (problem: string) => QuorateError;
+const asUsage: ErrorFactory = (problem) => new QuorateError('usage', `--${problem}`);
+const asDocument: ErrorFactory = (problem) =>
   new QuorateError('share-invalid', `the input is not a valid JSON share document: ${problem}`, {
     hint: 'Nothing was stored. Check that the program succeeded, and that it prints one JSON object and nothing else.',
   });
@@ -37,20 +37,21 @@ const asDocument: Refuse = (problem) =>
 /** Lower-case hexadecimal without `0x`; undefined for any other text. */
 export function normaliseHex(text: string): string | undefined {
   const hex = text.trim().toLowerCase().replace(/^0x/, '');
-  return v.is(pointSchema, hex) ? hex : undefined;
+  return v.is(curvePointSchema, hex) ? hex : undefined;
 }
 
-export function parseScheme(value: unknown, refuse = asUsage): string {
+export function parseSharingScheme(value: unknown, refuse = asUsage): string {
   const scheme = typeof value === 'string' ? value.toLowerCase() : '';
-  if (v.is(schemeSchema, scheme)) return scheme;
+  if (v.is(sharingSchemeSchema, scheme)) return scheme;
   throw refuse('scheme must be a name of up to 32 letters, digits, dots and dashes, such as dkls23');
 }
 
-export function parseIndex(value: unknown, refuse = asUsage): Header['index'] {
+export function parseShareIndex(value: unknown, refuse = asUsage): ShareHeader['index'] {
   // A JSON number above 2^53 has lost digits before it gets here.
   const text = typeof value === 'number' && Number.isSafeInteger(value) ? value.toString() : value;
   const index = typeof text === 'string' && /^(?:\d{1,100}|0x[0-9a-f]{1,100})$/i.test(text) ? BigInt(text) : -1n;
-  if (index >= 0n && index <= MAX_INDEX) return index <= MAX_NUMERIC_INDEX ? Number(index) : index.toString();
+  if (index >= 0n && index <= MAX_SHARE_INDEX)
+    return index <= MAX_NUMERIC_SHARE_INDEX ? Number(index) : index.toString();
   throw refuse(
     'index must be a whole number of at most 256 bits, in decimal or 0x hexadecimal; in JSON, write a large index as a string',
   );
@@ -58,7 +59,7 @@ export function parseIndex(value: unknown, refuse = asUsage): Header['index'] {
 
 export function parseCommitment(value: unknown, refuse = asUsage): string[] {
   const list: readonly unknown[] = Array.isArray(value) ? value : [undefined];
-  if (list.length > MAX_POINTS) throw refuse(`commitment has more than ${MAX_POINTS} points`);
+  if (list.length > MAX_COMMITMENT_POINTS) throw refuse(`commitment has more than ${MAX_COMMITMENT_POINTS} points`);
   return list.map((point) => {
     const hex = typeof point === 'string' ? normaliseHex(point) : undefined;
     if (hex !== undefined) return hex;
@@ -66,12 +67,12 @@ export function parseCommitment(value: unknown, refuse = asUsage): string[] {
   });
 }
 
-export function parseRun(value: unknown, refuse = asUsage): string {
-  if (v.is(runSchema, value)) return value;
+export function parseProtocolRunId(value: unknown, refuse = asUsage): string {
+  if (v.is(protocolRunIdSchema, value)) return value;
   throw refuse('run must have 1 to 128 letters, digits and . _ : -');
 }
 
-const KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];
+const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];
 
 /** @throws QuorateError `share-invalid`. */
 export function parseShareDocument(text: string): ShareDocument {
@@ -80,15 +81,15 @@ export function parseShareDocument(text: string): ShareDocument {
     throw asDocument(text.trim() === '' ? 'it is empty' : 'it is not a JSON object');
   }
   const fields = parsed.output;
-  if (Object.keys(fields).some((key) => !KEYS.includes(key)))
-    throw asDocument(`the only allowed keys are ${KEYS.join(', ')}`);
-  const optional = <T>(key: string, parse: (value: unknown, refuse: Refuse) => T): T | undefined =>
+  if (Object.keys(fields).some((key) => !SHARE_DOCUMENT_KEYS.includes(key)))
+    throw asDocument(`the only allowed keys are ${SHARE_DOCUMENT_KEYS.join(', ')}`);
+  const optional = <T>(key: string, parse: (value: unknown, refuse: ErrorFactory) => T): T | undefined =>
     fields[key] === undefined ? undefined : parse(fields[key], asDocument);
   return {
-    scheme: optional('scheme', parseScheme),
-    index: optional('index', parseIndex),
+    scheme: optional('scheme', parseSharingScheme),
+    index: optional('index', parseShareIndex),
     commitment: optional('commitment', parseCommitment),
-    run: optional('run', parseRun),
+    run: optional('run', parseProtocolRunId),
     epoch: optional('epoch', (value) => {
       if (v.is(epochSchema, value)) return value;
       throw asDocument('epoch must be a positive integer');

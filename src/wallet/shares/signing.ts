@@ -1,16 +1,16 @@
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
-import { parseRawKey, rawKeyText } from './public-key.ts';
+import { parseRawPublicKey, formatRawPublicKey } from './public-key.ts';
 
 /** Ed25519 (RFC 8032), or P-256 with SHA-256 (FIPS 186-5) where the private half lives in a PKCS#11 token. */
 type SigningScheme = 'ed25519' | 'p256';
 
 /** A node's signing key as it is pinned: `ed25519:` or `p256:` and the raw public key (32 or 65 bytes) in base64. */
-export type PinnedKey = string;
+export type PinnedSigningKey = string;
 
 /** Signs as one node. The private half stays where it is. */
-export interface Signer {
-  readonly key: PinnedKey;
+export interface NodeSigner {
+  readonly key: PinnedSigningKey;
   /** The signature over `bytes`: 64 bytes for both schemes (P-256: r and s, IEEE P1363). */
   sign(bytes: Uint8Array): Promise<Uint8Array>;
   /** Why this node cannot sign. Reading a share needs no signature, so a node without its key can still boot. */
@@ -18,33 +18,33 @@ export interface Signer {
 }
 
 /** The signer of a node whose signing key is missing, or is not the pinned one. */
-export function absentSigner(absent: QuorateError): Signer {
+export function createUnavailableSigner(absent: QuorateError): NodeSigner {
   return { key: '', absent, sign: () => Promise.reject(absent) };
 }
 
-const RAW_LENGTH: Readonly<Record<SigningScheme, number>> = { ed25519: 32, p256: 65 };
-const SIGNATURE_LENGTH = 64;
+const RAW_KEY_BYTES: Readonly<Record<SigningScheme, number>> = { ed25519: 32, p256: 65 };
+const SIGNATURE_BYTES = 64;
 /** The DER of a SubjectPublicKeyInfo up to the raw key (RFC 8410 and RFC 5480). */
 const SPKI_HEAD: Readonly<Record<SigningScheme, Uint8Array>> = {
   ed25519: Buffer.from('302a300506032b6570032100', 'hex'),
   p256: Buffer.from('3059301306072a8648ce3d020106082a8648ce3d030107034200', 'hex'),
 };
 
-export function isPinnedKey(text: string): boolean {
+export function isValidSigningKey(text: string): boolean {
   return parse(text) !== undefined;
 }
 
 /** The key as Node has it. @throws QuorateError `key-unusable`. */
-export function publicKeyOf(key: PinnedKey): KeyObject {
+export function parseSigningPublicKey(key: PinnedSigningKey): KeyObject {
   const parsed = parse(key);
   if (parsed === undefined) throw unusable();
   return parsed;
 }
 
-/** Whether `key` made `signature` over exactly `bytes`. @throws QuorateError as `publicKeyOf`. */
-export function verifies(key: PinnedKey, bytes: Uint8Array, signature: Uint8Array): boolean {
-  const publicKey = publicKeyOf(key);
-  if (signature.length !== SIGNATURE_LENGTH) return false;
+/** Whether `key` made `signature` over exactly `bytes`. @throws QuorateError as `parseSigningPublicKey`. */
+export function isValidNodeSignature(key: PinnedSigningKey, bytes: Uint8Array, signature: Uint8Array): boolean {
+  const publicKey = parseSigningPublicKey(key);
+  if (signature.length !== SIGNATURE_BYTES) return false;
   return publicKey.asymmetricKeyType === 'ed25519'
     ? verify(null, bytes, publicKey, signature)
     : verify('sha256', bytes, { key: publicKey, dsaEncoding: 'ieee-p1363' }, signature);
@@ -54,7 +54,7 @@ export function verifies(key: PinnedKey, bytes: Uint8Array, signature: Uint8Arra
  * A signer over a private key in memory, as PKCS#8 PEM.
  * @throws QuorateError `key-unusable`.
  */
-export function signerFromPem(pem: string): Signer {
+export function createSignerFromPem(pem: string): NodeSigner {
   let key: KeyObject;
   try {
     key = createPrivateKey(pem);
@@ -64,7 +64,7 @@ export function signerFromPem(pem: string): Signer {
   const scheme = schemeOf(key);
   const spki = createPublicKey(key).export({ type: 'spki', format: 'der' });
   return {
-    key: rawKeyText(scheme, spki.subarray(spki.length - RAW_LENGTH[scheme])),
+    key: formatRawPublicKey(scheme, spki.subarray(spki.length - RAW_KEY_BYTES[scheme])),
     sign: (bytes) =>
       Promise.resolve(
         scheme === 'ed25519' ? sign(null, bytes, key) : sign('sha256', bytes, { key, dsaEncoding: 'ieee-p1363' }),
@@ -79,12 +79,12 @@ function schemeOf(key: KeyObject): SigningScheme {
 }
 
 /** A wallet has few keys and many statements: each is parsed once. */
-const parsedKeys = new Map<PinnedKey, KeyObject>();
+const parsedKeys = new Map<PinnedSigningKey, KeyObject>();
 
-function parse(key: PinnedKey): KeyObject | undefined {
+function parse(key: PinnedSigningKey): KeyObject | undefined {
   const known = parsedKeys.get(key);
   if (known !== undefined) return known;
-  const parsed = parseRawKey(key, RAW_LENGTH);
+  const parsed = parseRawPublicKey(key, RAW_KEY_BYTES);
   if (parsed === undefined) return undefined;
   try {
     const der = Buffer.concat([SPKI_HEAD[parsed.scheme], parsed.raw]);

@@ -1,18 +1,38 @@
 import { timingSafeEqual } from 'node:crypto';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { abandonEpoch, findOpenVote, isOver, namesRun } from './abandon.ts';
-import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
-import { assertShareSize, type Header, sealShare, SHARE } from './envelope.ts';
-import { describeSet, emptyEpoch, isHopeless, STAGED, type Wallet, type WalletView } from './epochs.ts';
-import { conflict, publish, readNodeView, rememberCommitted, stateOf } from './node-state.ts';
-import { findLoss, heldEpochs, ownEnvelope, type OwnShare, reportReadable, withOwnShare } from './own-share.ts';
-import type { Node, NodeState } from './ports.ts';
-import { signStatement, statementText } from './statement.ts';
-import { assertWalletKey } from './wallet-key.ts';
+import { abandonEpoch, findPendingSignedEpoch, isEpochUnsignable, identifiesProtocolRun } from './abandon.ts';
+import { type CommitmentCheckResult, verifyShareCommitment } from './commitment.ts';
+import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import {
+  buildShareSetKey,
+  createEmptyEpochState,
+  isEpochUncommittable,
+  STAGED_STATEMENT,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import {
+  nodeEpochConflictError,
+  signAndPublishStatement,
+  readNodeWalletState,
+  saveCommittedEpoch,
+  requireNodeState,
+} from './node-state.ts';
+import {
+  findShareLossError,
+  listStoredEpochs,
+  readNodeEnvelope,
+  type DecryptedNodeShare,
+  publishShareReadability,
+  withDecryptedShare,
+} from './own-share.ts';
+import type { MpcNode, NodeState } from './ports.ts';
+import { signStatement, serialiseStatement } from './statement.ts';
+import { assertSameWalletKey } from './wallet-key.ts';
 
 /** A share that a node is given to stage. */
-export interface NewShare extends Pick<Header, 'scheme' | 'index'> {
+export interface ShareToStage extends Pick<ShareHeader, 'scheme' | 'index'> {
   readonly share: Uint8Array;
   readonly commitment: readonly string[];
   /** Default: the open epoch of the same run, or else the next free number. */
@@ -23,7 +43,7 @@ export interface NewShare extends Pick<Header, 'scheme' | 'index'> {
 
 interface Staging {
   readonly epoch: number;
-  readonly commitment: CommitmentCheck;
+  readonly commitment: CommitmentCheckResult;
 }
 
 /** The committed epoch, those that are kept because it is not confirmed, and those that are staged. */
@@ -35,7 +55,7 @@ export const MAX_STORED_EPOCHS = 64;
  * @throws QuorateError `epoch-conflict`, `epoch-stale`, `commitment-mismatch`, `share-invalid`, `node-busy`, and as the
  * store does.
  */
-export function stage(wallet: Wallet, node: Node, given: NewShare): Promise<Staging> {
+export function stageShare(wallet: Wallet, node: MpcNode, given: ShareToStage): Promise<Staging> {
   return node.state.exclusively(() => stageLocked(wallet, node, given));
 }
 
@@ -44,17 +64,17 @@ export function stage(wallet: Wallet, node: Node, given: NewShare): Promise<Stag
  * other: it takes all nodes, and the epoch numbers only rise, so a rolled-back store cannot cause it.
  * @throws QuorateError `share-undecryptable` when the node no longer has that share; as `stage`.
  */
-export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: number): Promise<Staging> {
+export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, epoch?: number): Promise<Staging> {
   return node.state.exclusively(async () => {
-    const { view } = await readNodeView(wallet, node);
+    const { view } = await readNodeWalletState(wallet, node);
     if (from >= view.committed) {
-      throw conflict(
+      throw nodeEpochConflictError(
         wallet,
         from,
         `the nodes can only revert to an epoch before the committed epoch (${view.committed})`,
       );
     }
-    if ((await findLoss(wallet, node, from)) !== undefined) {
+    if ((await findShareLossError(wallet, node, from)) !== undefined) {
       const keys = await node.keys.epochs();
       const kept = (await node.store.headers())
         .map((one) => one.epoch)
@@ -65,7 +85,9 @@ export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: numb
           `With a backup of epoch ${from}, use quorate shares restore --go-back on this node.`,
       });
     }
-    return withOwnShare(wallet, node, from, (own) => stageLocked(wallet, node, { ...earlierShare(own), epoch }));
+    return withDecryptedShare(wallet, node, from, (own) =>
+      stageLocked(wallet, node, { ...buildRevertShare(own), epoch }),
+    );
   });
 }
 
@@ -74,44 +96,48 @@ export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: numb
  * numbers when an earlier attempt has not reached all stores. The caller holds the node's lock.
  * @returns the new number; undefined when there is nothing to move.
  */
-export async function joinLaterEpoch(
+export async function restageUnderLaterEpoch(
   wallet: Wallet,
-  node: Node,
+  node: MpcNode,
   state: NodeState,
-  view: WalletView,
+  view: WalletState,
 ): Promise<number | undefined> {
   const open = [...view.epochs.values()]
     .filter(({ epoch }) => epoch > view.committed)
     .toSorted((a, b) => b.epoch - a.epoch);
   const [last] = open;
-  if (last === undefined || isHopeless(last) || last.staged.has(node.name)) return undefined;
+  if (last === undefined || isEpochUncommittable(last) || last.staged.has(node.name)) return undefined;
   if (last.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
-  if (findOpenVote(node.name, state, view) !== undefined) return undefined;
-  const sets = new Set([...last.staged.values()].map(({ header }) => describeSet(header)));
+  if (findPendingSignedEpoch(node.name, state, view) !== undefined) return undefined;
+  const sets = new Set([...last.staged.values()].map(({ header }) => buildShareSetKey(header)));
   const own = open
     .filter(({ abandoned }) => !abandoned.has(node.name))
     .map(({ staged }) => staged.get(node.name)?.header)
-    .find((header) => header !== undefined && sets.size === 1 && sets.has(describeSet(header)));
-  if (own?.previous !== view.committed || !namesRun(own) || (await findLoss(wallet, node, own.epoch)) !== undefined)
+    .find((header) => header !== undefined && sets.size === 1 && sets.has(buildShareSetKey(header)));
+  if (
+    own?.previous !== view.committed ||
+    !identifiesProtocolRun(own) ||
+    (await findShareLossError(wallet, node, own.epoch)) !== undefined
+  )
     return undefined;
   const { hash: _, ...header } = own;
-  await withOwnShare(wallet, node, own.epoch, ({ share }) =>
+  await withDecryptedShare(wallet, node, own.epoch, ({ share }) =>
     store(wallet, node, view, { ...header, epoch: last.epoch }, share),
   );
   return last.epoch;
 }
 
 /** The share of an earlier epoch, ready to be staged again. */
-export function earlierShare({ header, share }: Pick<OwnShare, 'header' | 'share'>): NewShare {
+export function buildRevertShare({ header, share }: Pick<DecryptedNodeShare, 'header' | 'share'>): ShareToStage {
   const { scheme, index, commitment, run } = header;
   // An epoch that went back has the shares of its source, which other nodes may take from either.
   return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
 }
 
-async function stageLocked(wallet: Wallet, node: Node, given: NewShare): Promise<Staging> {
+async function stageLocked(wallet: Wallet, node: MpcNode, given: ShareToStage): Promise<Staging> {
   assertShareSize(given.share);
-  const { state: before, view } = await readNodeView(wallet, node);
-  const headerAt = (epoch: number, previous = view.committed): Omit<Header, 'hash'> => ({
+  const { state: before, view } = await readNodeWalletState(wallet, node);
+  const headerAt = (epoch: number, previous = view.committed): Omit<ShareHeader, 'hash'> => ({
     wallet: wallet.name,
     node: node.name,
     epoch,
@@ -120,19 +146,19 @@ async function stageLocked(wallet: Wallet, node: Node, given: NewShare): Promise
     threshold: wallet.threshold,
     index: given.index,
     commitment: [...given.commitment],
-    ...defined({ run: given.run, from: given.from }),
+    ...omitUndefined({ run: given.run, from: given.from }),
   });
-  const commitment = await verifyCommitment(headerAt(1), given.share);
+  const commitment = await verifyShareCommitment(headerAt(1), given.share);
   const isStored = async (epoch: number): Promise<boolean> =>
-    (await findLoss(wallet, node, epoch)) === undefined &&
-    withOwnShare(wallet, node, epoch, (own) => isSame(own, headerAt(epoch, own.header.previous), given.share));
+    (await findShareLossError(wallet, node, epoch)) === undefined &&
+    withDecryptedShare(wallet, node, epoch, (own) => isSame(own, headerAt(epoch, own.header.previous), given.share));
   if (given.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
     return { epoch: view.committed, commitment };
   }
   const epoch = given.epoch ?? (await chooseEpoch(wallet, node, before, view, headerAt, isStored));
   const header = headerAt(epoch);
   await assertStageable(wallet, node, before, view, epoch);
-  await assertWalletKey(wallet, view, header);
+  await assertSameWalletKey(wallet, view, header);
   if (wallet.verifier?.readsShare === true) await node.verify?.([header], { node: node.name, share: given.share });
   await leaveLostEpoch(wallet, node, before, view);
   if (given.epoch === undefined) assertNoOpenVote(wallet, node, before, view, epoch);
@@ -145,13 +171,13 @@ async function stageLocked(wallet: Wallet, node: Node, given: NewShare): Promise
 /** The nodes choose without talking to each other: each joins the epoch of the same run, or takes the next number. */
 async function chooseEpoch(
   wallet: Wallet,
-  node: Node,
+  node: MpcNode,
   { decided }: NodeState,
-  view: WalletView,
-  headerAt: (epoch: number) => Omit<Header, 'hash'>,
+  view: WalletState,
+  headerAt: (epoch: number) => Omit<ShareHeader, 'hash'>,
   isStored: (epoch: number) => Promise<boolean>,
 ): Promise<number> {
-  const held = await heldEpochs(node);
+  const held = await listStoredEpochs(node);
   const stored = (await node.store.headers()).map(({ epoch }) => epoch);
   const lowest = Math.max(
     view.committed + 1,
@@ -161,9 +187,13 @@ async function chooseEpoch(
   );
   const numbers = [...new Set([...view.epochs.keys(), ...held])].filter((one) => one >= lowest).sort((a, b) => a - b);
   for (const epoch of numbers) {
-    const known = view.epochs.get(epoch) ?? emptyEpoch(epoch);
-    const set = describeSet(headerAt(epoch));
-    if (isHopeless(known) || [...known.staged.values()].some(({ header }) => describeSet(header) !== set)) continue;
+    const known = view.epochs.get(epoch) ?? createEmptyEpochState(epoch);
+    const set = buildShareSetKey(headerAt(epoch));
+    if (
+      isEpochUncommittable(known) ||
+      [...known.staged.values()].some(({ header }) => buildShareSetKey(header) !== set)
+    )
+      continue;
     const isUsed = stored.includes(epoch) || known.staged.has(node.name) || decided?.epoch === epoch;
     if (!isUsed || (await isStored(epoch))) return epoch;
   }
@@ -176,32 +206,37 @@ function lastFormerEpoch({ formerKeys = [] }: Wallet): number {
 
 async function assertStageable(
   wallet: Wallet,
-  node: Node,
+  node: MpcNode,
   state: NodeState,
-  view: WalletView,
+  view: WalletState,
   epoch: number,
 ): Promise<void> {
   const current = view.epochs.get(view.committed);
   if (
     current !== undefined &&
     view.committed > state.committed &&
-    (await findLoss(wallet, node, current)) === undefined
+    (await findShareLossError(wallet, node, current)) === undefined
   ) {
     const first = `quorate shares refresh ${wallet.name} --node ${node.name}`;
-    throw conflict(wallet, epoch, `this node has not switched to epoch ${view.committed} yet: run ${first}`);
+    throw nodeEpochConflictError(
+      wallet,
+      epoch,
+      `this node has not switched to epoch ${view.committed} yet: run ${first}`,
+    );
   }
-  if (epoch <= view.committed) throw conflict(wallet, epoch, `epoch ${view.committed} is already committed`);
+  if (epoch <= view.committed)
+    throw nodeEpochConflictError(wallet, epoch, `epoch ${view.committed} is already committed`);
   if (epoch <= lastFormerEpoch(wallet)) {
-    throw conflict(
+    throw nodeEpochConflictError(
       wallet,
       epoch,
       `a former signing key is still valid for this epoch; use a number above ${lastFormerEpoch(wallet)}`,
     );
   }
-  if ((state.decided?.epoch ?? 0) > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
+  if ((state.decided?.epoch ?? 0) > epoch) throw nodeEpochConflictError(wallet, epoch, 'a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
-  if (isAbandoned || isHopeless(view.epochs.get(epoch) ?? emptyEpoch(epoch))) {
-    throw conflict(
+  if (isAbandoned || isEpochUncommittable(view.epochs.get(epoch) ?? createEmptyEpochState(epoch))) {
+    throw nodeEpochConflictError(
       wallet,
       epoch,
       'this epoch was abandoned, or a node signed contradictory statements for it; use the next number',
@@ -210,15 +245,15 @@ async function assertStageable(
 }
 
 /** A node that has lost its share of the committed epoch cannot acknowledge it, and still needs the next one. */
-async function leaveLostEpoch(wallet: Wallet, node: Node, state: NodeState, view: WalletView): Promise<void> {
+async function leaveLostEpoch(wallet: Wallet, node: MpcNode, state: NodeState, view: WalletState): Promise<void> {
   const current = view.epochs.get(view.committed);
   if (current === undefined || view.committed <= state.committed) return;
-  await reportReadable(wallet, node, current, false);
-  await rememberCommitted(wallet, node, current);
+  await publishShareReadability(wallet, node, current, false);
+  await saveCommittedEpoch(wallet, node, current);
 }
 
-function assertNoOpenVote(wallet: Wallet, node: Node, state: NodeState, view: WalletView, epoch: number): void {
-  const open = findOpenVote(node.name, state, view);
+function assertNoOpenVote(wallet: Wallet, node: MpcNode, state: NodeState, view: WalletState, epoch: number): void {
+  const open = findPendingSignedEpoch(node.name, state, view);
   if (open === undefined || open >= epoch || open <= view.committed) return;
   throw new QuorateError(
     'epoch-conflict',
@@ -230,37 +265,46 @@ function assertNoOpenVote(wallet: Wallet, node: Node, state: NodeState, view: Wa
 }
 
 /** An earlier attempt that is still open would keep the node waiting for shares that will never come. */
-async function abandonEarlier(wallet: Wallet, node: Node, view: WalletView, epoch: number): Promise<void> {
-  const state = await stateOf(node);
+async function abandonEarlier(wallet: Wallet, node: MpcNode, view: WalletState, epoch: number): Promise<void> {
+  const state = await requireNodeState(node);
   const earlier = [...view.epochs.values()]
     .filter((one) => one.epoch > Math.max(view.committed, state.decided?.epoch ?? 0) && one.epoch < epoch)
-    .filter((one) => one.staged.has(node.name) && !one.votes.has(node.name) && !isOver(one, node.name, view.committed))
+    .filter(
+      (one) =>
+        one.staged.has(node.name) && !one.votes.has(node.name) && !isEpochUnsignable(one, node.name, view.committed),
+    )
     .toSorted((a, b) => a.epoch - b.epoch);
   for (const one of earlier) await abandonEpoch(wallet, node, view, one.epoch);
 }
 
 async function store(
   wallet: Wallet,
-  node: Node,
-  view: WalletView,
-  header: Omit<Header, 'hash'>,
+  node: MpcNode,
+  view: WalletState,
+  header: Omit<ShareHeader, 'hash'>,
   share: Uint8Array,
 ): Promise<void> {
   const { epoch } = header;
-  if ((await ownEnvelope(wallet, node, epoch)) === undefined) {
-    if ((await stateOf(node)).decided?.epoch === epoch || view.epochs.get(epoch)?.staged.has(node.name) === true) {
+  if ((await readNodeEnvelope(wallet, node, epoch)) === undefined) {
+    if (
+      (await requireNodeState(node)).decided?.epoch === epoch ||
+      view.epochs.get(epoch)?.staged.has(node.name) === true
+    ) {
       // Encrypted again, it would be another envelope than the one that the nodes were told of.
-      throw conflict(
+      throw nodeEpochConflictError(
         wallet,
         epoch,
         'this node has already staged this epoch, but the share is missing from its store; use the next number',
       );
     }
-    await assertRoom(wallet, node, header);
-    const text = await sealShare(share, header, await node.keys.make(epoch));
-    await node.store.addEnvelope(epoch, await signStatement(SHARE.format, text, node.name, node.keys.signer));
+    await assertBelowEpochLimit(wallet, node, header);
+    const text = await encryptShareEnvelope(share, header, await node.keys.make(epoch));
+    await node.store.addEnvelope(
+      epoch,
+      await signStatement(SHARE_ENVELOPE_FORMAT.format, text, node.name, node.keys.signer),
+    );
   }
-  const staged = await withOwnShare(wallet, node, epoch, (own) => {
+  const staged = await withDecryptedShare(wallet, node, epoch, (own) => {
     if (isSame(own, header, share)) return { header: own.header, envelope: own.envelope };
     throw new QuorateError(
       'epoch-conflict',
@@ -270,11 +314,15 @@ async function store(
       },
     );
   });
-  await publish(node, 'staged', statementText(STAGED, staged));
+  await signAndPublishStatement(node, 'staged', serialiseStatement(STAGED_STATEMENT, staged));
 }
 
 /** Going back is the way out of a store that is full of bad epochs, so the limit does not apply to it. */
-async function assertRoom(wallet: Wallet, node: Node, { from }: Omit<Header, 'hash'>): Promise<void> {
+async function assertBelowEpochLimit(
+  wallet: Wallet,
+  node: MpcNode,
+  { from }: Omit<ShareHeader, 'hash'>,
+): Promise<void> {
   if (from !== undefined || (await node.store.headers()).length < MAX_STORED_EPOCHS) return;
   throw new QuorateError(
     'epoch-conflict',
@@ -287,7 +335,7 @@ async function assertRoom(wallet: Wallet, node: Node, { from }: Omit<Header, 'ha
   );
 }
 
-function isSame(own: OwnShare, header: Omit<Header, 'hash'>, share: Uint8Array): boolean {
-  const sameHeader = describeSet(own.header) === describeSet(header) && own.header.index === header.index;
+function isSame(own: DecryptedNodeShare, header: Omit<ShareHeader, 'hash'>, share: Uint8Array): boolean {
+  const sameHeader = buildShareSetKey(own.header) === buildShareSetKey(header) && own.header.index === header.index;
   return sameHeader && own.share.length === share.length && timingSafeEqual(own.share, share);
 }

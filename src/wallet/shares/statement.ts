@@ -1,40 +1,40 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { type PinnedKey, type Signer, verifies } from './signing.ts';
+import { type PinnedSigningKey, type NodeSigner, isValidNodeSignature } from './signing.ts';
 
 /** The names of wallets and nodes: what is safe in a path, a policy and a line of output. */
-export const nameSchema = v.pipe(
+export const walletOrNodeNameSchema = v.pipe(
   v.string(),
   v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'lowercase letters, digits and dashes'),
 );
 export function isWalletName(text: string): boolean {
-  return v.is(nameSchema, text);
+  return v.is(walletOrNodeNameSchema, text);
 }
 
 /** Epochs count up from 1; one that was abandoned is never used again. */
 export const epochSchema = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(2 ** 32 - 1));
 /** SHA-256 in lower-case hexadecimal. */
-export const hashSchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
+export const statementHashSchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
 /** The largest share in base64, with room for its salt and tag. */
 const MAX_BASE64_CHARACTERS = 6 << 20;
 export const base64Schema = v.pipe(v.string(), v.maxLength(MAX_BASE64_CHARACTERS), v.regex(/^[A-Za-z0-9+/]*={0,2}$/));
 
 /** A text that a node has signed. The signature covers exactly this text, under the name of its kind. */
-export interface Signed {
+export interface SignedStatement {
   readonly node: string;
   readonly text: string;
   /** Base64, 64 bytes. */
   readonly signature: string;
 }
 
-export const signedSchema = v.strictObject({
-  node: nameSchema,
+export const signedStatementSchema = v.strictObject({
+  node: walletOrNodeNameSchema,
   text: v.pipe(v.string(), v.maxLength(1 << 21)),
   signature: base64Schema,
 });
 
 /** One kind of statement: its schema, in the order in which its keys are written. */
-export interface StatementKind<S extends v.GenericSchema> {
+export interface StatementFormat<S extends v.GenericSchema> {
   /** What a signature of it is good for, and its version: `quorate-share/1`. */
   readonly format: string;
   readonly schema: S;
@@ -44,7 +44,10 @@ export interface StatementKind<S extends v.GenericSchema> {
  * The one text of a statement. Values are texts, whole numbers, lists and maps with the order of keys that the schema
  * gives, so that the same statement always has the same bytes.
  */
-export function statementText<S extends v.GenericSchema>(kind: StatementKind<S>, value: v.InferOutput<S>): string {
+export function serialiseStatement<S extends v.GenericSchema>(
+  kind: StatementFormat<S>,
+  value: v.InferOutput<S>,
+): string {
   const result = v.safeParse(kind.schema, value);
   if (!result.success) throw new QuorateError('bug', `cannot serialise an invalid ${kind.format} statement`);
   return JSON.stringify(result.output);
@@ -54,7 +57,7 @@ export function statementText<S extends v.GenericSchema>(kind: StatementKind<S>,
  * Reads the text of a statement back. There is one spelling of each: anything else is refused.
  * @throws QuorateError `statement-invalid`.
  */
-export function readStatement<S extends v.GenericSchema>(kind: StatementKind<S>, text: string): v.InferOutput<S> {
+export function parseStatement<S extends v.GenericSchema>(kind: StatementFormat<S>, text: string): v.InferOutput<S> {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), kind.schema), text);
   if (!result.success || JSON.stringify(result.output) !== text) {
     throw new QuorateError('statement-invalid', `the data is not a valid ${kind.format} statement`, {
@@ -65,14 +68,17 @@ export function readStatement<S extends v.GenericSchema>(kind: StatementKind<S>,
 }
 
 /** What was read from each statement, for those who judge the same ones again and again. */
-const readings = new WeakMap<Signed, { readonly format: string; readonly value: unknown }>();
+const parsedStatements = new WeakMap<SignedStatement, { readonly format: string; readonly value: unknown }>();
 
-/** As `readStatement`, of a signed one. It is not to be changed. */
-export function readSigned<S extends v.GenericSchema>(kind: StatementKind<S>, signed: Signed): v.InferOutput<S> {
-  const known = readings.get(signed);
+/** As `parseStatement`, of a signed one. It is not to be changed. */
+export function parseSignedStatement<S extends v.GenericSchema>(
+  kind: StatementFormat<S>,
+  signed: SignedStatement,
+): v.InferOutput<S> {
+  const known = parsedStatements.get(signed);
   if (known?.format === kind.format) return known.value;
-  const value = readStatement(kind, signed.text);
-  readings.set(signed, { format: kind.format, value });
+  const value = parseStatement(kind, signed.text);
+  parsedStatements.set(signed, { format: kind.format, value });
   return value;
 }
 
@@ -81,21 +87,29 @@ function signedBytes(format: string, text: string): Uint8Array {
   return new TextEncoder().encode(`${format}\n${text}`);
 }
 
-export async function signStatement(format: string, text: string, node: string, signer: Signer): Promise<Signed> {
+export async function signStatement(
+  format: string,
+  text: string,
+  node: string,
+  signer: NodeSigner,
+): Promise<SignedStatement> {
   const signature = await signer.sign(signedBytes(format, text));
   return { node, text, signature: Buffer.from(signature).toString('base64') };
 }
 
 /** Statements are read, merged and evaluated many times: the result for each format and key is cached. */
-const answers = new WeakMap<Signed, { readonly format: string; readonly key: PinnedKey; readonly good: boolean }[]>();
+const signatureResults = new WeakMap<
+  SignedStatement,
+  { readonly format: string; readonly key: PinnedSigningKey; readonly good: boolean }[]
+>();
 
 /** Whether `key` made the signature. A node without a key has signed nothing. */
-export function isSignedWith(format: string, signed: Signed, key: PinnedKey | undefined): boolean {
+export function isSignedWith(format: string, signed: SignedStatement, key: PinnedSigningKey | undefined): boolean {
   if (key === undefined) return false;
-  const known = answers.get(signed) ?? [];
+  const known = signatureResults.get(signed) ?? [];
   const answer = known.find((one) => one.format === format && one.key === key);
   if (answer !== undefined) return answer.good;
-  const good = verifies(key, signedBytes(format, signed.text), Buffer.from(signed.signature, 'base64'));
-  answers.set(signed, [...known, { format, key, good }]);
+  const good = isValidNodeSignature(key, signedBytes(format, signed.text), Buffer.from(signed.signature, 'base64'));
+  signatureResults.set(signed, [...known, { format, key, good }]);
   return good;
 }

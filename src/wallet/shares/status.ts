@@ -1,8 +1,21 @@
-import { defined } from '../../core/defined.ts';
-import { hasAutomaticEvidence, keepingNodes, lostNodes, missingBackups, unconfirmedNodes } from './confirmation.ts';
-import { type EpochView, type Evidence, isHopeless, isLost, type Wallet, type WalletView } from './epochs.ts';
-import { findPending } from './node.ts';
-import type { StoreSigns } from './relay.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import {
+  canConfirmAutomatically,
+  listNodesKeepingPreviousEpoch,
+  listNodesWithLostShare,
+  listNodesWithoutBackup,
+  listUnconfirmedNodes,
+} from './confirmation.ts';
+import {
+  type EpochState,
+  type ConfirmationEvidence,
+  isEpochUncommittable,
+  isShareLost,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import { findPendingRefreshPhase } from './node.ts';
+import type { StoreAnomalies } from './relay.ts';
 
 /** Where a wallet stands, by the statements of its nodes. */
 export interface WalletStatus {
@@ -16,7 +29,7 @@ export interface WalletStatus {
   readonly kept?: { readonly first: number; readonly last: number };
   readonly publicKey?: string;
   readonly nodes: readonly NodeStatus[];
-  readonly advice: readonly Advice[];
+  readonly advice: readonly WalletAdvice[];
 }
 
 interface NodeStatus {
@@ -33,11 +46,11 @@ interface NodeStatus {
   /** The epochs in which it signed two statements that exclude each other. */
   readonly contradicted: readonly number[];
   /** The evidence with which it confirmed the committed epoch. */
-  readonly evidence?: Evidence;
+  readonly evidence?: ConfirmationEvidence;
 }
 
 /** Something that a person has to know or to do, with the next step. */
-export interface Advice {
+export interface WalletAdvice {
   readonly code:
     | 'share-lost'
     | 'backup-missing'
@@ -50,94 +63,102 @@ export interface Advice {
   readonly text: string;
 }
 
-const NO_SIGNS: StoreSigns = { rolledBack: [], unknownSigners: [] };
+const NO_ANOMALIES: StoreAnomalies = { rolledBack: [], unknownSigners: [] };
 
 /** The view in which the share of a node with a rolled-back store counts as lost, until that node reports otherwise. */
-export function withDoubts(view: WalletView, { rolledBack }: StoreSigns): WalletView {
+export function markRolledBackSharesLost(view: WalletState, { rolledBack }: StoreAnomalies): WalletState {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return view;
   const doubts = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
-  const readable = new Map([...current.readable, ...doubts.filter(([node]) => !isLost(current, node))]);
+  const readable = new Map([...current.readable, ...doubts.filter(([node]) => !isShareLost(current, node))]);
   return { ...view, epochs: new Map(view.epochs).set(current.epoch, { ...current, readable }) };
 }
 
-export function statusOf(wallet: Wallet, stated: WalletView, signs = NO_SIGNS): WalletStatus {
-  const view = withDoubts(stated, signs);
+export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs = NO_ANOMALIES): WalletStatus {
+  const view = markRolledBackSharesLost(stated, signs);
   const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
   const current = view.epochs.get(view.committed);
-  const next = epochs.find((one) => one.epoch > view.committed && !isHopeless(one) && one.staged.size > 0)?.epoch;
-  const where = (has: (epoch: EpochView) => boolean): readonly number[] => epochs.filter(has).map(({ epoch }) => epoch);
+  const next = epochs.find(
+    (one) => one.epoch > view.committed && !isEpochUncommittable(one) && one.staged.size > 0,
+  )?.epoch;
+  const where = (has: (epoch: EpochState) => boolean): readonly number[] =>
+    epochs.filter(has).map(({ epoch }) => epoch);
   const [staged] = current?.staged.values() ?? [];
   return {
     committed: view.committed,
     settled: current !== undefined && next === undefined && isSettled(wallet, view, current),
-    ...defined({ next, kept: keptRange(wallet, view), publicKey: staged?.header.commitment[0] }),
+    ...omitUndefined({ next, kept: keptRange(wallet, view), publicKey: staged?.header.commitment[0] }),
     nodes: [...wallet.nodes.keys()].sort().map((node) => ({
       node,
       staged: where((one) => one.staged.has(node)),
       signed: where((one) => one.votes.has(node)),
-      acknowledged: where((one) => one.acknowledged.has(node) && !isLost(one, node)),
+      acknowledged: where((one) => one.acknowledged.has(node) && !isShareLost(one, node)),
       backedUp: where((one) => one.backups.has(node)),
       confirmed: where((one) => one.confirmed.has(node)),
       retired: where((one) => one.retired.has(node)),
       abandoned: where((one) => one.abandoned.has(node)),
-      lost: where((one) => isLost(one, node)),
+      lost: where((one) => isShareLost(one, node)),
       contradicted: where((one) => one.contradicted.has(node)),
-      ...defined({ evidence: current?.confirmed.get(node) }),
+      ...omitUndefined({ evidence: current?.confirmed.get(node) }),
     })),
-    advice: [...signAdvice(wallet, stated, signs), ...adviceFor(wallet, stated)],
+    advice: [...listStoreAnomalyAdvice(wallet, stated, signs), ...listWalletAdvice(wallet, stated)],
   };
 }
 
-function isSettled(wallet: Wallet, view: WalletView, current: EpochView): boolean {
-  if (findPending(wallet, view, current) !== undefined) return false;
-  const isBlocked = lostNodes(wallet, current).length > 0 || unconfirmedNodes(wallet, view, current).length > 0;
-  return isBlocked || keepingNodes(wallet, view, current).length === 0;
+function isSettled(wallet: Wallet, view: WalletState, current: EpochState): boolean {
+  if (findPendingRefreshPhase(wallet, view, current) !== undefined) return false;
+  const isBlocked =
+    listNodesWithLostShare(wallet, current).length > 0 || listUnconfirmedNodes(wallet, view, current).length > 0;
+  return isBlocked || listNodesKeepingPreviousEpoch(wallet, view, current).length === 0;
 }
 
-function keptRange(wallet: Wallet, view: WalletView): WalletStatus['kept'] {
+function keptRange(wallet: Wallet, view: WalletState): WalletStatus['kept'] {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return undefined;
   const lastRetired = (node: string): number =>
     Math.max(0, ...[...view.epochs.values()].filter(({ retired }) => retired.has(node)).map(({ epoch }) => epoch));
-  const keeping = keepingNodes(wallet, view, current);
+  const keeping = listNodesKeepingPreviousEpoch(wallet, view, current);
   if (keeping.length === 0) return undefined;
   return { first: Math.min(...keeping.map(lastRetired)) + 1, last: current.previous };
 }
 
-export function signAdvice(wallet: Wallet, { epochs, committed }: WalletView, signs: StoreSigns): Advice[] {
+export function listStoreAnomalyAdvice(
+  wallet: Wallet,
+  { epochs, committed }: WalletState,
+  signs: StoreAnomalies,
+): WalletAdvice[] {
   const current = epochs.get(committed);
-  const unreported = signs.rolledBack.filter((node) => current !== undefined && !isLost(current, node));
+  const unreported = signs.rolledBack.filter((node) => current !== undefined && !isShareLost(current, node));
   return [
-    ...unreported.map((node): Advice => {
+    ...unreported.map((node): WalletAdvice => {
       const text = `The store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. On that node, run: quorate shares refresh ${wallet.name} --node ${node}`;
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
-    ...signs.unknownSigners.map((node): Advice => {
+    ...signs.unknownSigners.map((node): WalletAdvice => {
       const text = `${node}'s statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
 }
 
-export function adviceFor(wallet: Wallet, view: WalletView): Advice[] {
+export function listWalletAdvice(wallet: Wallet, view: WalletState): WalletAdvice[] {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return attemptAdvice(wallet, view);
   const { epoch } = current;
   const kept = keptRange(wallet, view);
-  const lost = lostNodes(wallet, current);
-  const missing = missingBackups(wallet, current).filter((node) => !lost.includes(node));
-  const decisions = [...current.confirmed].flatMap(([node, evidence]): Advice[] => {
+  const lost = listNodesWithLostShare(wallet, current);
+  const missing = listNodesWithoutBackup(wallet, current).filter((node) => !lost.includes(node));
+  const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletAdvice[] => {
     if (evidence.type !== 'decision') return [];
     const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without evidence, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
     return [{ code: 'no-evidence', severity: 'open', text }];
   });
   return [
-    ...lost.map((node): Advice => {
+    ...lost.map((node): WalletAdvice => {
       const text = `${node} cannot read its share of epoch ${epoch}. ${recoveryStep(wallet, current, node, kept?.last)}`;
       return { code: 'share-lost', severity: 'wrong', text };
     }),
-    ...missing.map((node): Advice => {
+    ...missing.map((node): WalletAdvice => {
       const other = current.backups.has(node) ? ' for the custodians in quorate.yaml' : '';
       const text = `${node} has no backup of epoch ${epoch}${other}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
       return { code: 'backup-missing', severity: 'wrong', text };
@@ -149,8 +170,10 @@ export function adviceFor(wallet: Wallet, view: WalletView): Advice[] {
 }
 
 /** Every node has staged a share, and yet no epoch has all of them: each node would wait for the others for ever. */
-function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletView): Advice[] {
-  const open = [...epochs.values()].filter((one) => one.epoch > committed && !isHopeless(one) && one.staged.size > 0);
+function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): WalletAdvice[] {
+  const open = [...epochs.values()].filter(
+    (one) => one.epoch > committed && !isEpochUncommittable(one) && one.staged.size > 0,
+  );
   const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
   if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
   const numbers = open.map(({ epoch }) => epoch).sort((a, b) => a - b);
@@ -158,7 +181,7 @@ function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletView): Advic
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
-function recoveryStep(wallet: Wallet, current: EpochView, node: string, kept: number | undefined): string {
+function recoveryStep(wallet: Wallet, current: EpochState, node: string, kept: number | undefined): string {
   const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
   if (current.backups.has(node)) return `On that node, run: ${restore}`;
   const revert =
@@ -170,25 +193,26 @@ function recoveryStep(wallet: Wallet, current: EpochView, node: string, kept: nu
     return `If it has a backup of this epoch, run on that node: ${restore}. Otherwise ${revert ?? 'restore earlier backups on every node, with --go-back'}`;
   }
   if (revert !== undefined) return `To recover, ${revert}`;
-  return wallet.nodes.size - lostNodes(wallet, current).length >= wallet.threshold
+  return wallet.nodes.size - listNodesWithLostShare(wallet, current).length >= wallet.threshold
     ? 'Generate a new share for this node with the MPC program, as the next epoch.'
     : "The wallet cannot sign without this share. Look for a snapshot of the node's cluster or a copy of its folder, and delete nothing.";
 }
 
 function keptAdvice(
   wallet: Wallet,
-  view: WalletView,
-  current: EpochView,
+  view: WalletState,
+  current: EpochState,
   { first, last }: NonNullable<WalletStatus['kept']>,
-): Advice {
+): WalletAdvice {
   const which =
     first < last ? `Epochs ${first} to ${last} are kept, and their shares` : `Epoch ${last} is kept, and its shares`;
-  const unconfirmed = unconfirmedNodes(wallet, view, current);
-  const isBlocked = lostNodes(wallet, current).length > 0 || missingBackups(wallet, current).length > 0;
+  const unconfirmed = listUnconfirmedNodes(wallet, view, current);
+  const isBlocked =
+    listNodesWithLostShare(wallet, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0;
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
   const step = isBlocked
     ? `Nothing is retired while a share or a backup of epoch ${current.epoch} is missing.`
-    : unconfirmed.length === 0 || hasAutomaticEvidence(wallet, current)
+    : unconfirmed.length === 0 || canConfirmAutomatically(wallet, current)
       ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
       : current.confirmed.size > 0
         ? `Epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`

@@ -1,15 +1,15 @@
-import { currentBackups } from './confirmation.ts';
-import { type BackupReport, type EpochView, isLost, type Wallet } from './epochs.ts';
+import { listCurrentBackups } from './confirmation.ts';
+import { type BackupReport, type EpochState, isShareLost, type Wallet } from './epochs.ts';
 
 /** Where a node and its store are. */
-export interface NodeSite {
+export interface NodeLocation {
   readonly node: string;
   readonly cluster: string;
   readonly region: string;
 }
 
 /** Whether the wallet could still sign after one such loss, whichever node or cluster it hits. */
-export interface Survival {
+export interface LossTolerance {
   readonly loss: 'disk' | 'hsm' | 'cluster' | 'region';
   readonly survives: 'yes' | 'no' | 'unknown' | 'not applicable';
   readonly reason: string;
@@ -23,18 +23,22 @@ interface LossEvent {
   readonly outlives: (copy: Copy) => boolean | undefined;
 }
 
-const DOUBTS: Readonly<Record<string, string>> = {
+const UNVERIFIED_BACKUP_REASONS: Readonly<Record<string, string>> = {
   disk: 'was only read back from the file system of its keys',
   region: 'has no copy that is known to be in another region',
 };
 
 /** Only a backup of the committed epoch counts, and only one that its node has read back. Snapshots are not known here. */
-export function assessSurvival(wallet: Wallet, current: EpochView, sites: readonly NodeSite[]): Survival[] {
+export function assessLossTolerance(
+  wallet: Wallet,
+  current: EpochState,
+  sites: readonly NodeLocation[],
+): LossTolerance[] {
   const inHsm = (node: string): boolean => wallet.nodes.get(node)?.startsWith('p256:') === true;
   const names = sites.map(({ node }) => node);
   const groups = (key: 'cluster' | 'region'): [string, string[]][] =>
     [...Map.groupBy(sites, (site) => site[key])].map(([name, members]) => [name, members.map(({ node }) => node)]);
-  const events: Record<Survival['loss'], readonly LossEvent[]> = {
+  const events: Record<LossTolerance['loss'], readonly LossEvent[]> = {
     // The folder of a node with an HSM holds no key.
     disk: names.map((node) => ({ nodes: inHsm(node) ? [] : [node], outlives: ({ offDisk }) => offDisk || undefined })),
     hsm: names.filter(inHsm).map((node) => ({ nodes: [node], outlives: () => true })),
@@ -47,18 +51,25 @@ export function assessSurvival(wallet: Wallet, current: EpochView, sites: readon
   return (['disk', 'hsm', 'cluster', 'region'] as const).map((loss) => {
     const outcomes = events[loss].map((event) => assessEvent(wallet, current, loss, event));
     const worst = ['no', 'unknown'].flatMap((verdict) => outcomes.filter(({ survives }) => survives === verdict));
-    const none: Survival = { loss, survives: 'not applicable', reason: 'no node keeps its keys in an HSM' };
+    const none: LossTolerance = { loss, survives: 'not applicable', reason: 'no node keeps its keys in an HSM' };
     return worst[0] ?? outcomes.find(({ reason }) => reason === BY_BACKUP) ?? outcomes[0] ?? none;
   });
 }
 
 const BY_BACKUP = 'by restoring a backup';
 
-function assessEvent(wallet: Wallet, current: EpochView, loss: Survival['loss'], event: LossEvent): Survival {
-  const gone = [...wallet.nodes.keys()].filter((node) => event.nodes.includes(node) || isLost(current, node)).sort();
+function assessEvent(
+  wallet: Wallet,
+  current: EpochState,
+  loss: LossTolerance['loss'],
+  event: LossEvent,
+): LossTolerance {
+  const gone = [...wallet.nodes.keys()]
+    .filter((node) => event.nodes.includes(node) || isShareLost(current, node))
+    .sort();
   const left = wallet.nodes.size - gone.length;
   if (left >= wallet.threshold) return { loss, survives: 'yes', reason: 'enough nodes keep their shares' };
-  const copies = (node: string): Copy[] => currentBackups(wallet, current, node).flatMap((report) => report.copies);
+  const copies = (node: string): Copy[] => listCurrentBackups(wallet, current, node).flatMap((report) => report.copies);
   const outlives = (node: string, copy: Copy): boolean | undefined =>
     loss === 'disk' && !event.nodes.includes(node) ? true : event.outlives(copy);
   const safe = gone.filter((node) => copies(node).some((copy) => outlives(node, copy) === true));
@@ -66,7 +77,11 @@ function assessEvent(wallet: Wallet, current: EpochView, loss: Survival['loss'],
   const rest = gone.filter((node) => !safe.includes(node));
   const doubtful = rest.filter((node) => copies(node).some((copy) => outlives(node, copy) === undefined));
   if (left + safe.length + doubtful.length >= wallet.threshold) {
-    return { loss, survives: 'unknown', reason: `the backup of ${doubtful.join(', ')} ${DOUBTS[loss] ?? ''}` };
+    return {
+      loss,
+      survives: 'unknown',
+      reason: `the backup of ${doubtful.join(', ')} ${UNVERIFIED_BACKUP_REASONS[loss] ?? ''}`,
+    };
   }
   const bare = rest.filter((node) => copies(node).length === 0);
   const reason =
@@ -77,7 +92,7 @@ function assessEvent(wallet: Wallet, current: EpochView, loss: Survival['loss'],
 }
 
 /** The warning for a wallet that one loss can end; undefined where it has a spare node, or backups of all nodes. */
-export function singleLossWarning(wallet: Wallet): string | undefined {
+export function getNoRedundancyWarning(wallet: Wallet): string | undefined {
   const bare = [...wallet.nodes.keys()].filter((node) => wallet.backups?.has(node) !== true).sort();
   if (wallet.nodes.size > wallet.threshold || bare.length === 0) return undefined;
   return (

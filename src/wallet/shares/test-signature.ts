@@ -1,8 +1,8 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
-import type { Evidence } from './epochs.ts';
+import type { ConfirmationEvidence } from './epochs.ts';
 
-type Algorithm = Extract<Evidence, { type: 'signature' }>['algorithm'];
+type Algorithm = Extract<ConfirmationEvidence, { type: 'signature' }>['algorithm'];
 type Verify = (signature: Uint8Array, message: Uint8Array, key: Uint8Array) => boolean;
 
 const verifyEcdsa: Verify = (signature, message, key) => {
@@ -14,7 +14,7 @@ const verifyEcdsa: Verify = (signature, message, key) => {
   // Some sign the 32 bytes as the digest, and others hash them with SHA-256 first.
   return forms.some(({ bytes, format }) =>
     [false, true].some((prehash) =>
-      holds(() => secp256k1.verify(bytes, message, key, { format, prehash, lowS: false })),
+      tryVerify(() => secp256k1.verify(bytes, message, key, { format, prehash, lowS: false })),
     ),
   );
 };
@@ -30,13 +30,13 @@ const ALGORITHMS: readonly (readonly [Algorithm, Verify])[] = [
 ];
 
 /** The algorithm under which `signature` is valid for the message and the public key, all in hexadecimal. */
-export function findAlgorithm(signature: string, message: string, key: string): Algorithm | undefined {
+export function findValidSignatureAlgorithm(signature: string, message: string, key: string): Algorithm | undefined {
   const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
-  return ALGORITHMS.find(([, verify]) => holds(() => verify(bytes(signature), bytes(message), bytes(key))))?.[0];
+  return ALGORITHMS.find(([, verify]) => tryVerify(() => verify(bytes(signature), bytes(message), bytes(key))))?.[0];
 }
 
 /** The library throws for a signature or key of another algorithm's length. */
-function holds(verify: () => boolean): boolean {
+function tryVerify(verify: () => boolean): boolean {
   try {
     return verify();
   } catch {

@@ -1,19 +1,19 @@
 import { createHash } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
-import type { KeyInfo } from '../../hsm/pkcs11/keys.ts';
-import type { RemoteSession } from '../../hsm/pkcs11/wire.ts';
-import { type Opener, openerOfToken } from './hpke.ts';
+import type { Pkcs11KeyInfo } from '../../hsm/pkcs11/keys.ts';
+import type { IsolatedPkcs11Session } from '../../hsm/pkcs11/wire.ts';
+import { type HpkeDecryptor, createHsmDecryptor } from './hpke.ts';
 import type { NodeKeys } from './ports.ts';
-import { rawKeyText } from './public-key.ts';
-import { absentSigner, type Signer } from './signing.ts';
+import { formatRawPublicKey } from './public-key.ts';
+import { createUnavailableSigner, type NodeSigner } from './signing.ts';
 
 /** A session with the node's token, logged in; to make and destroy keys it must be one that may write. */
 type TokenSession = Pick<
-  RemoteSession,
+  IsolatedPkcs11Session,
   'findKeys' | 'generateP256' | 'pointP256' | 'signP256' | 'deriveP256' | 'destroyKey'
 >;
 
-const SIGNING = 'quorate-node-signing';
+const SIGNING_KEY_LABEL = 'quorate-node-signing';
 const labelOf = (wallet: string, epoch: number): string => `quorate-${wallet}-epoch-${epoch}`;
 const idOf = (label: string): Uint8Array => createHash('sha256').update(label).digest().subarray(0, 20);
 
@@ -21,15 +21,17 @@ const idOf = (label: string): Uint8Array => createHash('sha256').update(label).d
  * Makes the signing key on the token, unless there is one.
  * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
  */
-export async function enrollToken(session: TokenSession): Promise<{ readonly signer: Signer; readonly made: boolean }> {
-  const made = (await find(session, SIGNING, 'sign')) === undefined;
-  if (made) await session.generateP256({ label: SIGNING, id: idOf(SIGNING) }, 'sign');
+export async function ensureHsmSigningKey(
+  session: TokenSession,
+): Promise<{ readonly signer: NodeSigner; readonly made: boolean }> {
+  const made = (await find(session, SIGNING_KEY_LABEL, 'sign')) === undefined;
+  if (made) await session.generateP256({ label: SIGNING_KEY_LABEL, id: idOf(SIGNING_KEY_LABEL) }, 'sign');
   const signer = await signerOf(session);
   if (signer.absent !== undefined) throw signer.absent;
   return { signer, made };
 }
 
-export async function hasEpochs(session: TokenSession, wallet: string): Promise<boolean> {
+export async function hasHsmEpochKeys(session: TokenSession, wallet: string): Promise<boolean> {
   const keys = await session.findKeys({ class: 'private', type: 'EC' });
   return keys.some(({ label }) => label.startsWith(`quorate-${wallet}-epoch-`));
 }
@@ -38,11 +40,11 @@ export async function hasEpochs(session: TokenSession, wallet: string): Promise<
  * The node's keys for one wallet, in its token: a P-256 key that signs, and one for each epoch that computes an ECDH.
  * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
  */
-export async function tokenKeys(session: TokenSession, wallet: string): Promise<NodeKeys> {
-  const opener = async (epoch: number): Promise<Opener | undefined> => {
+export async function openHsmNodeKeys(session: TokenSession, wallet: string): Promise<NodeKeys> {
+  const opener = async (epoch: number): Promise<HpkeDecryptor | undefined> => {
     const found = await find(session, labelOf(wallet, epoch), 'derive');
     if (found === undefined) return undefined;
-    return openerOfToken(found.point, (point) => session.deriveP256(found.key, point));
+    return createHsmDecryptor(found.point, (point) => session.deriveP256(found.key, point));
   };
   return {
     signer: await signerOf(session),
@@ -74,10 +76,10 @@ export async function tokenKeys(session: TokenSession, wallet: string): Promise<
   };
 }
 
-async function signerOf(session: TokenSession): Promise<Signer> {
-  const found = await find(session, SIGNING, 'sign');
+async function signerOf(session: TokenSession): Promise<NodeSigner> {
+  const found = await find(session, SIGNING_KEY_LABEL, 'sign');
   if (found === undefined) {
-    return absentSigner(
+    return createUnavailableSigner(
       new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
         hint:
           'On a new node, run quorate shares enroll --token. If the key is lost, run that too, and then have an ' +
@@ -86,7 +88,7 @@ async function signerOf(session: TokenSession): Promise<Signer> {
     );
   }
   return {
-    key: rawKeyText('p256', found.point),
+    key: formatRawPublicKey('p256', found.point),
     sign: (bytes) => session.signP256(found.key, createHash('sha256').update(bytes).digest()),
   };
 }
@@ -96,7 +98,7 @@ async function find(
   session: TokenSession,
   label: string,
   use: 'sign' | 'derive',
-): Promise<{ readonly key: KeyInfo; readonly point: Uint8Array } | undefined> {
+): Promise<{ readonly key: Pkcs11KeyInfo; readonly point: Uint8Array } | undefined> {
   const [key, ...others] = await session.findKeys({ label, class: 'private', type: 'EC' });
   if (key === undefined) return undefined;
   const halves = await session.findKeys({ label, class: 'public', type: 'EC' });

@@ -1,37 +1,37 @@
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { counted } from '../../core/layout.ts';
-import { currentBackups, missingBackups } from './confirmation.ts';
-import { hashOf, type Header, SHARE } from './envelope.ts';
+import { formatCount } from '../../core/layout.ts';
+import { listCurrentBackups, listNodesWithoutBackup } from './confirmation.ts';
+import { hashStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
-  COMMIT,
-  commitOf,
-  type EpochView,
-  isHopeless,
-  isLost,
+  COMMIT_STATEMENT,
+  buildCommitRecord,
+  type EpochState,
+  isEpochUncommittable,
+  isShareLost,
   isSignedByNode,
-  type Published,
-  viewOf,
+  type PublishedStatement,
+  computeWalletState,
   type Wallet,
-  type WalletView,
+  type WalletState,
 } from './epochs.ts';
-import { knownFrom, lacking } from './merging.ts';
+import { mergeVerifiedStatements, countMissingStatements } from './merging.ts';
 import { isCommittedEnvelope } from './own-share.ts';
-import { readStatement, type Signed } from './statement.ts';
-import { inspectStores, statementsFor } from './relay.ts';
-import { adviceFor, signAdvice } from './status.ts';
-import { isSameKey } from './wallet-key.ts';
+import { parseStatement, type SignedStatement } from './statement.ts';
+import { findStoreAnomalies, selectStatementsToRelay } from './relay.ts';
+import { listWalletAdvice, listStoreAnomalyAdvice } from './status.ts';
+import { isSamePublicKey } from './wallet-key.ts';
 
 /** What one store holds; each part the fault where it could not be read. */
-export interface SeenStore {
+export interface NodeStoreContents {
   readonly node: string;
-  readonly statements: readonly Published[] | QuorateError;
+  readonly statements: readonly PublishedStatement[] | QuorateError;
   /** An operator may not read them, and need not. */
-  readonly envelopes: readonly Signed[] | QuorateError;
+  readonly envelopes: readonly SignedStatement[] | QuorateError;
 }
 
 /** One thing that was looked at. `open` is no fault: it is not there yet, could not be seen, or nobody can check it. */
-export interface Finding {
+export interface WalletFinding {
   readonly verdict: 'good' | 'open' | 'wrong' | 'unreachable';
   readonly node?: string;
   readonly epoch?: number;
@@ -42,18 +42,18 @@ export interface Finding {
  * Whether the public commitment of an epoch is sound. @returns the wallet's public key where it is known, and whether
  * anybody checked. @throws QuorateError `commitment-mismatch`.
  */
-export type CheckPublic = (
-  headers: readonly Header[],
+export type CommitmentChecker = (
+  headers: readonly ShareHeader[],
 ) => Promise<{ readonly publicKey?: string; readonly by: 'quorate' | 'verifier' | 'nobody' }>;
 
 /** Looks at everything that all stores hold, without decrypting anything. Nothing that is wrong ends it early. */
 export async function verifyWallet(
   wallet: Wallet,
-  stores: readonly SeenStore[],
-  checkPublic: CheckPublic,
-): Promise<readonly Finding[]> {
-  const findings: Finding[] = [];
-  const lists = new Map<string, readonly Published[]>();
+  stores: readonly NodeStoreContents[],
+  checkPublic: CommitmentChecker,
+): Promise<readonly WalletFinding[]> {
+  const findings: WalletFinding[] = [];
+  const lists = new Map<string, readonly PublishedStatement[]>();
   for (const { node, statements } of stores) {
     if (statements instanceof QuorateError) {
       // What is there and is no list of statements is worse than a server that is away.
@@ -61,11 +61,11 @@ export async function verifyWallet(
       findings.push({ verdict, node, text: `cannot read its store: ${statements.message}` });
     } else lists.set(node, statements);
   }
-  const all = knownFrom(wallet, ...lists.values());
-  const view = attempt(findings, () => viewOf(wallet, all));
+  const all = mergeVerifiedStatements(wallet, ...lists.values());
+  const view = attempt(findings, () => computeWalletState(wallet, all));
   if (view === undefined) return findings;
   findings.push(...storeFindings(wallet, lists, all));
-  const epochs = relevant(view);
+  const epochs = listRelevantEpochs(view);
   for (const epoch of view.epochs.values()) {
     if (epochs.includes(epoch) || epoch.epoch > view.committed) findings.push(...contradictions(epoch));
   }
@@ -77,7 +77,7 @@ export async function verifyWallet(
     const key = await publicFinding(findings, epoch, headers, checkPublic);
     if (key !== undefined) keys.set(epoch.epoch, key);
     const named = headers[0]?.commitment[0];
-    if (named !== undefined && !isSameKey(named, wallet.publicKey ?? named)) {
+    if (named !== undefined && !isSamePublicKey(named, wallet.publicKey ?? named)) {
       findings.push({
         verdict: 'wrong',
         epoch: epoch.epoch,
@@ -91,23 +91,23 @@ export async function verifyWallet(
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
   findings.push(...backupFindings(wallet, view));
   // Unsigned statements, and the envelopes that could be read, have their own findings.
-  const rolledBack = inspectStores(wallet, { statements: all, lists }).rolledBack.filter((name) =>
+  const rolledBack = findStoreAnomalies(wallet, { statements: all, lists }).rolledBack.filter((name) =>
     stores.some(({ node, envelopes }) => node === name && envelopes instanceof QuorateError),
   );
   const signs = { rolledBack, unknownSigners: [] };
-  for (const { severity, text } of [...signAdvice(wallet, view, signs), ...adviceFor(wallet, view)])
+  for (const { severity, text } of [...listStoreAnomalyAdvice(wallet, view, signs), ...listWalletAdvice(wallet, view)])
     findings.push({ verdict: severity, epoch: view.committed, text });
   return findings;
 }
 
 /** The committed epoch, what is on its way to be next, and the one before while it is not given up by all. */
-function relevant({ epochs, committed }: WalletView): readonly EpochView[] {
+function listRelevantEpochs({ epochs, committed }: WalletState): readonly EpochState[] {
   const current = epochs.get(committed);
   const before = current?.previous ?? 0;
   return [...epochs.values()]
     .filter((one) => {
       const { epoch, retired } = one;
-      if (epoch > committed) return !isHopeless(one);
+      if (epoch > committed) return !isEpochUncommittable(one);
       return epoch === committed || (epoch === before && retired.size === 0);
     })
     .toSorted((a, b) => a.epoch - b.epoch);
@@ -115,56 +115,56 @@ function relevant({ epochs, committed }: WalletView): readonly EpochView[] {
 
 function storeFindings(
   wallet: Wallet,
-  lists: ReadonlyMap<string, readonly Published[]>,
-  all: readonly Published[],
-): Finding[] {
-  return [...lists].flatMap(([node, list]): Finding[] => {
-    const rejected = attempt([], () => viewOf(wallet, list))?.rejected ?? 0;
-    const lacks = lacking(wallet, list, statementsFor(node, all));
+  lists: ReadonlyMap<string, readonly PublishedStatement[]>,
+  all: readonly PublishedStatement[],
+): WalletFinding[] {
+  return [...lists].flatMap(([node, list]): WalletFinding[] => {
+    const rejected = attempt([], () => computeWalletState(wallet, list))?.rejected ?? 0;
+    const lacks = countMissingStatements(wallet, list, selectStatementsToRelay(node, all));
     if (rejected > 0) {
       return [
         {
           verdict: 'wrong',
           node,
-          text: `${counted(rejected, 'statement', 'statements')} in its store with an invalid signature or content`,
+          text: `${formatCount(rejected, 'statement', 'statements')} in its store with an invalid signature or content`,
         },
       ];
     }
     if (lacks > 0) {
-      const text = `its store lacks ${counted(lacks, 'statement', 'statements')}: run quorate shares refresh to copy them`;
+      const text = `its store lacks ${formatCount(lacks, 'statement', 'statements')}: run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
       {
         verdict: 'good',
         node,
-        text: `${counted(list.length, 'statement', 'statements')}, all signed by nodes of the wallet`,
+        text: `${formatCount(list.length, 'statement', 'statements')}, all signed by nodes of the wallet`,
       },
     ];
   });
 }
 
-function contradictions({ epoch, contradicted }: EpochView): Finding[] {
+function contradictions({ epoch, contradicted }: EpochState): WalletFinding[] {
   const text = 'it signed two contradictory statements: its key may be stolen, or its state or store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 
-function epochFindings(wallet: Wallet, view: WalletView, epoch: EpochView): Finding[] {
-  const findings: Finding[] = [];
+function epochFindings(wallet: Wallet, view: WalletState, epoch: EpochState): WalletFinding[] {
+  const findings: WalletFinding[] = [];
   const names = [...wallet.nodes.keys()].sort();
   const without = (has: { has(node: string): boolean }): string => names.filter((name) => !has.has(name)).join(', ');
-  const tell = (verdict: Finding['verdict'], text: string): void => {
+  const tell = (verdict: WalletFinding['verdict'], text: string): void => {
     findings.push({ verdict, epoch: epoch.epoch, text });
   };
   if (epoch.commit === undefined) {
     const [unstaged, unsigned] = [without(epoch.staged), without(epoch.votes)];
-    const agreed = attempt(findings, () => commitOf(wallet, epoch), epoch.epoch);
+    const agreed = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
     if (unstaged !== '') tell('open', `not staged by ${unstaged}`);
     else if (agreed !== undefined) tell('open', `staged by all nodes; not signed by ${unsigned}`);
     return findings;
   }
-  const named = readStatement(COMMIT, epoch.commit);
-  const restated = attempt(findings, () => commitOf(wallet, epoch), epoch.epoch);
+  const named = parseStatement(COMMIT_STATEMENT, epoch.commit);
+  const restated = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
   if (restated === undefined) {
     // Without all of them in the stores nobody can see that the record is of one set.
     if (findings.length === 0)
@@ -172,7 +172,7 @@ function epochFindings(wallet: Wallet, view: WalletView, epoch: EpochView): Find
   } else if (JSON.stringify(restated) === JSON.stringify(named))
     tell('good', 'committed: all nodes signed the commit record for the staged shares');
   else tell('wrong', 'its commit record does not match the staged shares');
-  const unacknowledged = without({ has: (name) => epoch.acknowledged.has(name) && !isLost(epoch, name) });
+  const unacknowledged = without({ has: (name) => epoch.acknowledged.has(name) && !isShareLost(epoch, name) });
   if (epoch.epoch === view.committed) {
     tell(
       unacknowledged === '' ? 'good' : 'open',
@@ -183,10 +183,10 @@ function epochFindings(wallet: Wallet, view: WalletView, epoch: EpochView): Find
 }
 
 async function publicFinding(
-  findings: Finding[],
-  { epoch }: EpochView,
-  headers: readonly Header[],
-  checkPublic: CheckPublic,
+  findings: WalletFinding[],
+  { epoch }: EpochState,
+  headers: readonly ShareHeader[],
+  checkPublic: CommitmentChecker,
 ): Promise<string | undefined> {
   const [first] = headers;
   if (first === undefined) return undefined;
@@ -205,19 +205,23 @@ async function publicFinding(
   }
 }
 
-function envelopeFindings(wallet: Wallet, epochs: readonly EpochView[], { node, envelopes }: SeenStore): Finding[] {
+function envelopeFindings(
+  wallet: Wallet,
+  epochs: readonly EpochState[],
+  { node, envelopes }: NodeStoreContents,
+): WalletFinding[] {
   if (envelopes instanceof QuorateError) {
     if (envelopes.code === 'statement-invalid') return [{ verdict: 'wrong', node, text: envelopes.message }];
     const text = 'its encrypted shares were not checked: this token cannot read them, and does not need to';
     return envelopes.code === 'denied' ? [{ verdict: 'open', node, text }] : [];
   }
-  const unreadable: Finding[] = [];
-  const stored = new Map<number, Signed>();
+  const unreadable: WalletFinding[] = [];
+  const stored = new Map<number, SignedStatement>();
   for (const one of envelopes) {
-    const read = attempt(unreadable, () => readStatement(SHARE, one.text), undefined, node);
+    const read = attempt(unreadable, () => parseStatement(SHARE_ENVELOPE_FORMAT, one.text), undefined, node);
     if (read !== undefined) stored.set(read.header.epoch, one);
   }
-  const found = epochs.flatMap((view): Finding[] => {
+  const found = epochs.flatMap((view): WalletFinding[] => {
     const { epoch, staged } = view;
     const stated = staged.get(node);
     if (stated === undefined) return [];
@@ -228,11 +232,14 @@ function envelopeFindings(wallet: Wallet, epochs: readonly EpochView[], { node, 
       const text = 'its encrypted share is missing from its store';
       return [{ verdict: isEarlier ? 'open' : 'wrong', node, epoch, text }];
     }
-    if (!isSignedByNode(wallet, SHARE.format, one, epoch) || one.node !== node) {
+    if (!isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch) || one.node !== node) {
       return [{ verdict: 'wrong', node, epoch, text: 'its stored share was not signed by this node' }];
     }
-    if (hashOf(one.text) !== stated.envelope) {
-      if (view.commit !== undefined && isCommittedEnvelope(wallet, view, one, readStatement(SHARE, one.text).header)) {
+    if (hashStatementText(one.text) !== stated.envelope) {
+      if (
+        view.commit !== undefined &&
+        isCommittedEnvelope(wallet, view, one, parseStatement(SHARE_ENVELOPE_FORMAT, one.text).header)
+      ) {
         return [
           {
             verdict: 'good',
@@ -250,25 +257,25 @@ function envelopeFindings(wallet: Wallet, epochs: readonly EpochView[], { node, 
 }
 
 /** A missing backup is part of the advice. */
-function backupFindings(wallet: Wallet, view: WalletView): Finding[] {
+function backupFindings(wallet: Wallet, view: WalletState): WalletFinding[] {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return [];
-  const missing = missingBackups(wallet, current);
+  const missing = listNodesWithoutBackup(wallet, current);
   return [...(wallet.backups?.keys() ?? [])]
     .filter((node) => !missing.includes(node))
     .map((node) => {
-      const copies = Math.max(...currentBackups(wallet, current, node).map((one) => one.copies.length));
-      const text = `it reports ${counted(copies, 'verified copy', 'verified copies')} of its backup`;
+      const copies = Math.max(...listCurrentBackups(wallet, current, node).map((one) => one.copies.length));
+      const text = `it reports ${formatCount(copies, 'verified copy', 'verified copies')} of its backup`;
       return { verdict: 'good', node, epoch: current.epoch, text };
     });
 }
 
-function attempt<T>(findings: Finding[], look: () => T, epoch?: number, node?: string): T | undefined {
+function attempt<T>(findings: WalletFinding[], look: () => T, epoch?: number, node?: string): T | undefined {
   try {
     return look();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    const where = defined({ epoch, node });
+    const where = omitUndefined({ epoch, node });
     findings.push({ verdict: 'wrong', ...where, text: error.message });
     return undefined;
   }

@@ -1,13 +1,13 @@
 import { QuorateError } from '../../core/errors.ts';
-import { verifyPublic } from './commitment.ts';
-import type { Header } from './envelope.ts';
-import { COMMIT, type Wallet, type WalletView } from './epochs.ts';
-import { readStatement } from './statement.ts';
+import { verifyPublicCommitment } from './commitment.ts';
+import type { ShareHeader } from './envelope.ts';
+import { COMMIT_STATEMENT, type Wallet, type WalletState } from './epochs.ts';
+import { parseStatement } from './statement.ts';
 
-type PublicHeader = Omit<Header, 'hash'>;
+type PublicHeader = Omit<ShareHeader, 'hash'>;
 
 /** Whether two public keys in hexadecimal are the same; SEC 1 has a compressed and an uncompressed form. */
-export function isSameKey(one: string, other: string): boolean {
+export function isSamePublicKey(one: string, other: string): boolean {
   return compress(one) === compress(other);
 }
 
@@ -21,25 +21,25 @@ function compress(key: string): string {
  * commitment are compared: FORMAT.md says that this is the wallet's public key in every scheme.
  * @throws QuorateError `commitment-mismatch`; `epoch-conflict` when the store lacks the committed epoch's staged shares.
  */
-export async function assertWalletKey(wallet: Wallet, view: WalletView, next: PublicHeader): Promise<void> {
+export async function assertSameWalletKey(wallet: Wallet, view: WalletState, next: PublicHeader): Promise<void> {
   const key = await findKey(next);
-  if (key !== undefined && wallet.publicKey !== undefined && !isSameKey(key, wallet.publicKey)) {
-    throw otherKey(wallet, `the public key of epoch ${next.epoch} does not match the one in quorate.yaml`);
+  if (key !== undefined && wallet.publicKey !== undefined && !isSamePublicKey(key, wallet.publicKey)) {
+    throw keyMismatchError(wallet, `the public key of epoch ${next.epoch} does not match the one in quorate.yaml`);
   }
   // After an epoch without a known key, one with a wrong key can be committed. The way back must stay open then.
   const isWayBack = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
   if (next.previous === 0 || isWayBack) return;
   for (const header of previousHeaders(wallet, view, next)) {
     const old = header.scheme === next.scheme ? await findKey(header) : undefined;
-    if (header.scheme === next.scheme && (old === undefined || isSameKey(old, key ?? ''))) continue;
+    if (header.scheme === next.scheme && (old === undefined || isSamePublicKey(old, key ?? ''))) continue;
     const what = header.scheme === next.scheme ? 'public key' : 'scheme';
-    throw otherKey(wallet, `epoch ${next.epoch} has a different ${what} from epoch ${next.previous}`);
+    throw keyMismatchError(wallet, `epoch ${next.epoch} has a different ${what} from epoch ${next.previous}`);
   }
 }
 
-function previousHeaders(wallet: Wallet, view: WalletView, next: PublicHeader): readonly Header[] {
+function previousHeaders(wallet: Wallet, view: WalletState, next: PublicHeader): readonly ShareHeader[] {
   const before = view.epochs.get(next.previous);
-  const committed = before?.commit === undefined ? [] : readStatement(COMMIT, before.commit).staged;
+  const committed = before?.commit === undefined ? [] : parseStatement(COMMIT_STATEMENT, before.commit).staged;
   const all = committed.flatMap(({ node, envelope }) => {
     const staged = before?.staged.get(node);
     return staged?.envelope === envelope ? [staged.header] : [];
@@ -55,10 +55,10 @@ function previousHeaders(wallet: Wallet, view: WalletView, next: PublicHeader): 
 }
 
 async function findKey(header: PublicHeader): Promise<string | undefined> {
-  return (await verifyPublic(header)) ?? header.commitment[0];
+  return (await verifyPublicCommitment(header)) ?? header.commitment[0];
 }
 
-function otherKey(wallet: Wallet, what: string): QuorateError {
+function keyMismatchError(wallet: Wallet, what: string): QuorateError {
   return new QuorateError('commitment-mismatch', `${wallet.name}: ${what}`, {
     hint: 'A refresh must create new shares of the same key. For a new key, define a new wallet with its own name in quorate.yaml.',
   });

@@ -1,8 +1,15 @@
 import { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
-import { loadX509, nameConstraints, pemLines, permittedNames, serialNumber, type X509 } from '../../core/x509.ts';
+import {
+  loadX509,
+  buildNameConstraints,
+  ensureTrailingNewline,
+  readPermittedDnsNames,
+  generateSerialNumber,
+  type X509Library,
+} from '../../core/x509.ts';
 import type { Wallet } from '../shares/epochs.ts';
-import { type PinnedKey, publicKeyOf, type Signer } from '../shares/signing.ts';
+import { type PinnedSigningKey, parseSigningPublicKey, type NodeSigner } from '../shares/signing.ts';
 
 /*
  * Each node is an authority of its own, for its own names alone: its root certificate is signed by the signing key that
@@ -10,13 +17,13 @@ import { type PinnedKey, publicKeyOf, type Signer } from '../shares/signing.ts';
  * vouch for all.
  */
 
-const DAY = 24 * 60 * 60 * 1000;
-const LIFETIME = 3650 * DAY;
+const DAY_MS = 24 * 60 * 60 * 1000;
+const ROOT_LIFETIME_MS = 3650 * DAY_MS;
 /** Clocks of machines differ. */
-export const SKEW = 60 * 60 * 1000;
+export const CERTIFICATE_BACKDATE_MS = 60 * 60 * 1000;
 
 /** A node's root certificate that was checked: whoever trusts it trusts the node's signing key, for `names`. */
-export interface TlsRoot {
+export interface NodeRootCertificate {
   readonly node: string;
   /** The first is the node's own; all are host names in lower case. */
   readonly names: readonly string[];
@@ -26,7 +33,7 @@ export interface TlsRoot {
 }
 
 /** What a node is called wherever it runs. */
-export const ownName = (wallet: string, node: string): string => `${node}.${wallet}.quorate.internal`;
+export const getNodeHostName = (wallet: string, node: string): string => `${node}.${wallet}.quorate.internal`;
 
 export function isHostName(text: string): boolean {
   return (
@@ -35,41 +42,41 @@ export function isHostName(text: string): boolean {
 }
 
 /** The root certificate of a node as quorate.yaml has it: DER in base64. @param more names besides its own. */
-export async function makeRoot(
+export async function createNodeRootCertificate(
   wallet: string,
   node: string,
-  signer: Signer,
+  signer: NodeSigner,
   more: readonly string[] = [],
 ): Promise<string> {
   const x509 = await loadX509();
-  const names = [...new Set([ownName(wallet, node), ...more])];
+  const names = [...new Set([getNodeHostName(wallet, node), ...more])];
   const now = Date.now();
-  const publicKey = publicKeyOf(signer.key).export({ type: 'spki', format: 'der' });
-  const root = await signed(x509, signer, {
-    subject: rootName(wallet, node),
-    issuer: rootName(wallet, node),
-    notBefore: new Date(now - SKEW),
-    notAfter: new Date(now + LIFETIME),
+  const publicKey = parseSigningPublicKey(signer.key).export({ type: 'spki', format: 'der' });
+  const root = await signCertificateWithNodeKey(x509, signer, {
+    subject: formatRootSubject(wallet, node),
+    issuer: formatRootSubject(wallet, node),
+    notBefore: new Date(now - CERTIFICATE_BACKDATE_MS),
+    notAfter: new Date(now + ROOT_LIFETIME_MS),
     publicKey,
     extensions: [
       new x509.BasicConstraintsExtension(true, 0, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
-      await nameConstraints(x509, names),
+      await buildNameConstraints(x509, names),
       await x509.SubjectKeyIdentifierExtension.create(publicKey),
     ],
   });
   return Buffer.from(root.rawData).toString('base64');
 }
 
-export const rootName = (wallet: string, node: string): string => `CN=${node} of ${wallet}`;
+export const formatRootSubject = (wallet: string, node: string): string => `CN=${node} of ${wallet}`;
 
-type Create = X509['X509CertificateGenerator']['create'];
+type Create = X509Library['X509CertificateGenerator']['create'];
 type Params = Extract<Parameters<Create>[0], { readonly signingKey: unknown }>;
 
 /** A certificate that a node signs, with its key in a file or in an HSM. */
-export function signed(
-  { X509CertificateGenerator }: X509,
-  signer: Signer,
+export function signCertificateWithNodeKey(
+  { X509CertificateGenerator }: X509Library,
+  signer: NodeSigner,
   content: Omit<Params, 'serialNumber' | 'signingKey' | 'signingAlgorithm'>,
 ): ReturnType<Create> {
   const algorithm = signer.key.startsWith('p256:')
@@ -77,7 +84,7 @@ export function signed(
     : { name: 'Ed25519' };
   // Of WebCrypto the library needs the signature alone, and of the key what algorithm it is for.
   const sign = (_algorithm: unknown, _key: unknown, bytes: ArrayBuffer) => signer.sign(new Uint8Array(bytes));
-  const how = { serialNumber: serialNumber(), signingAlgorithm: algorithm, signingKey: { algorithm } };
+  const how = { serialNumber: generateSerialNumber(), signingAlgorithm: algorithm, signingKey: { algorithm } };
   const crypto = { subtle: { sign } };
   return X509CertificateGenerator.create({ ...content, ...how }, crypto);
 }
@@ -85,9 +92,14 @@ export function signed(
 /**
  * Reads the root certificate of a node.
  * @param text DER in base64. @param key the node's pinned signing key.
- * @throws QuorateError `signature-invalid` unless that key has signed exactly what `makeRoot` makes.
+ * @throws QuorateError `signature-invalid` unless that key has signed exactly what `createNodeRootCertificate` makes.
  */
-export async function readRoot(wallet: string, node: string, key: PinnedKey, text: string): Promise<TlsRoot> {
+export async function verifyNodeRootCertificate(
+  wallet: string,
+  node: string,
+  key: PinnedSigningKey,
+  text: string,
+): Promise<NodeRootCertificate> {
   const wrong = (why: string): QuorateError =>
     new QuorateError('signature-invalid', `the tls-root of ${node} ${why}`, {
       hint: `On ${node}, run quorate node tls ${wallet} --root, and add its output to quorate.yaml.`,
@@ -100,28 +112,28 @@ export async function readRoot(wallet: string, node: string, key: PinnedKey, tex
   try {
     certificate = new X509Certificate(der);
     const parsed = new x509.X509Certificate(der);
-    names = await permittedNames(parsed);
+    names = await readPermittedDnsNames(parsed);
     constraints = parsed.getExtension('2.5.29.30')?.rawData;
   } catch {
     throw wrong('is not a certificate');
   }
-  const pinned = publicKeyOf(key);
+  const pinned = parseSigningPublicKey(key);
   if (!certificate.publicKey.equals(pinned) || !certificate.verify(pinned)) {
     throw wrong("is not signed with the node's signing key");
   }
   const [own, ...more] = names;
-  const expected = await nameConstraints(x509, names);
+  const expected = await buildNameConstraints(x509, names);
   const exact = constraints !== undefined && Buffer.from(constraints).equals(Buffer.from(expected.rawData));
-  if (!certificate.ca || own !== ownName(wallet, node) || !more.every(isHostName) || !exact) {
+  if (!certificate.ca || own !== getNodeHostName(wallet, node) || !more.every(isHostName) || !exact) {
     throw wrong("is not constrained to this node's host names");
   }
-  return { node, names, certificate: pemLines(certificate.toString()), expires: certificate.validToDate };
+  return { node, names, certificate: ensureTrailingNewline(certificate.toString()), expires: certificate.validToDate };
 }
 
 /** The root certificates of a wallet as one of its nodes needs them. */
-export interface Trust {
-  readonly own: TlsRoot;
-  readonly peers: readonly TlsRoot[];
+export interface NodeTrustRoots {
+  readonly own: NodeRootCertificate;
+  readonly peers: readonly NodeRootCertificate[];
 }
 
 /**
@@ -129,7 +141,11 @@ export interface Trust {
  * @param pinned by node, as quorate.yaml has them.
  * @throws QuorateError `usage` where one is missing; `signature-invalid`; `policy` where two nodes have a name in common.
  */
-export async function trustOf(wallet: Wallet, pinned: ReadonlyMap<string, string>, node: string): Promise<Trust> {
+export async function loadNodeTrustRoots(
+  wallet: Wallet,
+  pinned: ReadonlyMap<string, string>,
+  node: string,
+): Promise<NodeTrustRoots> {
   const missing = [...wallet.nodes.keys()].filter((name) => !pinned.has(name));
   if (missing.length > 0) {
     throw new QuorateError('usage', `quorate.yaml has no tls-root for ${missing.join(', ')} of ${wallet.name}`, {
@@ -137,7 +153,7 @@ export async function trustOf(wallet: Wallet, pinned: ReadonlyMap<string, string
     });
   }
   const roots = await Promise.all(
-    [...wallet.nodes].map(([name, key]) => readRoot(wallet.name, name, key, pinned.get(name) ?? '')),
+    [...wallet.nodes].map(([name, key]) => verifyNodeRootCertificate(wallet.name, name, key, pinned.get(name) ?? '')),
   );
   const shared = [...new Set(sharedNames(roots))];
   if (shared.length > 0) {
@@ -155,7 +171,7 @@ export async function trustOf(wallet: Wallet, pinned: ReadonlyMap<string, string
 }
 
 /** Names that two nodes could both vouch for, by node; a name covers all below it. */
-function sharedNames(roots: readonly TlsRoot[]): readonly string[] {
+function sharedNames(roots: readonly NodeRootCertificate[]): readonly string[] {
   const covers = (name: string, other: string): boolean => name === other || other.endsWith(`.${name}`);
   return roots.flatMap(({ node, names }) =>
     roots.flatMap((other) =>

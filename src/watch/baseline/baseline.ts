@@ -1,15 +1,15 @@
 import * as v from 'valibot';
-import { SteadyClock } from './clock.ts';
-import { countOf, type Habit } from './habit.ts';
-import { type Kind, KINDS } from './kinds.ts';
-import { HOUR, Norm, normSchema, type Spike } from './norm.ts';
+import { SkewTolerantClock } from './clock.ts';
+import { logLevelToCount, type IdentityBaseline } from './habit.ts';
+import { type RequestKind, REQUEST_KINDS } from './kinds.ts';
+import { HOUR_MS, PopulationBaseline, populationBaselineSchema, type RequestSpike } from './norm.ts';
 
 const DAYS_A_MONTH = 30.4;
 const HOURS_A_WEEK = 168;
 
 /** What is normal for an identity. */
-export interface Normal {
-  readonly kind: Kind;
+export interface IdentityBaselineSummary {
+  readonly kind: RequestKind;
   readonly id: string;
   readonly name: string;
   /** On how many days it came. */
@@ -21,7 +21,13 @@ export interface Normal {
 }
 
 const state = v.strictObject({
-  ...{ version: v.literal(1), secrets: normSchema, credentials: normSchema, logins: normSchema, refusals: normSchema },
+  ...{
+    version: v.literal(1),
+    secrets: populationBaselineSchema,
+    credentials: populationBaselineSchema,
+    logins: populationBaselineSchema,
+    refusals: populationBaselineSchema,
+  },
 });
 
 /**
@@ -29,14 +35,14 @@ const state = v.strictObject({
  * minutes is compared with what is usual for it; how far that may differ comes from all identities together, so that
  * there are no more false alarms than people want.
  */
-export class Baseline {
-  readonly #norms: Readonly<Record<Kind, Norm>> = {
-    secrets: new Norm('secrets'),
-    credentials: new Norm('credentials'),
-    logins: new Norm('logins'),
-    refusals: new Norm('refusals'),
+export class UsageBaseline {
+  readonly #norms: Readonly<Record<RequestKind, PopulationBaseline>> = {
+    secrets: new PopulationBaseline('secrets'),
+    credentials: new PopulationBaseline('credentials'),
+    logins: new PopulationBaseline('logins'),
+    refusals: new PopulationBaseline('refusals'),
   };
-  readonly #clock = new SteadyClock();
+  readonly #clock = new SkewTolerantClock();
   readonly #falseAlarmsAMonth: number;
   /** How many identities come on a day. */
   #daily = 0;
@@ -49,26 +55,26 @@ export class Baseline {
    * Counts one request.
    * @param item what counts once however often it is logged or read: a secret's path, else the id of the call
    */
-  see(kind: Kind, id: string, name: string, item: string, time: number): Spike | undefined {
+  see(kind: RequestKind, id: string, name: string, item: string, time: number): RequestSpike | undefined {
     const at = this.#clock.at(time);
     const seen = this.#norms[kind];
     const spike = seen.see(id, name, item, at);
-    if (seen.ended >= Math.max(50, this.#daily / KINDS.length)) this.#learn(at);
+    if (seen.ended >= Math.max(50, this.#daily / REQUEST_KINDS.length)) this.#learn(at);
     return spike;
   }
 
   /** What is normal for an identity at a time, and how many it came to in the ten minutes before. */
-  at(kind: Kind, id: string, time: number): { readonly count: number; readonly limit: number } {
+  at(kind: RequestKind, id: string, time: number): { readonly count: number; readonly limit: number } {
     const habit = this.#norms[kind].habits.get(id);
     return {
       count: habit?.window?.count ?? 0,
-      limit: this.#norms[kind].limit(habit, Math.floor(time / HOUR)),
+      limit: this.#norms[kind].limit(habit, Math.floor(time / HOUR_MS)),
     };
   }
 
   /** Of all identities that are known, each kind of request from the busiest down. */
-  normal(): Normal[] {
-    return KINDS.flatMap((kind) =>
+  normal(): IdentityBaselineSummary[] {
+    return REQUEST_KINDS.flatMap((kind) =>
       [...this.#norms[kind].habits]
         .filter(([, { days }]) => days > 0)
         .sort(([, one], [, other]) => other.level - one.level)
@@ -76,28 +82,28 @@ export class Baseline {
     );
   }
 
-  #normalOf(kind: Kind, id: string, habit: Habit): Normal {
+  #normalOf(kind: RequestKind, id: string, habit: IdentityBaseline): IdentityBaselineSummary {
     // The first hour of 1970 was on a Thursday.
     const limits = Array.from({ length: HOURS_A_WEEK }, (_, hour) => this.#norms[kind].limit(habit, hour + 4 * 24));
-    return { kind, id, name: habit.name, days: habit.days, usual: countOf(habit.level), limits };
+    return { kind, id, name: habit.name, days: habit.days, usual: logLevelToCount(habit.level), limits };
   }
 
   /** As JSON. */
   save(): unknown {
-    return { version: 1, ...Object.fromEntries(KINDS.map((kind) => [kind, this.#norms[kind].save()])) };
+    return { version: 1, ...Object.fromEntries(REQUEST_KINDS.map((kind) => [kind, this.#norms[kind].save()])) };
   }
 
   /** @returns false, and learns anew, where this is not what `save` gave. */
   restore(saved: unknown): boolean {
     const { success, output } = v.safeParse(state, saved);
     if (!success) return false;
-    for (const kind of KINDS) this.#norms[kind].restore(output[kind]);
+    for (const kind of REQUEST_KINDS) this.#norms[kind].restore(output[kind]);
     this.#learn(0);
     return true;
   }
 
   #learn(at: number): void {
-    const norms = KINDS.map((kind) => this.#norms[kind]);
+    const norms = REQUEST_KINDS.map((kind) => this.#norms[kind]);
     this.#daily = 0;
     for (const { habits } of norms) for (const { gap } of habits.values()) this.#daily += 1 / gap;
     // Most false alarms are left to what no history foresees.

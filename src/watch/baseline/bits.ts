@@ -7,10 +7,10 @@ const ITEMS = Float64Array.from({ length: SIZE + 1 }, (_, set) =>
 );
 
 /** One of 1,024, the same for the same text. */
-export type Place = number;
+export type BitIndex = number;
 
 /** By FNV-1a, mixed once more, as only ten bits of it are used. */
-export function placeOf(text: string): Place {
+export function hashToBitIndex(text: string): BitIndex {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index += 1) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
@@ -18,7 +18,7 @@ export function placeOf(text: string): Place {
 }
 
 /** A set of items in 128 bytes, each by its place. */
-export class Bits {
+export class HashedBitSet {
   readonly #words = new Uint32Array(WORDS);
   size = 0;
 
@@ -26,19 +26,19 @@ export class Bits {
     return ITEMS[size] ?? 0;
   }
 
-  has(place: Place): boolean {
+  has(place: BitIndex): boolean {
     return ((this.#words[place >>> 5] ?? 0) & (1 << (place & 31))) !== 0;
   }
 
   /** Whether it is new. */
-  add(place: Place): boolean {
+  add(place: BitIndex): boolean {
     if (this.has(place)) return false;
     this.#words[place >>> 5] = (this.#words[place >>> 5] ?? 0) | (1 << (place & 31));
     this.size += 1;
     return true;
   }
 
-  forEach(use: (place: Place) => void): void {
+  forEach(use: (place: BitIndex) => void): void {
     if (this.size === 0) return;
     for (let word = 0; word < WORDS; word += 1) {
       if (this.#words[word] === 0) continue;

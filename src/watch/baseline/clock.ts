@@ -1,10 +1,10 @@
-const HOUR = 3_600_000;
+const HOUR_MS = 3_600_000;
 
 /**
  * The time by which entries are counted. Clocks go back, and one server's may be hours or years off for a while: then its
  * entries count as if they came when the others' do, so that nothing is forgotten and nobody goes unseen by it.
  */
-export class SteadyClock {
+export class SkewTolerantClock {
   #now: number | undefined;
   /** What it was before it leapt, for as long as nobody has gone on from there. */
   #before: number | undefined;
@@ -27,4 +27,4 @@ export class SteadyClock {
   }
 }
 
-const near = (one: number, other: number): boolean => Math.abs(one - other) <= HOUR;
+const near = (one: number, other: number): boolean => Math.abs(one - other) <= HOUR_MS;

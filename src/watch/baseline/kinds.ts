@@ -1,8 +1,8 @@
 /** What is counted of an identity, each by itself. */
-export const KINDS = ['secrets', 'credentials', 'logins', 'refusals'] as const;
-export type Kind = (typeof KINDS)[number];
+export const REQUEST_KINDS = ['secrets', 'credentials', 'logins', 'refusals'] as const;
+export type RequestKind = (typeof REQUEST_KINDS)[number];
 
-interface Bounds {
+interface SpikeBounds {
   /** So many in ten minutes are never worth an alert. */
   readonly floor: number;
   /** So many always are, but of identities that do as much every day. */
@@ -12,7 +12,7 @@ interface Bounds {
 }
 
 /** Logins and refusals stand out together when something is down; secrets and credentials hardly do. */
-export const BOUNDS: Readonly<Record<Kind, Bounds>> = {
+export const SPIKE_BOUNDS: Readonly<Record<RequestKind, SpikeBounds>> = {
   secrets: { floor: 10, gross: 200, alone: 3 },
   credentials: { floor: 10, gross: 200, alone: 3 },
   logins: { floor: 20, gross: 500, alone: 1 },

@@ -1,33 +1,33 @@
-import { Bits, type Place } from './bits.ts';
+import { HashedBitSet, type BitIndex } from './bits.ts';
 
 /** With more, too many others would be taken for known: then what was not seen for longest is forgotten. */
-const MOST = 200;
+const MAX_RECENT_SECRETS = 200;
 
 /** What somebody has read before, in memory that does not grow. */
-export class Known {
-  #recent = new Bits();
-  #older = new Bits();
+export class SeenSecretSet {
+  #recent = new HashedBitSet();
+  #older = new HashedBitSet();
 
-  constructor(places: readonly Place[] = []) {
+  constructor(places: readonly BitIndex[] = []) {
     for (const place of places) this.add(place);
   }
 
-  has(place: Place): boolean {
+  has(place: BitIndex): boolean {
     if (this.#recent.has(place)) return true;
     if (!this.#older.has(place)) return false;
     this.add(place);
     return true;
   }
 
-  add(place: Place): void {
-    if (!this.#recent.add(place) || this.#recent.size < MOST) return;
+  add(place: BitIndex): void {
+    if (!this.#recent.add(place) || this.#recent.size < MAX_RECENT_SECRETS) return;
     this.#older = this.#recent;
-    this.#recent = new Bits();
+    this.#recent = new HashedBitSet();
   }
 
   /** For the constructor. */
-  save(): readonly Place[] {
-    const places = new Set<Place>();
+  save(): readonly BitIndex[] {
+    const places = new Set<BitIndex>();
     for (const bits of [this.#older, this.#recent]) bits.forEach((place) => places.add(place));
     return [...places];
   }

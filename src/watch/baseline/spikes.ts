@@ -1,35 +1,43 @@
-import { defined } from '../../core/defined.ts';
-import { type AuditEntry, identityOf, isLogin, isRefused, whoIs } from '../../vault/audit/entry.ts';
-import type { Finding } from '../finding.ts';
-import type { Report, Rule } from '../rule.ts';
-import { Baseline } from './baseline.ts';
-import type { Kind } from './kinds.ts';
-import type { Spike } from './norm.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import {
+  type AuditEntry,
+  getClientIdentity,
+  isLoginRequest,
+  isRefusedRequest,
+  formatClientName,
+} from '../../vault/audit/entry.ts';
+import type { WatchFinding } from '../finding.ts';
+import type { FindingReporter, WatchRule } from '../rule.ts';
+import { UsageBaseline } from './baseline.ts';
+import type { RequestKind } from './kinds.ts';
+import type { RequestSpike } from './norm.ts';
 
 const RULE = 'spike';
 /** One that stands out for longer is the same alert. */
-const QUIET = 3600;
+const QUIET_SECONDS = 3600;
 
-const ASK =
+const CONTACT_OWNER_ADVICE =
   'Contact the owner of this identity. If the activity is unexplained, revoke its tokens, and rotate its credentials';
-const TEXTS: Readonly<Record<Kind, Pick<Finding, 'severity' | 'why' | 'next'> & { readonly counted: string }>> = {
+const TEXTS: Readonly<
+  Record<RequestKind, Pick<WatchFinding, 'severity' | 'why' | 'next'> & { readonly counted: string }>
+> = {
   secrets: {
     severity: 'critical',
     counted: 'secrets read for the first time',
     why: 'An attacker with a stolen token typically reads every accessible secret quickly.',
-    next: `${ASK} and every secret that it read: the audit log has their paths.`,
+    next: `${CONTACT_OWNER_ADVICE} and every secret that it read: the audit log has their paths.`,
   },
   credentials: {
     severity: 'critical',
     counted: 'credentials issued',
     why: 'Issued credentials may be in use elsewhere, and stay valid until their leases expire or are revoked.',
-    next: `${ASK}. Revoke its leases too.`,
+    next: `${CONTACT_OWNER_ADVICE}. Revoke its leases too.`,
   },
   logins: {
     severity: 'warning',
     counted: 'logins',
     why: 'Unusually frequent logins can mean stolen credentials, or a job in a crash loop.',
-    next: `${ASK}.`,
+    next: `${CONTACT_OWNER_ADVICE}.`,
   },
   refusals: {
     severity: 'warning',
@@ -39,34 +47,34 @@ const TEXTS: Readonly<Record<Kind, Pick<Finding, 'severity' | 'why' | 'next'> & 
   },
 };
 
-/** Identities that do much more in ten minutes than is normal for them: see `Baseline`. */
-export class Spikes implements Rule {
-  #baseline: Baseline;
+/** Identities that do much more in ten minutes than is normal for them: see `UsageBaseline`. */
+export class SpikeRule implements WatchRule {
+  #baseline: UsageBaseline;
   readonly #falseAlarmsAMonth: number | undefined;
   #isDamaged = false;
 
   constructor(falseAlarmsAMonth?: number) {
     this.#falseAlarmsAMonth = falseAlarmsAMonth;
-    this.#baseline = new Baseline(falseAlarmsAMonth);
+    this.#baseline = new UsageBaseline(falseAlarmsAMonth);
   }
 
-  get baseline(): Baseline {
+  get baseline(): UsageBaseline {
     return this.#baseline;
   }
 
-  see(entry: AuditEntry, at: number, report: Report): void {
+  see(entry: AuditEntry, at: number, report: FindingReporter): void {
     if (this.#isDamaged) {
       this.#isDamaged = false;
-      report(newStart(at));
+      report(createCorruptBaselineFinding(at));
     }
-    const kind = kindOf(entry);
+    const kind = getRequestKind(entry);
     if (kind === undefined) return;
     const { request } = entry;
     // A login that was refused has an address only.
-    const id = identityOf(entry) ?? request.remote_address ?? '';
-    const item = (kind === 'secrets' ? secretOf(entry) : request.id) ?? '';
-    const spike = this.#baseline.see(kind, id, whoIs(entry) ?? id, item, at);
-    if (spike !== undefined) report(findingOf(spike, entry, at));
+    const id = getClientIdentity(entry) ?? request.remote_address ?? '';
+    const item = (kind === 'secrets' ? getSecretPath(entry) : request.id) ?? '';
+    const spike = this.#baseline.see(kind, id, formatClientName(entry) ?? id, item, at);
+    if (spike !== undefined) report(createSpikeFinding(spike, entry, at));
   }
 
   save(): unknown {
@@ -74,15 +82,15 @@ export class Spikes implements Rule {
   }
 
   restore(saved: unknown): void {
-    this.#baseline = new Baseline(this.#falseAlarmsAMonth);
+    this.#baseline = new UsageBaseline(this.#falseAlarmsAMonth);
     this.#isDamaged = !this.#baseline.restore(saved);
   }
 }
 
 /** What a call counts as; undefined for none. */
-export function kindOf(entry: AuditEntry): Kind | undefined {
-  if (isRefused(entry)) return 'refusals';
-  if (isLogin(entry)) return 'logins';
+export function getRequestKind(entry: AuditEntry): RequestKind | undefined {
+  if (isRefusedRequest(entry)) return 'refusals';
+  if (isLoginRequest(entry)) return 'logins';
   const { mount_type: type = '', operation, path } = entry.request;
   if (type === 'kv' || type === 'generic') return operation === 'read' && !isMetadata(entry) ? 'secrets' : undefined;
   return operation !== 'list' && operation !== 'delete' && makesCredential(type, path) ? 'credentials' : undefined;
@@ -100,12 +108,12 @@ function makesCredential(type: string, path: string): boolean {
 }
 
 /** A KV store of version 2 has the same secret under several paths. */
-function secretOf({ request }: AuditEntry): string {
+function getSecretPath({ request }: AuditEntry): string {
   const { mount_point: mount = '', namespace, path } = request;
   return `${namespace?.path ?? ''}${mount}${path.slice(mount.length).replace(/^(?:data|metadata|subkeys)\//, '')}`;
 }
 
-function findingOf(spike: Spike, { request }: AuditEntry, at: number): Finding {
+function createSpikeFinding(spike: RequestSpike, { request }: AuditEntry, at: number): WatchFinding {
   const { kind, id, name, count, limit, usual, among } = spike;
   const { counted, ...texts } = TEXTS[kind];
   const before = usual === undefined ? 'This identity is new' : `Its typical daily peak is ${usual}`;
@@ -115,16 +123,16 @@ function findingOf(spike: Spike, { request }: AuditEntry, at: number): Finding {
     ...texts,
     subject: `${kind} ${among?.first ?? id}`,
     who: name,
-    ...defined({ from: request.remote_address }),
+    ...omitUndefined({ from: request.remote_address }),
     what: `${count} ${counted} within ten minutes${others}: the alert threshold is ${limit}. ${before}`,
     releasedWhat: formatReleasedText(spike),
     at,
-    quiet: QUIET,
+    quiet: QUIET_SECONDS,
     labels: { kind },
   };
 }
 
-const RELEASED_NOUNS: Readonly<Record<Kind, string>> = {
+const RELEASED_NOUNS: Readonly<Record<RequestKind, string>> = {
   secrets: 'secrets read for the first time',
   credentials: 'credentials made',
   logins: 'logins',
@@ -132,13 +140,13 @@ const RELEASED_NOUNS: Readonly<Record<Kind, string>> = {
 };
 
 /** Formats a spike's `releasedWhat`, which must never change. */
-function formatReleasedText({ kind, count, limit, usual, among }: Spike): string {
+function formatReleasedText({ kind, count, limit, usual, among }: RequestSpike): string {
   const before = usual === undefined ? 'It is new here' : `On most days it comes to ${usual}`;
   const others = among === undefined ? '' : `, as ${among.size - 1} others do at the same time`;
   return `${count} ${RELEASED_NOUNS[kind]} within ten minutes${others}: up to ${limit} are normal. ${before}`;
 }
 
-const newStart = (at: number): Finding => ({
+const createCorruptBaselineFinding = (at: number): WatchFinding => ({
   rule: RULE,
   severity: 'warning',
   subject: 'state',
@@ -147,5 +155,5 @@ const newStart = (at: number): Finding => ({
   at,
   why: 'Until the baseline is rebuilt, in about two weeks, only very large spikes are detected.',
   next: 'Restore the state file from a backup if there is one. If the file was not edited, check the disk.',
-  quiet: QUIET,
+  quiet: QUIET_SECONDS,
 });

@@ -4,17 +4,17 @@ const LOWEST = -60;
 const BUCKETS = 205;
 
 /** The share of all values that the tail is fitted to. */
-const TOP = 0.01;
+const TAIL_FRACTION = 0.01;
 
 /** A heavier tail than this says more of a few odd values than of what is to come. */
-const HEAVIEST = 0.3;
+const MAX_PARETO_SHAPE = 0.3;
 
 /**
  * How far values go, learnt from a stream: a histogram whose buckets are a constant factor wide (as DDSketch's), which can
  * forget, and a generalised Pareto distribution over its highest values (peaks over threshold; Siffer et al., KDD 2017),
  * which says what is to be expected once in more values than there have been.
  */
-export class Tail {
+export class TailDistribution {
   readonly #buckets = new Float64Array(BUCKETS);
   #weight = 0;
 
@@ -59,7 +59,7 @@ export class Tail {
   #top(): { readonly start: number; readonly above: number } {
     let above = 0;
     let start = BUCKETS;
-    while (start > 0 && above < TOP * this.#weight) above += this.#buckets[(start -= 1)] ?? 0;
+    while (start > 0 && above < TAIL_FRACTION * this.#weight) above += this.#buckets[(start -= 1)] ?? 0;
     return { start, above };
   }
 
@@ -75,7 +75,7 @@ export class Tail {
       mean += share * excess;
       weighted += share * excess * (higher + share / 2);
     }
-    const shape = Math.min(HEAVIEST, Math.max(-0.5, 2 - mean / (mean - 2 * weighted)));
+    const shape = Math.min(MAX_PARETO_SHAPE, Math.max(-0.5, 2 - mean / (mean - 2 * weighted)));
     return { shape, scale: mean * (1 - shape) };
   }
 
@@ -83,8 +83,8 @@ export class Tail {
     return Array.from(this.#buckets, (weight) => Math.round(weight * 1000) / 1000);
   }
 
-  static restore(buckets: readonly number[]): Tail {
-    const tail = new Tail();
+  static restore(buckets: readonly number[]): TailDistribution {
+    const tail = new TailDistribution();
     tail.#buckets.set(buckets.slice(0, BUCKETS));
     for (const weight of tail.#buckets) tail.#weight += weight;
     return tail;

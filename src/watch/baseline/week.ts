@@ -1,12 +1,12 @@
 const HOURS = 168;
 /** An hour that fewer identities were seen in is taken as any other. */
-const ENOUGH = 20;
+const MIN_SAMPLES_PER_HOUR = 20;
 
 /**
  * How much lower than the highest of the week each hour is, for all identities together, as logarithms. Each hour counts
  * as the busiest of itself and its neighbours, so that summer time and late jobs make no difference.
  */
-export class Week {
+export class WeeklyProfile {
   readonly #means = new Float64Array(HOURS);
   readonly #seen = new Float64Array(HOURS);
   readonly #low = new Float64Array(HOURS);
@@ -26,7 +26,9 @@ export class Week {
 
   /** Lets `at` answer by what was added. */
   settle(): void {
-    const known = Array.from(this.#means, (mean, hour) => ((this.#seen[hour] ?? 0) < ENOUGH ? Infinity : mean));
+    const known = Array.from(this.#means, (mean, hour) =>
+      (this.#seen[hour] ?? 0) < MIN_SAMPLES_PER_HOUR ? Infinity : mean,
+    );
     const around = known.map((mean, hour) =>
       Math.max(mean, known[(hour + 1) % HOURS] ?? mean, known[(hour + HOURS - 1) % HOURS] ?? mean),
     );
@@ -38,8 +40,8 @@ export class Week {
     return Array.from(this.#means, (mean, hour) => [Math.round(mean * 1000) / 1000, this.#seen[hour] ?? 0] as const);
   }
 
-  static restore(saved: readonly (readonly [number, number])[]): Week {
-    const week = new Week();
+  static restore(saved: readonly (readonly [number, number])[]): WeeklyProfile {
+    const week = new WeeklyProfile();
     for (const [hour, [mean, seen]] of saved.slice(0, HOURS).entries()) {
       week.#means[hour] = mean;
       week.#seen[hour] = seen;

@@ -1,57 +1,57 @@
 import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import type { WatchConfig } from '../../config/watch.ts';
-import { defined } from '../../core/defined.ts';
-import { readSecretFile, readText } from '../../core/files/files.ts';
-import { alertJson } from '../alert-text.ts';
+import { omitUndefined } from '../../core/defined.ts';
+import { readSecretFile, readTextFile } from '../../core/files/files.ts';
+import { formatAlertJson } from '../alert-text.ts';
 import type { Alert } from '../finding.ts';
-import type { Beside } from '../follow/follow.ts';
+import type { WatchBackgroundTask } from '../follow/follow.ts';
 
 /** Alertmanager takes an alert for over that it has not heard of for so long, in milliseconds. */
-const LASTS = 300_000;
+const ALERT_TTL_MS = 300_000;
 /** So what goes on is told it this often. */
-const REPEAT = 60_000;
-const TIMEOUT = 10_000;
+const RESEND_INTERVAL_MS = 60_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 /** Of alerts that are over and could not be told. */
-const MOST_KEPT = 1000;
+const MAX_QUEUED_RESOLVED_ALERTS = 1000;
 
-interface AlertmanagerLink {
+interface AlertmanagerNotifier {
   /** Has `beside` tell at once of an alert that began, or is over. */
   readonly add: (alert: Alert) => void;
-  readonly beside: Beside;
+  readonly beside: WatchBackgroundTask;
 }
 
 /**
  * Keeps the Prometheus Alertmanager of `quorate.yaml` (its API v2) told of what goes on, and of what is over. It groups, mails
  * and pages. Undefined where none is named. @throws as files do.
  */
-export async function linkAlertmanager(
+export async function createAlertmanagerNotifier(
   { alertmanager, manual }: WatchConfig,
-  { output }: Context,
-): Promise<AlertmanagerLink | undefined> {
+  { output }: CommandContext,
+): Promise<AlertmanagerNotifier | undefined> {
   if (alertmanager === undefined) return undefined;
   const { address, 'ca': caFile, 'token-file': tokenFile } = alertmanager;
-  const ca = caFile === undefined ? undefined : await readText(caFile);
+  const ca = caFile === undefined ? undefined : await readTextFile(caFile);
   const over: Alert[] = [];
   let [isDue, isWell, told] = [true, true, -Infinity];
   const post = async (alerts: readonly object[]): Promise<void> => {
     const authorization = tokenFile === undefined ? {} : { Authorization: `Bearer ${await readToken(tokenFile)}` };
     const headers = { 'Content-Type': 'application/json', ...authorization };
-    const options = { method: 'POST', headers, timeout: TIMEOUT, ...defined({ ca }) };
+    const options = { method: 'POST', headers, timeout: REQUEST_TIMEOUT_MS, ...omitUndefined({ ca }) };
     await send(new URL(`${address.replace(/\/$/, '')}/api/v2/alerts`), options, JSON.stringify(alerts));
   };
   return {
     add: (alert) => {
       isDue = true;
-      if (alert.state === 'resolved' && over.length < MOST_KEPT) over.push(alert);
+      if (alert.state === 'resolved' && over.length < MAX_QUEUED_RESOLVED_ALERTS) over.push(alert);
     },
     beside: async ({ open }, now) => {
-      if (!isDue && now - told < REPEAT) return;
+      if (!isDue && now - told < RESEND_INTERVAL_MS) return;
       const ended = [...over];
       const alerts = [
         ...ended.map((alert) => toJson(alert, now, manual)),
-        ...open.map((alert) => toJson(alert, now + LASTS, manual)),
+        ...open.map((alert) => toJson(alert, now + ALERT_TTL_MS, manual)),
       ];
       // What is new while this goes on is due again.
       isDue = false;
@@ -72,14 +72,14 @@ export async function linkAlertmanager(
 }
 
 function toJson(alert: Alert, ends: number, manual: string | undefined): object {
-  const { id, rule, severity, what, who, from, why, next, runbook, first } = alertJson(alert, manual);
+  const { id, rule, severity, what, who, from, why, next, runbook, first } = formatAlertJson(alert, manual);
   return {
     labels: { ...alert.finding.labels, alertname: rule, severity, id, job: 'quorate-watch' },
     annotations: {
       summary: what,
       description: `${String(why)} ${String(next)}`,
       runbook_url: runbook,
-      ...defined({ who, from }),
+      ...omitUndefined({ who, from }),
     },
     startsAt: first,
     endsAt: new Date(ends).toISOString(),

@@ -1,7 +1,7 @@
-import { assertFault } from '../../core/errors.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
 import { recordSetup } from '../../ceremony/record/audit/setups.ts';
-import type { Context } from '../../cli/context.ts';
-import type { Session } from '../../vault/peer.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import type { PeerSession } from '../../vault/peer.ts';
 
 /**
  * Leaves word for `quorate watch` of what a setup is about to change, so that nobody is told of its changes. Any command
@@ -9,9 +9,9 @@ import type { Session } from '../../vault/peer.ts';
  * @param command as people call it: `quorate db setup`.
  * @param paths what it will write or delete, as the API names it.
  */
-export async function announceSetup(
-  context: Context,
-  session: Session,
+export async function recordPlannedSetupChanges(
+  context: CommandContext,
+  session: PeerSession,
   command: string,
   paths: readonly string[],
 ): Promise<void> {
@@ -27,7 +27,7 @@ export async function announceSetup(
       warn('the token has no access to sys/audit and sys/audit-hash/*');
     }
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     warn(error.message);
   }
 }

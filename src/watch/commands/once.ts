@@ -1,22 +1,22 @@
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { parseDuration } from '../../core/duration.ts';
-import { EXIT, type Exit, QuorateError } from '../../core/errors.ts';
-import { counted } from '../../core/layout.ts';
-import type { TimedEntry } from '../../vault/audit/parser.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
+import { formatCount } from '../../core/layout.ts';
+import type { TimedAuditEntry } from '../../vault/audit/parser.ts';
 import {
-  describeGaps,
+  describeAuditLogGaps,
   describeLogsWithoutEntries,
-  type LogSummary,
-  openNamedLogs,
-  readLogs,
+  type AuditLogSummary,
+  openAuditLogArguments,
+  readAuditLogs,
   UNREADABLE_LOG_HINT,
 } from '../../vault/audit/read.ts';
-import { alertJson, alertLines } from '../alert-text.ts';
-import { openCeremonies } from '../ceremonies.ts';
+import { formatAlertJson, formatAlertReport } from '../alert-text.ts';
+import { loadCeremonyRecordMatcher } from '../ceremonies.ts';
 import { findDeletedLogs } from '../deleted-logs.ts';
 import type { Alert } from '../finding.ts';
-import { missingLogFinding } from '../log-findings.ts';
-import { type Judges, Watcher } from '../watcher.ts';
+import { createMissingLogFinding } from '../log-findings.ts';
+import { type WatcherOptions, AuditLogWatcher } from '../watcher.ts';
 
 interface Settings {
   readonly since?: string | undefined;
@@ -27,50 +27,50 @@ interface Settings {
 
 /** `quorate watch --once`: evaluates logs. Exits with 0 only if they had entries, all understood, and no alert. */
 export async function watchOnce(
-  context: Context,
+  context: CommandContext,
   files: readonly string[],
-  judges: Omit<Judges, 'tell'>,
+  judges: Omit<WatcherOptions, 'tell'>,
   { since, manual, records }: Settings,
-): Promise<Exit> {
+): Promise<ExitStatus> {
   const from = since === undefined ? undefined : parseSince(since, Date.now());
   const { warn } = context.output;
-  const ceremonies = records === undefined ? undefined : await openCeremonies(records, warn);
+  const ceremonies = records === undefined ? undefined : await loadCeremonyRecordMatcher(records, warn);
   const over: Alert[] = [];
   let judged = 0;
-  const watcher = new Watcher({
+  const watcher = new AuditLogWatcher({
     ...judges,
     isRecorded: (finding, entry) => ceremonies?.explain(finding, entry) === true,
     tell: (alert) => {
       if (alert.state === 'resolved') over.push(alert);
     },
   });
-  const inputs = openNamedLogs(files, context);
-  const evaluate = (timed: TimedEntry, log: string): void => {
+  const inputs = openAuditLogArguments(files, context);
+  const evaluate = (timed: TimedAuditEntry, log: string): void => {
     if (from !== undefined && timed.at < from) return;
     judged += 1;
     watcher.see(timed, { log });
   };
   const logs = await context.output.progress(
     'reading the audit logs',
-    () => readLogs(inputs, evaluate, context.signal),
+    () => readAuditLogs(inputs, evaluate, context.signal),
     { terminalOnly: true },
   );
   watcher.finish();
   for (const log of findDeletedLogs(logs.map(({ name }) => name)).keys()) {
-    watcher.report(missingLogFinding(log, 'deleted', Date.now()));
+    watcher.report(createMissingLogFinding(log, 'deleted', Date.now()));
   }
   const alerts = [...over, ...watcher.open].toSorted((a, b) => a.first - b.first);
-  refuseNoLog(alerts, logs);
+  assertReadableAuditLogs(alerts, logs);
   show(context, alerts, logs, manual);
   if (judged === 0)
-    context.output.warn(`nothing was evaluated: there is no audit entry${sinceText(from)}. ${IS_IT_ON}`);
-  const gaps = logs.flatMap(describeGaps);
+    context.output.warn(`nothing was evaluated: there is no audit entry${sinceText(from)}. ${EMPTY_LOG_HINT}`);
+  const gaps = logs.flatMap(describeAuditLogGaps);
   if (gaps.length > 0) warn(`${gaps.join('. ')}. ${UNREADABLE_LOG_HINT}`);
   return alerts.length > 0 || judged === 0 || gaps.length > 0 ? EXIT.unverified : EXIT.done;
 }
 
 /** A server that is in use always writes. */
-const IS_IT_ON = 'Check that the server writes to this log, and that its audit device is enabled.';
+const EMPTY_LOG_HINT = 'Check that the server writes to this log, and that its audit device is enabled.';
 
 const sinceText = (from: number | undefined): string =>
   from === undefined ? '' : ` since ${new Date(from).toISOString().slice(0, 19)}Z`;
@@ -86,7 +86,7 @@ function parseSince(text: string, now: number): number {
 }
 
 /** Nothing found in a file that is no log proves nothing. @throws QuorateError `file-invalid`. */
-function refuseNoLog(alerts: readonly Alert[], logs: readonly LogSummary[]): void {
+function assertReadableAuditLogs(alerts: readonly Alert[], logs: readonly AuditLogSummary[]): void {
   const truncated = logs.find(({ isTruncated = false }) => isTruncated);
   if (truncated !== undefined) {
     throw new QuorateError('file-invalid', `${truncated.name} cannot be decompressed: it is corrupt or truncated`, {
@@ -104,18 +104,18 @@ function refuseNoLog(alerts: readonly Alert[], logs: readonly LogSummary[]): voi
 }
 
 function show(
-  { output }: Context,
+  { output }: CommandContext,
   alerts: readonly Alert[],
-  logs: readonly LogSummary[],
+  logs: readonly AuditLogSummary[],
   manual: string | undefined,
 ): void {
   const total = (count: 'lines' | 'evaluated' | 'ignored' | 'unreadable'): number =>
     logs.reduce((sum, log) => sum + log[count], 0);
   const lines = total('lines');
   const others = `${total('ignored')} not audit entries, ${total('unreadable')} not understood`;
-  output.result({ alerts: alerts.map((alert) => alertJson(alert, manual)), logs }, () => [
-    ...alertLines(alerts, output.paint),
-    `${counted(alerts.length, 'alert', 'alerts')} in ${counted(lines, 'line', 'lines')} of ${counted(logs.length, 'log', 'logs')}`,
+  output.result({ alerts: alerts.map((alert) => formatAlertJson(alert, manual)), logs }, () => [
+    ...formatAlertReport(alerts, output.paint),
+    `${formatCount(alerts.length, 'alert', 'alerts')} in ${formatCount(lines, 'line', 'lines')} of ${formatCount(logs.length, 'log', 'logs')}`,
     ...(total('evaluated') === lines ? [] : [`Lines: ${total('evaluated')} evaluated, ${others}`]),
     ...describeLogsWithoutEntries(logs),
   ]);

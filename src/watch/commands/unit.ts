@@ -1,6 +1,6 @@
-import type { Context } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { HARDENING, quoted } from '../../wallet/deploy/systemd.ts';
+import { SYSTEMD_HARDENING_DIRECTIVES, quoteSystemdArgument } from '../../wallet/deploy/systemd.ts';
 
 /** What a unit with ProtectHome and PrivateTmp cannot read. */
 const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
@@ -11,8 +11,8 @@ const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
  * @param words what it is given besides the `quorate.yaml` that is used here
  * @throws QuorateError `usage`.
  */
-export async function watchUnit(
-  context: Context,
+export async function renderWatchSystemdUnit(
+  context: CommandContext,
   user: string,
   quorate: string,
   words: readonly string[],
@@ -42,7 +42,7 @@ export async function watchUnit(
     '',
     '[Service]',
     'Type=exec',
-    `ExecStart=${[quorate, 'watch', '--format', 'json', ...given].map((word) => quoted(word)).join(' ')}`,
+    `ExecStart=${[quorate, 'watch', '--format', 'json', ...given].map((word) => quoteSystemdArgument(word)).join(' ')}`,
     '# This user must be able to read the logs, quorate.yaml, the records, and the files in watch: auth.',
     `User=${user}`,
     '# Stores the read positions in the logs, and the baseline.',
@@ -54,7 +54,7 @@ export async function watchUnit(
     'Nice=10',
     'MemoryMax=1G',
     '',
-    ...HARDENING,
+    ...SYSTEMD_HARDENING_DIRECTIVES,
     '',
     '[Install]',
     'WantedBy=multi-user.target',

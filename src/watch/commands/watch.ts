@@ -1,33 +1,33 @@
 import { dirname, join, resolve } from 'node:path';
-import { defined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/defined.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import type { ClusterChoice, ConnectedCluster } from '../../cli/connect-cluster.ts';
-import type { Context } from '../../cli/context.ts';
+import type { ClusterSelection, ConnectedCluster } from '../../cli/connect-cluster.ts';
+import type { CommandContext } from '../../cli/context.ts';
 import type { Config } from '../../config/config.ts';
 import type { WatchConfig } from '../../config/watch.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
-import { exclusively } from '../../core/files/exclusively.ts';
-import { makeFolder } from '../../core/files/make-folder.ts';
-import { openNamedLogs, STANDARD_INPUT } from '../../vault/audit/read.ts';
-import { alertJson, eventLines } from '../alert-text.ts';
-import { Canary } from '../canary.ts';
-import { CeremoniesUnderWay, openCeremonies } from '../ceremonies.ts';
-import { findDeadExceptions, findDeadRules } from '../check-settings.ts';
-import { expectedBy } from '../exceptions.ts';
-import { ExpiringKeys } from '../expiring-keys.ts';
-import { follow } from '../follow/follow.ts';
-import { openPipe } from '../follow/log-stream.ts';
-import { Metrics } from '../metrics/metrics.ts';
-import { parseEndpoint, serveMetrics } from '../metrics/serve.ts';
-import { printable } from '../printable.ts';
-import { makeRules } from '../rules.ts';
-import { Rekeys } from '../rekeys.ts';
-import { watchSeals } from '../seals.ts';
-import { keysOf } from './api-keys.ts';
-import { linkAlertmanager } from './alertmanager.ts';
-import { explain } from './explain.ts';
-import { knownFrom } from './known.ts';
+import { withFileLock } from '../../core/files/exclusively.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
+import { formatAlertJson, formatAlertEvent } from '../alert-text.ts';
+import { AuditLogCanary } from '../canary.ts';
+import { DeferredCeremonyFindings, loadCeremonyRecordMatcher } from '../ceremonies.ts';
+import { findUnmatchableExceptions, findUnmatchableRules } from '../check-settings.ts';
+import { createExceptionMatcher } from '../exceptions.ts';
+import { ExpiringApiKeyRule } from '../expiring-keys.ts';
+import { followAuditLogs } from '../follow/follow.ts';
+import { openNamedPipe } from '../follow/log-stream.ts';
+import { WatchMetrics } from '../metrics/metrics.ts';
+import { parseMetricsAddress, serveMetrics } from '../metrics/serve.ts';
+import { sanitiseLogText } from '../printable.ts';
+import { createWatchRules } from '../rules.ts';
+import { RekeyPoller } from '../rekeys.ts';
+import { createSealStatusMonitor } from '../seals.ts';
+import { createApiKeyLister } from './api-keys.ts';
+import { createAlertmanagerNotifier } from './alertmanager.ts';
+import { explainBaseline } from './explain.ts';
+import { buildRuleContext } from './known.ts';
 import { watchOnce } from './once.ts';
 
 /** `quorate watch`: finds who touches the keys outside a ceremony, by the audit logs. */
@@ -69,16 +69,21 @@ export const command = defineCommand({
     const deadRules: string[] = [];
     const reportDeadRule = (problem: string): void => {
       deadRules.push(problem);
-      warn(printable(problem));
+      warn(sanitiseLogText(problem));
     };
-    findDeadRules(settings.rules).forEach(reportDeadRule);
-    for (const problem of findDeadExceptions(settings)) warn(problem);
+    findUnmatchableRules(settings.rules).forEach(reportDeadRule);
+    for (const problem of findUnmatchableExceptions(settings)) warn(problem);
     const judges = {
-      rules: makeRules(knownFrom(config), settings, reportDeadRule),
-      isExpected: expectedBy(settings.exceptions),
+      rules: createWatchRules(buildRuleContext(config), settings, reportDeadRule),
+      isExpected: createExceptionMatcher(settings.exceptions),
     };
     if (values.explain === true) {
-      return explain(context, given, await stateFileOf(context, values.state), settings['false-alarms-a-month']);
+      return explainBaseline(
+        context,
+        given,
+        await resolveStateFile(context, values.state),
+        settings['false-alarms-a-month'],
+      );
     }
     const files = given.length > 0 ? given : settings.logs;
     if (files.length === 0) {
@@ -94,17 +99,21 @@ export const command = defineCommand({
     }
     if (values.since !== undefined) throw new QuorateError('usage', '--since needs --once');
     const { output, signal } = context;
-    const cluster = await clusterOf(context, config, { ...values, ...defined({ auth: settings.auth }) });
+    const cluster = await connectWatchedCluster(context, config, {
+      ...values,
+      ...omitUndefined({ auth: settings.auth }),
+    });
     const peers = cluster?.peers ?? [];
     const hasLogin = values.login !== undefined || settings.auth !== undefined;
-    const keys = hasLogin && cluster !== undefined ? new ExpiringKeys(keysOf(context, cluster)) : undefined;
-    const alertmanager = await linkAlertmanager(settings, context);
-    const stateFile = await stateFileOf(context, values.state);
-    const logs = openNamedLogs(files, context).map(({ name: log }) => {
-      const stream = log === STANDARD_INPUT ? context.stdin : openPipe(log);
+    const keys =
+      hasLogin && cluster !== undefined ? new ExpiringApiKeyRule(createApiKeyLister(context, cluster)) : undefined;
+    const alertmanager = await createAlertmanagerNotifier(settings, context);
+    const stateFile = await resolveStateFile(context, values.state);
+    const logs = openAuditLogArguments(files, context).map(({ name: log }) => {
+      const stream = log === STDIN_LOG_NAME ? context.stdin : openNamedPipe(log);
       // An open pipe would keep the process alive.
       context.atEnd(() => stream?.destroy());
-      return { log, ...defined({ stream }) };
+      return { log, ...omitUndefined({ stream }) };
     });
     const watched = [...logs.map(({ log }) => log), ...peers.map(({ name }) => name)];
     output.say(`Watching ${watched.join(', ')}`);
@@ -112,26 +121,28 @@ export const command = defineCommand({
     const sayUnwatched = (name: string): void => {
       output.warn(`the audit log of ${name} is not among the watched logs: requests that it serves are not monitored`);
     };
-    const canary = peers.length === 0 ? undefined : new Canary(peers, signal, sayUnwatched);
-    const rekeys = new Rekeys(signal, (name) => {
+    const canary = peers.length === 0 ? undefined : new AuditLogCanary(peers, signal, sayUnwatched);
+    const rekeys = new RekeyPoller(signal, (name) => {
       output.warn(`cannot poll ${name} for rekey operations: also pass its server log, which records them`);
     });
-    const metrics = new Metrics(judges.rules.spike, Date.now, keys);
+    const metrics = new WatchMetrics(judges.rules.spike, Date.now, keys);
     const served =
-      values.metrics === undefined ? undefined : await serveMetrics(parseEndpoint(values.metrics), () => metrics.text);
+      values.metrics === undefined
+        ? undefined
+        : await serveMetrics(parseMetricsAddress(values.metrics), () => metrics.text);
     const { records } = config ?? {};
-    const ceremonies = records === undefined ? undefined : await openCeremonies(records, warn);
-    const underWay = ceremonies === undefined ? undefined : new CeremoniesUnderWay(ceremonies);
+    const ceremonies = records === undefined ? undefined : await loadCeremonyRecordMatcher(records, warn);
+    const underWay = ceremonies === undefined ? undefined : new DeferredCeremonyFindings(ceremonies);
     const busy = (): QuorateError =>
       new QuorateError('usage', `another quorate watch process is using ${stateFile}`, {
         hint: 'Give each process a separate --state FILE.',
       });
-    const end = await exclusively(`${stateFile}.lock`, { patience: 5000, busy }, () =>
-      follow({
+    const end = await withFileLock(`${stateFile}.lock`, { patience: 5000, busy }, () =>
+      followAuditLogs({
         ...judges,
         rules: {
           ...judges.rules,
-          ...defined({ canary, 'ceremonies': underWay, 'expiring-key': keys }),
+          ...omitUndefined({ canary, 'ceremonies': underWay, 'expiring-key': keys }),
           metrics,
         },
         ...(underWay === undefined ? {} : { isRecorded: underWay.takes }),
@@ -142,10 +153,10 @@ export const command = defineCommand({
           ...[metrics, underWay, keys, alertmanager].flatMap((one) => one?.beside ?? []),
           ...(canary === undefined
             ? []
-            : [watchSeals(peers, signal, rekeys, ceremonies), rekeys.beside, canary.beside]),
+            : [createSealStatusMonitor(peers, signal, rekeys, ceremonies), rekeys.beside, canary.beside]),
         ],
         tell: (alert) => {
-          output.event(alertJson(alert, manual), () => eventLines(alert, output.paint));
+          output.event(formatAlertJson(alert, manual), () => formatAlertEvent(alert, output.paint));
           alertmanager?.add(alert);
           metrics.tell(alert);
         },
@@ -156,10 +167,10 @@ export const command = defineCommand({
 });
 
 /** The cluster whose servers are asked too; undefined where none is described. */
-async function clusterOf(
-  context: Context,
+async function connectWatchedCluster(
+  context: CommandContext,
   config: Config | undefined,
-  choice: ClusterChoice,
+  choice: ClusterSelection,
 ): Promise<ConnectedCluster | undefined> {
   const { env } = context;
   const isNamed = choice.address !== undefined || (env['BAO_ADDR'] ?? env['VAULT_ADDR']) !== undefined;
@@ -167,10 +178,10 @@ async function clusterOf(
 }
 
 /** As systemd names it to a unit with a StateDirectory, else where programs of a person keep theirs. */
-async function stateFileOf({ env, cwd }: Context, named: string | undefined): Promise<string> {
+async function resolveStateFile({ env, cwd }: CommandContext, named: string | undefined): Promise<string> {
   if (named !== undefined) return resolve(cwd, named);
   const home = env['XDG_STATE_HOME'] ?? join(env['HOME'] ?? cwd, '.local/state');
   const file = join(env['STATE_DIRECTORY'] ?? join(home, 'quorate'), 'watch.json');
-  await makeFolder(dirname(file));
+  await ensurePrivateFolder(dirname(file));
   return file;
 }

@@ -1,40 +1,45 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { findDeletedLogs } from '../deleted-logs.ts';
 import type { Alert } from '../finding.ts';
-import { LOG_MISSING, lostLinesFinding, missingLogFinding, unreadableLinesFinding } from '../log-findings.ts';
-import type { Source } from '../rule.ts';
-import { type Judges, Watcher } from '../watcher.ts';
-import { LogFile } from './log-file.ts';
-import { LogStream } from './log-stream.ts';
-import { readState, writeState } from './state-file.ts';
+import {
+  MISSING_LOG_ADVICE,
+  createLostLinesFinding,
+  createMissingLogFinding,
+  createUnreadableLinesFinding,
+} from '../log-findings.ts';
+import type { AuditLogSource } from '../rule.ts';
+import { type WatcherOptions, AuditLogWatcher } from '../watcher.ts';
+import { LogFileFollower } from './log-file.ts';
+import { LogStreamFollower } from './log-stream.ts';
+import { readWatchState, writeWatchState } from './state-file.ts';
 
 /** Between two looks at the logs, in milliseconds. */
-const PACE = 500;
+const POLL_INTERVAL_MS = 500;
 /** Without an alert the state is written this often: what was read since is read again after a crash, and told once. */
-const SAVE_EVERY = 10_000;
+const SAVE_INTERVAL_MS = 10_000;
 /** A rotation leaves no log at the path for a moment. */
-const GRACE = 10_000;
+const MISSING_LOG_GRACE_MS = 10_000;
 /** A log that never pauses must not starve the other logs and the checks of the servers. */
 const MAX_TURN_MS = 1000;
 /** Longer than a finding waits for the record of a ceremony. */
 const FLUSH_MS = 4500;
 
 /** `tell` gets every alert once; the state is written after it has returned. */
-interface Followed extends Judges {
+interface FollowOptions extends WatcherOptions {
   /** A log with a `stream` is read from it; `log` is then only its name. */
-  readonly logs: readonly (Source & { readonly stream?: AsyncIterable<Buffer> })[];
+  readonly logs: readonly (AuditLogSource & { readonly stream?: AsyncIterable<Buffer> })[];
   readonly stateFile: string;
   /** Called whenever the logs were looked at, unless its last call goes on still. */
-  readonly beside?: readonly Beside[];
+  readonly beside?: readonly WatchBackgroundTask[];
   readonly signal: AbortSignal;
 }
 
 /** Work that does not hold up the logs. It handles its own errors. @param now in milliseconds since 1970. */
-export type Beside = (watcher: Watcher, now: number) => Promise<void>;
+export type WatchBackgroundTask = (watcher: AuditLogWatcher, now: number) => Promise<void>;
 
 interface FollowedLog {
-  readonly source: Source;
-  readonly reader: LogFile | LogStream;
+  readonly source: AuditLogSource;
+  readonly reader: LogFileFollower | LogStreamFollower;
   /** When it was first seen missing; 0 while it is there, and infinite once that was reported. */
   missingSince: number;
 }
@@ -43,38 +48,38 @@ interface FollowedLog {
  * Follows logs until the signal comes or a stream ends.
  * @throws QuorateError `file-invalid`, and as files do.
  */
-export async function follow({
+export async function followAuditLogs({
   logs,
   stateFile,
   beside = [],
   signal,
   ...judges
-}: Followed): Promise<'stopped' | 'ended'> {
-  const state = await readState(stateFile);
+}: FollowOptions): Promise<'stopped' | 'ended'> {
+  const state = await readWatchState(stateFile);
   const unsaved = { alerts: false };
   const tell = (alert: Alert): void => {
     judges.tell(alert);
     unsaved.alerts = true;
   };
-  const watcher = new Watcher({ ...judges, tell }, state);
-  const running = new Set<Beside>();
+  const watcher = new AuditLogWatcher({ ...judges, tell }, state);
+  const running = new Set<WatchBackgroundTask>();
   const deleted = findDeletedLogs(logs.flatMap(({ log, stream }) => (stream === undefined ? [log] : [])));
   const followed = logs.map(({ stream, ...source }): FollowedLog => {
     const { log } = source;
     const reader =
       stream === undefined
-        ? new LogFile(log, state?.logs[log], Date.now(), deleted.get(log))
-        : new LogStream(log, stream);
+        ? new LogFileFollower(log, state?.logs[log], Date.now(), deleted.get(log))
+        : new LogStreamFollower(log, stream);
     // An alert from before a restart is resolved if the log is back.
     return { source, reader, missingSince: Date.now() };
   });
-  const files = followed.flatMap(({ reader }) => (reader instanceof LogFile ? [reader] : []));
+  const files = followed.flatMap(({ reader }) => (reader instanceof LogFileFollower ? [reader] : []));
   let saved = 0;
   const save = async (): Promise<void> => {
     unsaved.alerts = false;
     saved = Date.now();
     const positions = Object.fromEntries(files.map((file) => [file.path, file.save()]));
-    await writeState(stateFile, { ...watcher.save(), logs: { ...state?.logs, ...positions } });
+    await writeWatchState(stateFile, { ...watcher.save(), logs: { ...state?.logs, ...positions } });
   };
   const runBeside = (now: number): void => {
     for (const work of beside.filter((one) => !running.has(one))) {
@@ -104,8 +109,8 @@ export async function follow({
       if (isLast) break;
       runBeside(Date.now());
       watcher.pass(Date.now());
-      if (unsaved.alerts || Date.now() - saved > SAVE_EVERY) await save();
-      await pause(hasMore ? 0 : PACE, undefined, { signal }).catch(() => undefined);
+      if (unsaved.alerts || Date.now() - saved > SAVE_INTERVAL_MS) await save();
+      await pause(hasMore ? 0 : POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
     const isEnded = hasEnded() && !signal.aborted;
     if (isEnded) {
@@ -113,7 +118,7 @@ export async function follow({
       // Findings that wait for a ceremony's record, and alerts that wait for the Alertmanager, still have to go out.
       for (const end = Date.now() + FLUSH_MS; Date.now() < end;) {
         runBeside(Date.now());
-        await pause(PACE);
+        await pause(POLL_INTERVAL_MS);
       }
     }
     await save();
@@ -124,18 +129,18 @@ export async function follow({
 }
 
 /** Reports a log that is missing, or that has lines which cannot be evaluated. */
-function checkLog(followed: FollowedLog, watcher: Watcher, now: number): void {
+function checkLog(followed: FollowedLog, watcher: AuditLogWatcher, now: number): void {
   const { reader } = followed;
   const { log } = followed.source;
-  if (reader.takeLost()) watcher.report(lostLinesFinding(log, now));
+  if (reader.takeLost()) watcher.report(createLostLinesFinding(log, now));
   const unreadable = reader.takeUnreadable();
-  if (unreadable > 0) watcher.report(unreadableLinesFinding(log, unreadable, now));
+  if (unreadable > 0) watcher.report(createUnreadableLinesFinding(log, unreadable, now));
   const { state } = reader;
   if (state === 'there') {
-    if (followed.missingSince !== 0) watcher.resolve(LOG_MISSING.rule, log, now);
+    if (followed.missingSince !== 0) watcher.resolve(MISSING_LOG_ADVICE.rule, log, now);
     followed.missingSince = 0;
-  } else if (state === 'ended' || (followed.missingSince !== 0 && now - followed.missingSince > GRACE)) {
-    watcher.report(missingLogFinding(log, state, now));
+  } else if (state === 'ended' || (followed.missingSince !== 0 && now - followed.missingSince > MISSING_LOG_GRACE_MS)) {
+    watcher.report(createMissingLogFinding(log, state, now));
     followed.missingSince = Infinity;
   } else if (followed.missingSince === 0) {
     followed.missingSince = now;

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fstatSync, openSync, existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { readHead } from '../../core/files/decompress.ts';
+import { readDecompressedHead } from '../../core/files/decompress.ts';
 
 /** As much of a file as its first line is looked for in. */
-const HEAD = 8192;
+const FINGERPRINT_BYTES = 8192;
 const LINE_FEED = 0x0a;
 const ENTRY_TIME = /"(?:@timestamp|time)\\?":\\?"([^"\\]+)/;
 const ANY_TIME = /(\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:?\d\d))/;
@@ -13,7 +13,7 @@ const ANY_TIME = /(\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:?\d\d))/;
  * What a log begins with. Together with its inode it tells one file from another: a new file may get the inode of a deleted
  * one, and a compressed copy has another inode.
  */
-export interface Head {
+export interface LogFingerprint {
   /** The SHA-256 of its first line, in hexadecimal. */
   readonly hash: string;
   /** When that was written, in milliseconds since 1970. */
@@ -21,21 +21,22 @@ export interface Head {
 }
 
 /** Undefined while there is no whole line. */
-export const headOf = (descriptor: number): Head | undefined => headIn(readHead(descriptor, HEAD).content);
+export const readLogFingerprint = (descriptor: number): LogFingerprint | undefined =>
+  computeLogFingerprint(readDecompressedHead(descriptor, FINGERPRINT_BYTES).content);
 
-function headIn(start: Buffer): Head | undefined {
+function computeLogFingerprint(start: Buffer): LogFingerprint | undefined {
   const end = start.indexOf(LINE_FEED);
-  if (end === -1 && start.length < HEAD) return undefined;
-  const line = start.subarray(0, end === -1 ? HEAD : end);
+  if (end === -1 && start.length < FINGERPRINT_BYTES) return undefined;
+  const line = start.subarray(0, end === -1 ? FINGERPRINT_BYTES : end);
   // A banner, or a line of traditional syslog, has no full date: a later line then gives the time.
   const text = start.toString('latin1');
   const time = Date.parse((ENTRY_TIME.exec(line.toString('latin1')) ?? ANY_TIME.exec(text))?.[1] ?? '');
   return { hash: createHash('sha256').update(line).digest('hex'), time: Number.isNaN(time) ? 0 : time };
 }
 
-export interface KnownFile {
+export interface FingerprintedLogFile {
   readonly path: string;
-  readonly head: Head;
+  readonly head: LogFingerprint;
   readonly packed: boolean;
 }
 
@@ -43,7 +44,7 @@ export interface KnownFile {
  * The log itself and what was rotated away from it (`audit.log`, `audit.log.1`, `audit.log-20261224.gz`), the oldest first.
  * What is empty, or cannot be read, is left out.
  */
-export function relatives(log: string): readonly KnownFile[] {
+export function listLogRotations(log: string): readonly FingerprintedLogFile[] {
   // Kubernetes rotates the file that the link in /var/log/containers points to.
   const target = existsSync(log) ? realpathSync(log) : log;
   const folder = dirname(target);
@@ -57,13 +58,13 @@ export function relatives(log: string): readonly KnownFile[] {
     .toSorted((a, b) => a.head.time - b.head.time);
 }
 
-function describe(path: string): KnownFile | undefined {
+function describe(path: string): FingerprintedLogFile | undefined {
   let descriptor: number | undefined;
   try {
     descriptor = openSync(path, 'r');
     if (!fstatSync(descriptor).isFile()) return undefined;
-    const { content, isCompressed } = readHead(descriptor, HEAD);
-    const head = headIn(content);
+    const { content, isCompressed } = readDecompressedHead(descriptor, FINGERPRINT_BYTES);
+    const head = computeLogFingerprint(content);
     return head === undefined ? undefined : { path, head, packed: isCompressed };
   } catch {
     return undefined;

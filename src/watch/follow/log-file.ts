@@ -11,26 +11,26 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { AuditLogParser, type TimedEntry } from '../../vault/audit/parser.ts';
-import { type Head, headOf, type KnownFile, relatives } from './known-file.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { AuditLogParser, type TimedAuditEntry } from '../../vault/audit/parser.ts';
+import { type LogFingerprint, readLogFingerprint, type FingerprintedLogFile, listLogRotations } from './known-file.ts';
 
-const PIECE = 1 << 20;
+const READ_CHUNK_BYTES = 1 << 20;
 const LINE_FEED = 0x0a;
 /** After a rotation a server writes into the old file until it gets its signal: so long after its last line it is closed. */
-const FAREWELL = 60_000;
+const ROTATED_FILE_IDLE_MS = 60_000;
 
 /** How far a file was read, and which it is. */
-interface Place {
-  readonly head: Head;
+interface FilePosition {
+  readonly head: LogFingerprint;
   /** After the last whole line. */
   readonly offset: number;
 }
 
 /** What `quorate watch` knows of one log between two starts. */
-export interface LogMemory {
+export interface LogCheckpoint {
   /** The files that may not be read to their end, the oldest first. */
-  readonly places: readonly Place[];
+  readonly places: readonly FilePosition[];
   /** Files that begin later than this were never seen; in milliseconds since 1970. */
   readonly newest: number;
 }
@@ -39,7 +39,7 @@ export interface LogMemory {
 interface Segment {
   readonly descriptor: number;
   readonly id: string;
-  head: Head | undefined;
+  head: LogFingerprint | undefined;
   /** How many bytes were taken, those of an unfinished line too. */
   position: number;
   lines: AuditLogParser;
@@ -50,7 +50,7 @@ interface Segment {
 }
 
 /** A compressed file that is read to its end once. */
-interface Archive extends Place {
+interface Archive extends FilePosition {
   readonly path: string;
 }
 
@@ -58,9 +58,9 @@ interface Archive extends Place {
  * The log at one path, followed through whatever happens to its file: renamed and made anew, copied and emptied, deleted,
  * compressed. Each line is given once.
  */
-export class LogFile {
+export class LogFileFollower {
   readonly path: string;
-  readonly #buffer = Buffer.allocUnsafeSlow(PIECE);
+  readonly #buffer = Buffer.allocUnsafeSlow(READ_CHUNK_BYTES);
   readonly #archives: Archive[] = [];
   #segments: Segment[] = [];
   #newest: number;
@@ -74,7 +74,7 @@ export class LogFile {
    * @param memory without one the log is new, and read from its end on.
    * @param deleted a path in `/proc` to a deleted file of this log that the server still has open.
    */
-  constructor(path: string, memory: LogMemory | undefined, now: number, deleted?: string) {
+  constructor(path: string, memory: LogCheckpoint | undefined, now: number, deleted?: string) {
     this.path = path;
     this.#newest = memory?.newest ?? now;
     if (memory !== undefined) this.#resume(memory);
@@ -84,7 +84,7 @@ export class LogFile {
   }
 
   /** The next entries, at most as many as a megabyte has; undefined when there is nothing more for now. */
-  async next(now: number): Promise<readonly TimedEntry[] | undefined> {
+  async next(now: number): Promise<readonly TimedAuditEntry[] | undefined> {
     this.#look();
     if (this.#archives.length > 0) return this.#unpack();
     for (const segment of this.#segments) {
@@ -123,7 +123,7 @@ export class LogFile {
     return this.#segments.some(isWrittenWhileDeleted) ? 'deleted' : 'there';
   }
 
-  save(): LogMemory {
+  save(): LogCheckpoint {
     const [first, ...rest] = this.#archives;
     const { position = 0, lines } = this.#unpacking ?? {};
     const reached =
@@ -140,8 +140,8 @@ export class LogFile {
   }
 
   /** Finds the files again, whatever they are called now, and those that came after them. */
-  #resume({ places, newest }: LogMemory): void {
-    const files = relatives(this.path);
+  #resume({ places, newest }: LogCheckpoint): void {
+    const files = listLogRotations(this.path);
     this.#isLost = places.some(({ head }) => !files.some((one) => one.head.hash === head.hash));
     for (const file of files) {
       const place = places.find(({ head }) => head.hash === file.head.hash);
@@ -152,14 +152,14 @@ export class LogFile {
 
   /** Files that were rotated away before anybody saw them. */
   #addMissed(): void {
-    for (const segment of this.#segments) segment.head ??= headOf(segment.descriptor);
+    for (const segment of this.#segments) segment.head ??= readLogFingerprint(segment.descriptor);
     const known = new Set([...this.#segments, ...this.#archives].map(({ head }) => head?.hash));
-    for (const file of relatives(this.path)) {
+    for (const file of listLogRotations(this.path)) {
       if (file.path !== this.path && file.head.time > this.#newest && !known.has(file.head.hash)) this.#add(file, 0);
     }
   }
 
-  #add({ path, head, packed }: KnownFile, offset: number): void {
+  #add({ path, head, packed }: FingerprintedLogFile, offset: number): void {
     const segment = packed ? undefined : open(path);
     this.#newest = Math.max(this.#newest, head.time);
     if (segment === undefined) {
@@ -175,7 +175,7 @@ export class LogFile {
   #look(): void {
     for (const segment of [...this.#segments]) {
       const { size, mtimeMs } = fstatSync(segment.descriptor);
-      if (size < segment.position || !isStill(segment)) {
+      if (size < segment.position || !hasSameFingerprint(segment)) {
         this.#beginAnew(segment);
       } else if (segment.head === undefined && mtimeMs !== segment.changed) {
         // It has its first lines, or had them and was emptied at once.
@@ -195,38 +195,38 @@ export class LogFile {
     const { head, position, lines } = segment;
     this.#unreadable += lines.takeUnreadable();
     Object.assign(segment, { head: undefined, position: 0, lines: new AuditLogParser(), changed: 0 });
-    const copy = relatives(this.path).find((one) => one.head.hash === head?.hash);
+    const copy = listLogRotations(this.path).find((one) => one.head.hash === head?.hash);
     if (copy !== undefined) this.#add(copy, position - lines.pendingBytes);
     else if (head !== undefined) this.#isLost = true;
     this.#addMissed();
   }
 
-  #readOn(segment: Segment, now: number): readonly TimedEntry[] | undefined {
+  #readOn(segment: Segment, now: number): readonly TimedAuditEntry[] | undefined {
     if (segment.head === undefined) {
-      segment.head = headOf(segment.descriptor);
+      segment.head = readLogFingerprint(segment.descriptor);
       this.#newest = Math.max(this.#newest, segment.head?.time ?? 0);
     }
     // Without a whole line there is nothing to know the file by, nor an entry.
     if (segment.head === undefined) return undefined;
-    const length = readSync(segment.descriptor, this.#buffer, 0, PIECE, segment.position);
+    const length = readSync(segment.descriptor, this.#buffer, 0, READ_CHUNK_BYTES, segment.position);
     // What was read is of another time if the file was emptied meanwhile: the next look begins anew.
-    if (length === 0 || !isStill(segment)) return undefined;
+    if (length === 0 || !hasSameFingerprint(segment)) return undefined;
     segment.position += length;
     segment.grew = now;
     return segment.lines.push(this.#buffer.subarray(0, length));
   }
 
-  async #unpack(): Promise<readonly TimedEntry[]> {
+  async #unpack(): Promise<readonly TimedAuditEntry[]> {
     const [archive] = this.#archives;
     if (archive === undefined) return [];
     this.#unpacking ??= {
-      pieces: decompress(createReadStream(archive.path, { highWaterMark: PIECE })),
+      pieces: decompress(createReadStream(archive.path, { highWaterMark: READ_CHUNK_BYTES })),
       lines: new AuditLogParser(),
       position: 0,
     };
     const { pieces, lines, position } = this.#unpacking;
     const piece = await pieces.next().catch((error: unknown) => {
-      if (!(error instanceof CorruptArchiveError)) throw fileError(archive.path, error);
+      if (!(error instanceof CorruptArchiveError)) throw toFileError(archive.path, error);
       this.#isLost = true;
       return { done: true } as const;
     });
@@ -245,7 +245,7 @@ export class LogFile {
     const last = this.#segments.at(-1);
     if (last === undefined || last.position === 0) return;
     this.#segments = this.#segments.filter((segment) => {
-      if (segment === last || now - segment.grew < FAREWELL) return true;
+      if (segment === last || now - segment.grew < ROTATED_FILE_IDLE_MS) return true;
       // The server has not written to the new file since it wrote to this one.
       if (fstatSync(segment.descriptor).mtimeMs > fstatSync(last.descriptor).mtimeMs) return true;
       closeSync(segment.descriptor);
@@ -266,7 +266,7 @@ function findUnreleased(log: string): string[] {
   }
   const current = statOf(log);
   const modified = (path: string): number => statOf(path)?.mtimeMs ?? 0;
-  const rotated = relatives(log).flatMap(({ path, packed }) => (packed || path === log ? [] : [path]));
+  const rotated = listLogRotations(log).flatMap(({ path, packed }) => (packed || path === log ? [] : [path]));
   const latest = rotated.toSorted((a, b) => modified(a) - modified(b)).slice(-1);
   return latest.filter((path) => current === undefined || current.size === 0 || modified(path) > current.mtimeMs);
 }
@@ -277,13 +277,13 @@ function open(path: string): Segment | undefined {
     descriptor = openSync(path, 'r');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
   const id = idOf(fstatSync(descriptor));
   return {
     descriptor,
     id,
-    head: headOf(descriptor),
+    head: readLogFingerprint(descriptor),
     position: 0,
     lines: new AuditLogParser(),
     changed: 0,
@@ -294,7 +294,7 @@ function open(path: string): Segment | undefined {
 /** The same, to be read from behind its last whole line. */
 function atEnd(segment: Segment): Segment {
   const { size } = fstatSync(segment.descriptor);
-  const start = Math.max(0, size - PIECE);
+  const start = Math.max(0, size - READ_CHUNK_BYTES);
   const buffer = Buffer.alloc(size - start);
   const length = readSync(segment.descriptor, buffer, 0, buffer.length, start);
   return { ...segment, position: start + buffer.subarray(0, length).lastIndexOf(LINE_FEED) + 1 };
@@ -305,5 +305,5 @@ const idOf = ({ dev, ino }: Stats): string => `${dev}:${ino}`;
 const statOf = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
 
 /** Whether a file begins as it did. */
-const isStill = ({ descriptor, head }: Segment): boolean =>
-  head === undefined || headOf(descriptor)?.hash === head.hash;
+const hasSameFingerprint = ({ descriptor, head }: Segment): boolean =>
+  head === undefined || readLogFingerprint(descriptor)?.hash === head.hash;

@@ -3,31 +3,31 @@ import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { CorruptArchiveError } from '../../core/files/decompress.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { AuditLogParser, type TimedEntry } from '../../vault/audit/parser.ts';
+import { toFileError } from '../../core/files/file-faults.ts';
+import { AuditLogParser, type TimedAuditEntry } from '../../vault/audit/parser.ts';
 import { decodeLog } from '../../vault/audit/read.ts';
 
 /** A pipe holds 64 KiB, so a busy writer needs a moment to refill it. */
 const REFILL_WAIT_MS = 20;
 
 /** Opens a named pipe, as from `<(kubectl logs -f POD)`, without blocking. Undefined for all other files. */
-export function openPipe(path: string): Readable | undefined {
+export function openNamedPipe(path: string): Readable | undefined {
   try {
     if (statSync(path, { throwIfNoEntry: false })?.isFIFO() !== true) return undefined;
     return new Socket({ fd: openSync(path, constants.O_RDONLY | constants.O_NONBLOCK), writable: false });
   } catch (error) {
-    throw fileError(path, error);
+    throw toFileError(path, error);
   }
 }
 
 /** A log that arrives through a pipe, as from `kubectl logs -f`. It has no position to resume from. */
-export class LogStream {
+export class LogStreamFollower {
   readonly #name: string;
   readonly #chunks: AsyncGenerator<Buffer, undefined>;
   readonly #parser = new AuditLogParser();
   #isReading = false;
   /** The result of the last read, until `next` returns it. */
-  #result: { readonly entries: readonly TimedEntry[] } | { readonly error: unknown } | undefined;
+  #result: { readonly entries: readonly TimedAuditEntry[] } | { readonly error: unknown } | undefined;
   #wake: AbortController | undefined;
   #hasEnded = false;
   #isLost = false;
@@ -38,7 +38,7 @@ export class LogStream {
   }
 
   /** Returns the next entries, or undefined if none have arrived. @throws QuorateError as files do. */
-  async next(): Promise<readonly TimedEntry[] | undefined> {
+  async next(): Promise<readonly TimedAuditEntry[] | undefined> {
     if (this.#result === undefined && !this.#hasEnded) {
       this.#wake = new AbortController();
       if (!this.#isReading) void this.#read();
@@ -46,7 +46,7 @@ export class LogStream {
     }
     const result = this.#result;
     this.#result = undefined;
-    if (result !== undefined && 'error' in result) throw fileError(this.#name, result.error);
+    if (result !== undefined && 'error' in result) throw toFileError(this.#name, result.error);
     return result?.entries;
   }
 

@@ -1,11 +1,11 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { readText, replaceFile } from '../../core/files/files.ts';
+import { readTextFile, replaceFile } from '../../core/files/files.ts';
 import { openAlertSchema } from '../finding.ts';
-import type { Memory } from '../watcher.ts';
-import type { LogMemory } from './log-file.ts';
+import type { WatcherState } from '../watcher.ts';
+import type { LogCheckpoint } from './log-file.ts';
 
-const LARGEST = 256 << 20;
+const MAX_STATE_BYTES = 256 << 20;
 
 const place = v.object({ head: v.object({ hash: v.string(), time: v.number() }), offset: v.number() });
 const schema = v.object({
@@ -16,15 +16,15 @@ const schema = v.object({
 });
 
 /** What `quorate watch` knows when it starts again: how far each log was read, by its path, and what it has learnt. */
-interface State extends Memory {
-  readonly logs: Readonly<Record<string, LogMemory>>;
+interface State extends WatcherState {
+  readonly logs: Readonly<Record<string, LogCheckpoint>>;
 }
 
 /** Undefined where there is none yet. @throws QuorateError `file-invalid`, and as files do. */
-export async function readState(file: string): Promise<State | undefined> {
+export async function readWatchState(file: string): Promise<State | undefined> {
   let stored: unknown;
   try {
-    stored = JSON.parse(await readText(file, LARGEST));
+    stored = JSON.parse(await readTextFile(file, MAX_STATE_BYTES));
   } catch (error) {
     if (isQuorateError(error, 'file-missing')) return undefined;
     if (isQuorateError(error)) throw error;
@@ -37,6 +37,6 @@ export async function readState(file: string): Promise<State | undefined> {
 }
 
 /** Replaces it in one step: a crash leaves the old state or the new one. @throws as files do. */
-export async function writeState(file: string, state: State): Promise<void> {
+export async function writeWatchState(file: string, state: State): Promise<void> {
   await replaceFile(file, JSON.stringify({ version: 1, ...state }));
 }

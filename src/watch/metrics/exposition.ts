@@ -1,19 +1,19 @@
-export interface Sample {
+export interface MetricSample {
   readonly labels?: Readonly<Record<string, string>>;
   readonly value: number;
 }
 
-export interface Family {
+export interface MetricFamily {
   readonly name: string;
   readonly type: 'counter' | 'gauge';
   readonly help: string;
-  readonly samples: readonly Sample[];
+  readonly samples: readonly MetricSample[];
 }
 
 /** In the text format of Prometheus, version 0.0.4. Names and help are ours; label values may hold anything. */
-export const exposition = (families: readonly Family[]): string => families.map(familyText).join('');
+export const formatPrometheusMetrics = (families: readonly MetricFamily[]): string => families.map(familyText).join('');
 
-function familyText({ name, type, help, samples }: Family): string {
+function familyText({ name, type, help, samples }: MetricFamily): string {
   const lines = samples.map(({ labels = {}, value }) => `${name}${labelText(labels)} ${value}\n`);
   return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`;
 }

@@ -1,32 +1,32 @@
 import type { AuditEntry } from '../../vault/audit/entry.ts';
-import type { Baseline } from '../baseline/baseline.ts';
-import { KINDS } from '../baseline/kinds.ts';
-import type { Alert, Severity } from '../finding.ts';
-import type { Report, Rule } from '../rule.ts';
-import { isCanary } from '../watcher.ts';
-import { exposition, type Family, type Sample } from './exposition.ts';
+import type { UsageBaseline } from '../baseline/baseline.ts';
+import { REQUEST_KINDS } from '../baseline/kinds.ts';
+import type { Alert, AlertSeverity } from '../finding.ts';
+import type { FindingReporter, WatchRule } from '../rule.ts';
+import { isCanaryRequest } from '../watcher.ts';
+import { formatPrometheusMetrics, type MetricFamily, type MetricSample } from './exposition.ts';
 
-const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info'];
+const SEVERITIES: readonly AlertSeverity[] = ['critical', 'warning', 'info'];
 /** Working out what is normal for thousands takes a while, and it changes once a day. */
-const AGE = 60_000;
+const LIMITS_CACHE_TTL_MS = 60_000;
 
 /** Counts what `quorate watch` does. As a rule it gets every entry, and finds nothing. */
-export class Metrics implements Rule {
+export class WatchMetrics implements WatchRule {
   /** They are no calls of anybody, and show that the log is written. */
   readonly hearsCanaries = true;
-  readonly #learnt: { readonly baseline: Baseline };
+  readonly #learnt: { readonly baseline: UsageBaseline };
   readonly #keys: { readonly next: number | undefined };
   #open: readonly Alert[] = [];
   readonly #clock: () => number;
   readonly #start: number;
-  readonly #told = new Map<string, { readonly rule: string; readonly severity: Severity; count: number }>();
+  readonly #told = new Map<string, { readonly rule: string; readonly severity: AlertSeverity; count: number }>();
   #entries = 0;
   #last: number | undefined;
   #lag = 0;
-  #limits: { readonly at: number; readonly samples: readonly Sample[] } | undefined;
+  #limits: { readonly at: number; readonly samples: readonly MetricSample[] } | undefined;
 
   constructor(
-    learnt: { readonly baseline: Baseline },
+    learnt: { readonly baseline: UsageBaseline },
     clock = Date.now,
     keys: { readonly next: number | undefined } = { next: undefined },
   ) {
@@ -41,8 +41,8 @@ export class Metrics implements Rule {
     return Promise.resolve();
   };
 
-  see(entry: AuditEntry, at: number, _report: Report): void {
-    if (!isCanary(entry)) this.#entries += 1;
+  see(entry: AuditEntry, at: number, _report: FindingReporter): void {
+    if (!isCanaryRequest(entry)) this.#entries += 1;
     this.#last = Math.max(at, this.#last ?? at);
     this.#lag = Math.max(0, this.#clock() - at);
   }
@@ -56,10 +56,10 @@ export class Metrics implements Rule {
   }
 
   get text(): string {
-    return exposition(this.families());
+    return formatPrometheusMetrics(this.families());
   }
 
-  families(): readonly Family[] {
+  families(): readonly MetricFamily[] {
     return [
       {
         name: 'quorate_watch_alerts_total',
@@ -112,11 +112,11 @@ export class Metrics implements Rule {
     ];
   }
 
-  #normalLimits(): readonly Sample[] {
+  #normalLimits(): readonly MetricSample[] {
     const now = this.#clock();
-    if (this.#limits !== undefined && now - this.#limits.at < AGE) return this.#limits.samples;
+    if (this.#limits !== undefined && now - this.#limits.at < LIMITS_CACHE_TTL_MS) return this.#limits.samples;
     const all = this.#learnt.baseline.normal();
-    const samples = KINDS.flatMap((kind) => {
+    const samples = REQUEST_KINDS.flatMap((kind) => {
       const limits = all
         .filter((one) => one.kind === kind)
         .map((one) => Math.max(...one.limits))

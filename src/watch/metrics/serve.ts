@@ -8,7 +8,7 @@ interface Endpoint {
 }
 
 /** `127.0.0.1:9105`, `[::1]:9105`, `localhost:9105`. @throws QuorateError `usage`. */
-export function parseEndpoint(text: string): Endpoint {
+export function parseMetricsAddress(text: string): Endpoint {
   const [, v6, host = v6, port = ''] = /^(?:\[([0-9a-fA-F:]+)\]|([\w.-]+)):(\d{1,5})$/.exec(text) ?? [];
   if (host === undefined || Number(port) > 65_535 || (v6 !== undefined && !isIPv6(v6))) {
     throw new QuorateError('usage', '--metrics must be a local address and port, such as 127.0.0.1:9105');

@@ -1,25 +1,25 @@
-import { type AuditEntry, pathInMount } from '../../vault/audit/entry.ts';
-import { compilePaths } from '../path-pattern.ts';
-import { isWrite } from '../rule.ts';
-import { type Action, AUTH_METHOD, CREDENTIAL_ENGINE, TABLE_BY_MOUNT_TYPE } from './api-table.ts';
+import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
+import { compilePathPatterns } from '../path-pattern.ts';
+import { isWriteRequest } from '../rule.ts';
+import { type ApiAction, AUTH_METHOD_ACTIONS, CREDENTIAL_ENGINE_ACTIONS, ACTIONS_BY_MOUNT_TYPE } from './api-table.ts';
 
 type Method = 'GET' | 'DELETE' | 'WRITE';
-type Matchers = Readonly<Record<Method, readonly { readonly action: Action; readonly pattern: RegExp }[]>>;
+type Matchers = Readonly<Record<Method, readonly { readonly action: ApiAction; readonly pattern: RegExp }[]>>;
 
-function compile(rows: Readonly<Partial<Record<Action, string>>>): Matchers {
+function compile(rows: Readonly<Partial<Record<ApiAction, string>>>): Matchers {
   const matchers = (accepted: RegExp): Matchers[Method] =>
     Object.entries(rows).flatMap(([action, text]) => {
       const paths = text.split(/\s+/).flatMap((word) => accepted.exec(word)?.[1] ?? []);
-      return paths.length === 0 ? [] : [{ action: action as Action, pattern: compilePaths(paths) }];
+      return paths.length === 0 ? [] : [{ action: action as ApiAction, pattern: compilePathPatterns(paths) }];
     });
   return { GET: matchers(/^GET:(.+)/), DELETE: matchers(/^(?:DELETE:)?([^:]+)$/), WRITE: matchers(/^([^:]+)$/) };
 }
 
-const BY_MOUNT_TYPE = new Map(Object.entries(TABLE_BY_MOUNT_TYPE).map(([type, rows]) => [type, compile(rows)]));
-const [AUTH_MATCHERS, ENGINE_MATCHERS] = [compile(AUTH_METHOD), compile(CREDENTIAL_ENGINE)];
+const BY_MOUNT_TYPE = new Map(Object.entries(ACTIONS_BY_MOUNT_TYPE).map(([type, rows]) => [type, compile(rows)]));
+const [AUTH_MATCHERS, ENGINE_MATCHERS] = [compile(AUTH_METHOD_ACTIONS), compile(CREDENTIAL_ENGINE_ACTIONS)];
 
 /** Namespaces have their own types for the built-in mounts. A request for a path without a mount has no type. */
-export function mountType({ request: { mount_type: type, path } }: AuditEntry): string {
+export function getRequestMountType({ request: { mount_type: type, path } }: AuditEntry): string {
   if (path.startsWith('sys/')) return 'system';
   if (path.startsWith('identity/')) return 'identity';
   if (path.startsWith('auth/token/')) return 'token';
@@ -27,30 +27,30 @@ export function mountType({ request: { mount_type: type, path } }: AuditEntry): 
 }
 
 /** Looks a request up in the table of API paths. Undefined if it is not listed. */
-export function lookUpAction(entry: AuditEntry): Action | undefined {
+export function lookUpApiAction(entry: AuditEntry): ApiAction | undefined {
   const { operation, path } = entry.request;
-  const type = mountType(entry);
+  const type = getRequestMountType(entry);
   const isAuthMethod = type !== 'token' && path.startsWith('auth/');
   const matchers = isAuthMethod ? AUTH_MATCHERS : (BY_MOUNT_TYPE.get(type) ?? ENGINE_MATCHERS);
-  const method = operation === 'delete' ? 'DELETE' : isWrite(entry) ? 'WRITE' : 'GET';
+  const method = operation === 'delete' ? 'DELETE' : isWriteRequest(entry) ? 'WRITE' : 'GET';
   if (matchers[method].length === 0 || operation === 'help') return undefined;
-  const relative = pathInMount(entry);
+  const relative = getMountRelativePath(entry);
   return matchers[method].find(({ pattern }) => pattern.test(relative))?.action;
 }
 
 /** Several rules ask about the same entry in turn. */
-let last: { readonly entry: AuditEntry; readonly action: Action } | undefined;
+let last: { readonly entry: AuditEntry; readonly action: ApiAction } | undefined;
 
 /** Classifies a request as ordinary use, or as a kind of administration. */
-export function classify(entry: AuditEntry): Action {
-  if (last?.entry !== entry) last = { entry, action: refine(entry, lookUpAction(entry) ?? classifyUnlisted(entry)) };
+export function classifyRequest(entry: AuditEntry): ApiAction {
+  if (last?.entry !== entry) last = { entry, action: refine(entry, lookUpApiAction(entry) ?? classifyUnlisted(entry)) };
   return last.action;
 }
 
 /** A write that a later server version has added is reported. The ordinary writes of a secrets plugin are not known. */
-function classifyUnlisted(entry: AuditEntry): Action {
-  if (!isWrite(entry)) return 'use';
-  const type = mountType(entry);
+function classifyUnlisted(entry: AuditEntry): ApiAction {
+  if (!isWriteRequest(entry)) return 'use';
+  const type = getRequestMountType(entry);
   if (type === 'identity' || entry.request.path.startsWith('auth/')) return 'login';
   if (type === 'system') return 'server';
   return BY_MOUNT_TYPE.has(type) ? 'engine' : 'use';
@@ -61,16 +61,16 @@ const KV_SETTINGS = /^(?:max_versions|cas_required|metadata_cas_required|delete_
 const KEY_CRL = /-[\da-f]{32,40}-(\d{10})$/;
 
 /** Handles the requests whose path does not decide alone. */
-function refine(entry: AuditEntry, action: Action): Action {
+function refine(entry: AuditEntry, action: ApiAction): ApiAction {
   const { operation, data, path } = entry.request;
-  const type = mountType(entry);
+  const type = getRequestMountType(entry);
   // In a KV engine of version 1, `config` is the name of a secret.
   if (action === 'engine' && type === 'kv') {
     const fields = Object.keys(data ?? {});
     return fields.length > 0 && fields.every((name) => KV_SETTINGS.test(name)) ? action : 'use';
   }
   // Writing a CRL revokes certificates. Deleting one lets them log in again, unless they have expired.
-  if (action === 'login' && type === 'cert' && pathInMount(entry).startsWith('crls/')) {
+  if (action === 'login' && type === 'cert' && getMountRelativePath(entry).startsWith('crls/')) {
     const hasExpired = Number(KEY_CRL.exec(path)?.[1]) * 1000 < Date.parse(entry.time);
     return operation !== 'delete' || hasExpired ? 'use' : action;
   }

@@ -1,11 +1,17 @@
-import { isRefused } from '../../vault/audit/entry.ts';
-import type { Severity } from '../finding.ts';
-import { type Advice, describeRequest, findingOf, fullPath, type Rule } from '../rule.ts';
-import type { Change } from './api-table.ts';
-import { createChangeSubjects } from './change-subjects.ts';
-import { classify } from './classify.ts';
+import { isRefusedRequest } from '../../vault/audit/entry.ts';
+import type { AlertSeverity } from '../finding.ts';
+import {
+  type RuleAdvice,
+  describeAuditedRequest,
+  createRequestFinding,
+  getNamespacedPath,
+  type WatchRule,
+} from '../rule.ts';
+import type { ConfigurationChangeKind } from './api-table.ts';
+import { createChangeSubjectBuilder } from './change-subjects.ts';
+import { classifyRequest } from './classify.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'configuration',
   severity: 'warning',
   why: 'Policies, auth methods, roles, keys and plugins control access. An attacker who changes them can gain any access.',
@@ -13,7 +19,7 @@ const ADVICE: Advice = {
   quiet: 3600,
 };
 
-const SEVERITIES: Readonly<Record<string, Severity>> = {
+const SEVERITIES: Readonly<Record<string, AlertSeverity>> = {
   audit: 'critical',
   plugin: 'critical',
   policy: 'warning',
@@ -23,25 +29,29 @@ const SEVERITIES: Readonly<Record<string, Severity>> = {
   engine: 'warning',
   role: 'warning',
   key: 'warning',
-} satisfies Record<Change, Severity>;
+} satisfies Record<ConfigurationChangeKind, AlertSeverity>;
 
 /**
  * Reports changes of the configuration, and refused attempts to change auditing.
  * @param findWriter returns the command that is known to write a path, such as `quorate shares setup`.
  */
-export function configuration(findWriter: (path: string) => string | undefined = () => undefined): Rule {
-  const subjectFor = createChangeSubjects();
+export function createConfigurationChangeRule(
+  findWriter: (path: string) => string | undefined = () => undefined,
+): WatchRule {
+  const subjectFor = createChangeSubjectBuilder();
   return {
     see(entry, at, report) {
-      const change = classify(entry);
+      const change = classifyRequest(entry);
       const severity = SEVERITIES[change];
       // The server tests a new audit device with a request that has no address.
       if (severity === undefined || entry.request.remote_address === undefined) return;
-      if (isRefused(entry) && change !== 'audit') return;
-      const writer = findWriter(fullPath(entry));
-      const request = describeRequest(entry, writer === undefined ? '' : `, as ${writer} does`);
-      const what = isRefused(entry) ? `attempt to change auditing: ${request}` : `${change} changed: ${request}`;
-      report(findingOf(ADVICE, entry, at, { subject: subjectFor(entry), severity, what, labels: { change } }));
+      if (isRefusedRequest(entry) && change !== 'audit') return;
+      const writer = findWriter(getNamespacedPath(entry));
+      const request = describeAuditedRequest(entry, writer === undefined ? '' : `, as ${writer} does`);
+      const what = isRefusedRequest(entry) ? `attempt to change auditing: ${request}` : `${change} changed: ${request}`;
+      report(
+        createRequestFinding(ADVICE, entry, at, { subject: subjectFor(entry), severity, what, labels: { change } }),
+      );
     },
   };
 }

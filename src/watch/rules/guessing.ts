@@ -1,9 +1,9 @@
 import * as v from 'valibot';
-import { type AuditEntry, isLogin, isRefused } from '../../vault/audit/entry.ts';
-import { Bounded } from '../bounded.ts';
-import { type Advice, findingOf, loginPath, type Rule } from '../rule.ts';
+import { type AuditEntry, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
+import { LruMap } from '../bounded.ts';
+import { type RuleAdvice, createRequestFinding, stripLoginUsername, type WatchRule } from '../rule.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'guessing',
   severity: 'warning',
   why: 'This many failed logins indicate a brute-force attack on passwords or secret IDs, or a job with outdated credentials.',
@@ -12,26 +12,26 @@ const ADVICE: Advice = {
 };
 
 /** So many refused logins in ten minutes. */
-const LIMIT = 20;
-const WINDOW = 600_000;
-const MOST = 5000;
+const FAILED_LOGIN_THRESHOLD = 20;
+const WINDOW_MS = 600_000;
+const MAX_TRACKED_SOURCES = 5000;
 
 /** How many there were since a time. */
 const tally = v.object({ since: v.number(), count: v.number() });
 
 /** Somebody tries to log in again and again: from one address, or under one name from several. */
-export function guessing(): Rule {
-  const known = new Bounded(MOST, tally);
+export function createBruteForceRule(): WatchRule {
+  const known = new LruMap(MAX_TRACKED_SOURCES, tally);
   return {
     see(entry, at, report) {
-      if (!isLogin(entry) || !isRefused(entry)) return;
-      for (const key of keysOf(entry)) {
+      if (!isLoginRequest(entry) || !isRefusedRequest(entry)) return;
+      for (const key of listCounterKeys(entry)) {
         const { since, count } = known.get(key, () => ({ since: at, count: 0 }));
-        const now = at - since > WINDOW ? { since: at, count: 1 } : { since, count: count + 1 };
+        const now = at - since > WINDOW_MS ? { since: at, count: 1 } : { since, count: count + 1 };
         known.set(key, now);
-        if (now.count < LIMIT) continue;
-        const what = `${now.count} refused logins within ten minutes at ${loginPath(entry.request.path)}`;
-        report(findingOf(ADVICE, entry, at, { subject: key, what }));
+        if (now.count < FAILED_LOGIN_THRESHOLD) continue;
+        const what = `${now.count} refused logins within ten minutes at ${stripLoginUsername(entry.request.path)}`;
+        report(createRequestFinding(ADVICE, entry, at, { subject: key, what }));
       }
     },
     ...known.memory,
@@ -39,7 +39,7 @@ export function guessing(): Rule {
   };
 }
 
-function keysOf(entry: AuditEntry): readonly string[] {
+function listCounterKeys(entry: AuditEntry): readonly string[] {
   const { remote_address: from = '', path } = entry.request;
-  return path === loginPath(path) ? [`from ${from}`] : [`from ${from}`, `at ${path}`];
+  return path === stripLoginUsername(path) ? [`from ${from}`] : [`from ${from}`, `at ${path}`];
 }

@@ -1,9 +1,9 @@
-import { type Advice, describeRequest, findingOf, type Rule } from '../rule.ts';
-import type { KeyAction } from './api-table.ts';
-import { createChangeSubjects } from './change-subjects.ts';
-import { classify } from './classify.ts';
+import { type RuleAdvice, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
+import type { KeyMaterialAction } from './api-table.ts';
+import { createChangeSubjectBuilder } from './change-subjects.ts';
+import { classifyRequest } from './classify.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'key-material',
   severity: 'critical',
   why: 'An exported key or a signed CA certificate works without the server. Data that a deleted key encrypted cannot be read.',
@@ -15,18 +15,18 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'export-key': 'key export',
   'delete-key': 'key deletion',
   'sign-ca': 'signing of a CA certificate',
-} satisfies Record<KeyAction, string>;
+} satisfies Record<KeyMaterialAction, string>;
 
 /** Reports that a key or a CA leaves the server or is deleted, and refused attempts. */
-export function keyMaterial(): Rule {
-  const subjectFor = createChangeSubjects();
+export function createKeyMaterialRule(): WatchRule {
+  const subjectFor = createChangeSubjectBuilder();
   return {
     see(entry, at, report) {
-      const action = classify(entry);
+      const action = classifyRequest(entry);
       const description = DESCRIPTIONS[action];
       if (description === undefined) return;
-      const what = `${description}: ${describeRequest(entry)}`;
-      report(findingOf(ADVICE, entry, at, { subject: subjectFor(entry), what, labels: { action } }));
+      const what = `${description}: ${describeAuditedRequest(entry)}`;
+      report(createRequestFinding(ADVICE, entry, at, { subject: subjectFor(entry), what, labels: { action } }));
     },
   };
 }

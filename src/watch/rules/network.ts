@@ -1,10 +1,10 @@
 import { isIPv4 } from 'node:net';
 import * as v from 'valibot';
-import { identityOf, isLogin, isRefused } from '../../vault/audit/entry.ts';
-import { Bounded } from '../bounded.ts';
-import { type Advice, findingOf, type Rule } from '../rule.ts';
+import { getClientIdentity, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
+import { LruMap } from '../bounded.ts';
+import { type RuleAdvice, createRequestFinding, type WatchRule } from '../rule.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'new-network',
   severity: 'warning',
   why: 'A login from a new network can mean a stolen password or secret ID, or a client that has moved.',
@@ -12,37 +12,43 @@ const ADVICE: Advice = {
   quiet: 3600,
 };
 
-const MOST = 20_000;
+const MAX_IDENTITIES = 20_000;
 /** Who logs in from more networks than this is at home nowhere. */
-const MOST_NETWORKS = 16;
+const MAX_NETWORKS_PER_IDENTITY = 16;
 
 /** Methods by which jobs log in wherever they run, with a token that was signed for one of them. */
-const ANYWHERE = new Set(['jwt', 'kubernetes']);
+const ROAMING_AUTH_METHODS = new Set(['jwt', 'kubernetes']);
 
 /** Somebody logs in from a network from which they never did. The first one is learnt. */
-export function newNetwork(): Rule {
-  const known = new Bounded(MOST, v.array(v.string()));
+export function createNewNetworkRule(): WatchRule {
+  const known = new LruMap(MAX_IDENTITIES, v.array(v.string()));
   return {
     see(entry, at, report) {
       const { remote_address: address, mount_type: method = '' } = entry.request;
-      const who = identityOf(entry);
-      if (who === undefined || address === undefined || !isLogin(entry) || isRefused(entry) || ANYWHERE.has(method))
+      const who = getClientIdentity(entry);
+      if (
+        who === undefined ||
+        address === undefined ||
+        !isLoginRequest(entry) ||
+        isRefusedRequest(entry) ||
+        ROAMING_AUTH_METHODS.has(method)
+      )
         return;
       const networks = known.get(who, () => []);
-      const network = networkOf(address);
-      if (networks.includes(network) || networks.length === MOST_NETWORKS) return;
+      const network = toNetworkPrefix(address);
+      if (networks.includes(network) || networks.length === MAX_NETWORKS_PER_IDENTITY) return;
       networks.push(network);
       if (networks.length === 1) return;
       const what = `first login of this identity from the network ${network}`;
       const releasedWhat = `a login from ${network}, where it never came from`;
-      report(findingOf(ADVICE, entry, at, { subject: `${who} ${network}`, what, releasedWhat }));
+      report(createRequestFinding(ADVICE, entry, at, { subject: `${who} ${network}`, what, releasedWhat }));
     },
     ...known.memory,
   };
 }
 
 /** What usually is one place: 256 addresses of IPv4, a site's prefix of IPv6. */
-function networkOf(address: string): string {
+function toNetworkPrefix(address: string): string {
   const plain = address.replace(/^::ffff:(?=\d+\.)/, '');
   if (isIPv4(plain)) return plain.replace(/\d+$/, '0/24');
   const [head = ''] = address.split('::');

@@ -1,23 +1,23 @@
 import * as v from 'valibot';
-import { showDuration } from '../../core/duration.ts';
-import { type AuditEntry, isRefused } from '../../vault/audit/entry.ts';
-import { Bounded } from '../bounded.ts';
+import { formatDuration } from '../../core/duration.ts';
+import { type AuditEntry, isRefusedRequest } from '../../vault/audit/entry.ts';
+import { LruMap } from '../bounded.ts';
 
 const LONG_LIVED_SECONDS = 24 * 3600;
 const MAX_ROLES = 2000;
 const TOKEN_PATH = /^auth\/token\/(create|roles)(?:\/([^/]+))?$/;
 
 /** Recognises long-lived orphan tokens for administrators, which outlive the revocation of their creator. */
-export class OrphanTokens {
+export class OrphanTokenDetector {
   /** The token roles that the log has shown to issue orphans, each with whether its tokens are periodic. */
-  readonly #roles = new Bounded(MAX_ROLES, v.boolean());
+  readonly #roles = new LruMap(MAX_ROLES, v.boolean());
   readonly memory = this.#roles.memory;
 
   /** Describes the token that a request has created, if it is one of these. */
   describe(entry: AuditEntry): string | undefined {
     const { path, namespace, data } = entry.request;
     const [, endpoint, name] = TOKEN_PATH.exec(path) ?? [];
-    if (endpoint === undefined || isRefused(entry)) return undefined;
+    if (endpoint === undefined || isRefusedRequest(entry)) return undefined;
     const role = `${namespace?.path ?? ''}${name ?? ''}`;
     if (endpoint === 'roles') {
       this.#learnRole(role, entry);
@@ -51,7 +51,7 @@ export class OrphanTokens {
 function describeIfLongLived(policies: readonly string[], ttl: unknown, isPeriodic: boolean): string | undefined {
   const isEndless = isPeriodic || typeof ttl !== 'number';
   if (policies.length === 0 || (!isEndless && ttl <= LONG_LIVED_SECONDS)) return undefined;
-  const lifetime = isEndless ? 'without an end' : `for ${showDuration(ttl)}`;
+  const lifetime = isEndless ? 'without an end' : `for ${formatDuration(ttl)}`;
   return `an orphan token ${lifetime}, with the policies ${policies.join(', ')}`;
 }
 

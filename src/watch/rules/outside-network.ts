@@ -1,11 +1,24 @@
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { type AuditEntry, isLogin, isRefused, pathInMount, roleOf, whoIs } from '../../vault/audit/entry.ts';
-import { Bounded } from '../bounded.ts';
-import { type Advice, findingOf, fullPath, mountPath, type Rule } from '../rule.ts';
-import { mountType } from './classify.ts';
+import {
+  type AuditEntry,
+  isLoginRequest,
+  isRefusedRequest,
+  getMountRelativePath,
+  getAuthRoleName,
+  formatClientName,
+} from '../../vault/audit/entry.ts';
+import { LruMap } from '../bounded.ts';
+import {
+  type RuleAdvice,
+  createRequestFinding,
+  getNamespacedPath,
+  getRequestMountPath,
+  type WatchRule,
+} from '../rule.ts';
+import { getRequestMountType } from './classify.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'outside-network',
   severity: 'critical',
   why: 'A valid credential was refused at an address outside its bound CIDRs. It may have been stolen, or its holder has moved.',
@@ -25,12 +38,12 @@ const ADDRESS_CHECKED_LAST = new Set(['userpass', 'cert']);
  * Reports a valid credential that is used outside its networks. The servers log no reason for such a refusal, so each kind
  * of credential is recognised by the shape of its entry, which is the same on OpenBao 2.7 and Vault 2.0.
  */
-export function outsideNetwork(): Rule {
+export function createBoundCidrViolationRule(): WatchRule {
   const appRoles = new KnownAppRoles();
-  const wrongPasswords = new Bounded(MAX_CREDENTIALS, v.object({ count: v.number(), at: v.number() }));
+  const wrongPasswords = new LruMap(MAX_CREDENTIALS, v.object({ count: v.number(), at: v.number() }));
   /** A locked-out user is refused in the same way. A login does not reset the counter of an OpenBao standby. */
   const mayBeLockedOut = (entry: AuditEntry, at: number): boolean => {
-    const user = digest(fullPath(entry));
+    const user = digest(getNamespacedPath(entry));
     const last = wrongPasswords.peek(user);
     const count = last !== undefined && at - last.at < LOCKOUT_MS ? last.count : 0;
     if (entry.error === 'invalid credentials') wrongPasswords.set(user, { count: count + 1, at });
@@ -38,13 +51,19 @@ export function outsideNetwork(): Rule {
   };
   return {
     see(entry, at, report) {
-      const type = mountType(entry);
+      const type = getRequestMountType(entry);
       if (entry.type !== 'response') return;
-      if (type === 'approle' && !isRefused(entry)) appRoles.learn(entry);
-      if (!isRefused(entry) || (type === 'userpass' && isLogin(entry) && mayBeLockedOut(entry, at))) return;
-      const [credential, what] = isLogin(entry) ? describeLogin(entry, type, appRoles) : describeToken(entry);
+      if (type === 'approle' && !isRefusedRequest(entry)) appRoles.learn(entry);
+      if (!isRefusedRequest(entry) || (type === 'userpass' && isLoginRequest(entry) && mayBeLockedOut(entry, at)))
+        return;
+      const [credential, what] = isLoginRequest(entry) ? describeLogin(entry, type, appRoles) : describeToken(entry);
       if (what === undefined) return;
-      report(findingOf(ADVICE, entry, at, { subject: `${credential} ${entry.request.remote_address ?? ''}`, what }));
+      report(
+        createRequestFinding(ADVICE, entry, at, {
+          subject: `${credential} ${entry.request.remote_address ?? ''}`,
+          what,
+        }),
+      );
     },
     ...appRoles.memory,
   };
@@ -55,15 +74,15 @@ type Refusal = readonly [credential: string, what: string] | readonly [];
 /** The token exists, as it has an accessor, and was refused before its identity was read. */
 function describeToken(entry: AuditEntry): Refusal {
   const { client_token_accessor: accessor = '', operation } = entry.request;
-  if (accessor === '' || whoIs(entry) !== undefined || !PERMISSION_DENIED.test(entry.error ?? '')) return [];
+  if (accessor === '' || formatClientName(entry) !== undefined || !PERMISSION_DENIED.test(entry.error ?? '')) return [];
   return [
     digest(accessor),
-    `a valid token was used outside its networks, or its entity is disabled: ${operation} ${fullPath(entry)}`,
+    `a valid token was used outside its networks, or its entity is disabled: ${operation} ${getNamespacedPath(entry)}`,
   ];
 }
 
 function describeLogin(entry: AuditEntry, type: string, appRoles: KnownAppRoles): Refusal {
-  const path = fullPath(entry);
+  const path = getNamespacedPath(entry);
   if (ADDRESS_CHECKED_LAST.has(type) && PERMISSION_DENIED.test(entry.error ?? '')) {
     const credential =
       type === 'cert'
@@ -82,15 +101,15 @@ const digest = (value: unknown): string =>
 
 /** The role IDs and secret IDs that the log has shown to be valid, each with the path of its role. */
 class KnownAppRoles {
-  readonly #roles = new Bounded(MAX_CREDENTIALS, v.string());
+  readonly #roles = new LruMap(MAX_CREDENTIALS, v.string());
   readonly memory = this.#roles.memory;
 
   learn(entry: AuditEntry): void {
     const { request, response } = entry;
-    const [, named, rest] = /^role\/([^/]+)(?:\/(.+))?$/.exec(pathInMount(entry)) ?? [];
-    const name = isLogin(entry) ? roleOf(entry) : named?.toLowerCase();
+    const [, named, rest] = /^role\/([^/]+)(?:\/(.+))?$/.exec(getMountRelativePath(entry)) ?? [];
+    const name = isLoginRequest(entry) ? getAuthRoleName(entry) : named?.toLowerCase();
     if (name === undefined) return;
-    const role = `${mountPath(entry)}role/${name}`;
+    const role = `${getRequestMountPath(entry)}role/${name}`;
     const isReplaced =
       rest === 'role-id' ? request.operation === 'update' : request.operation === 'delete' && rest === undefined;
     if (isReplaced) for (const [key, one] of this.#roles.entries) if (one === role) this.#roles.delete(key);

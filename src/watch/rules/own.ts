@@ -1,29 +1,38 @@
-import type { OwnRule } from '../../config/watch.ts';
-import { type AuditEntry, pathInMount } from '../../vault/audit/entry.ts';
-import { compilePaths } from '../path-pattern.ts';
-import { type Advice, alike, describeRequest, findingOf, fullPath, isWrite, mountPath, type Rule } from '../rule.ts';
-import { createChangeSubjects } from './change-subjects.ts';
+import type { CustomAlertRule } from '../../config/watch.ts';
+import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
+import { compilePathPatterns } from '../path-pattern.ts';
+import {
+  type RuleAdvice,
+  buildAlertSubject,
+  describeAuditedRequest,
+  createRequestFinding,
+  getNamespacedPath,
+  isWriteRequest,
+  getRequestMountPath,
+  type WatchRule,
+} from '../rule.ts';
+import { createChangeSubjectBuilder } from './change-subjects.ts';
 
 /**
  * A rule of `quorate.yaml`, which reports the requests for some paths.
  * @param warn called once if the log shows that the rule names a KV secret as `vault kv` does, and so misses it.
  */
-export function ownRule(
-  { name, severity, paths, operations, why, next }: OwnRule,
+export function createCustomRule(
+  { name, severity, paths, operations, why, next }: CustomAlertRule,
   warn: (problem: string) => void = () => undefined,
-): Rule {
-  const advice: Advice = { rule: name, severity, why, next, quiet: 3600 };
-  const pattern = compilePaths(paths);
-  const subjectFor = createChangeSubjects();
+): WatchRule {
+  const advice: RuleAdvice = { rule: name, severity, why, next, quiet: 3600 };
+  const pattern = compilePathPatterns(paths);
+  const subjectFor = createChangeSubjectBuilder();
   let hasWarned = false;
   return {
     see(entry, at, report) {
       const { operation } = entry.request;
-      const path = fullPath(entry);
+      const path = getNamespacedPath(entry);
       if (!(operations?.some((one) => one === operation) ?? true)) return;
       if (pattern.test(path)) {
-        const subject = isWrite(entry) ? subjectFor(entry) : alike(entry, path);
-        report(findingOf(advice, entry, at, { subject, what: describeRequest(entry) }));
+        const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertSubject(entry, path);
+        report(createRequestFinding(advice, entry, at, { subject, what: describeAuditedRequest(entry) }));
         return;
       }
       const [mount, secret] = hasWarned ? [] : splitKvPath(entry);
@@ -38,6 +47,6 @@ export function ownRule(
 
 /** Splits the path of a KV secret of version 2 around its `data/`. */
 function splitKvPath(entry: AuditEntry): readonly [mount: string, secret: string] | readonly [] {
-  const relative = entry.request.mount_type === 'kv' ? pathInMount(entry) : '';
-  return relative.startsWith('data/') ? [mountPath(entry), relative.slice('data/'.length)] : [];
+  const relative = entry.request.mount_type === 'kv' ? getMountRelativePath(entry) : '';
+  return relative.startsWith('data/') ? [getRequestMountPath(entry), relative.slice('data/'.length)] : [];
 }

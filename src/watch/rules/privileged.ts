@@ -1,10 +1,17 @@
-import { type Advice, alike, describeRequest, findingOf, isWrite, type Rule } from '../rule.ts';
-import type { Privilege } from './api-table.ts';
-import { createChangeSubjects } from './change-subjects.ts';
-import { classify } from './classify.ts';
-import { OrphanTokens } from './orphan-tokens.ts';
+import {
+  type RuleAdvice,
+  buildAlertSubject,
+  describeAuditedRequest,
+  createRequestFinding,
+  isWriteRequest,
+  type WatchRule,
+} from '../rule.ts';
+import type { PrivilegedAction } from './api-table.ts';
+import { createChangeSubjectBuilder } from './change-subjects.ts';
+import { classifyRequest } from './classify.ts';
+import { OrphanTokenDetector } from './orphan-tokens.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'privileged-path',
   severity: 'critical',
   why: "These requests bypass policies or revocation: they read or copy the storage, revoke other clients' credentials, or create a token that outlives its creator's.",
@@ -21,20 +28,22 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'mass-revoke': 'credentials of many revoked at once',
   'orphan': 'a token that outlives its maker',
   'step-down': 'the leader stepped down',
-} satisfies Record<Privilege, string>;
+} satisfies Record<PrivilegedAction, string>;
 
 /** Reports requests that bypass policies, and refused attempts. */
-export function privileged(): Rule {
-  const subjectFor = createChangeSubjects();
-  const orphans = new OrphanTokens();
+export function createPrivilegedPathRule(): WatchRule {
+  const subjectFor = createChangeSubjectBuilder();
+  const orphans = new OrphanTokenDetector();
   return {
     ...orphans.memory,
     see(entry, at, report) {
-      const description = DESCRIPTIONS[classify(entry)] ?? orphans.describe(entry);
+      const description = DESCRIPTIONS[classifyRequest(entry)] ?? orphans.describe(entry);
       if (description === undefined) return;
       // A dump of the raw storage is thousands of reads, and one alert.
-      const subject = isWrite(entry) ? subjectFor(entry) : alike(entry, description);
-      report(findingOf(ADVICE, entry, at, { subject, what: `${description}: ${describeRequest(entry)}` }));
+      const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertSubject(entry, description);
+      report(
+        createRequestFinding(ADVICE, entry, at, { subject, what: `${description}: ${describeAuditedRequest(entry)}` }),
+      );
     },
   };
 }

@@ -1,9 +1,9 @@
 import * as v from 'valibot';
-import { loggedCall, quorumKind } from '../../ceremony/record/audit/logged.ts';
-import { Bounded } from '../bounded.ts';
-import { type Advice, alike, findingOf, isWrite, type Rule } from '../rule.ts';
+import { parseAuditedRequest, classifyQuorumPath } from '../../ceremony/record/audit/logged.ts';
+import { LruMap } from '../bounded.ts';
+import { type RuleAdvice, buildAlertSubject, createRequestFinding, isWriteRequest, type WatchRule } from '../rule.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'quorum-operation',
   severity: 'critical',
   why: 'A key operation or seal happened outside a recorded ceremony.',
@@ -16,26 +16,27 @@ const KEYRING = /^sys\/rotate(?:\/keyring)?$/;
 /** The calls of an operation that takes shares. The first of them begins it, and servers have one of a kind at a time. */
 const STEP = /\/(?:(init|attempt)|update|verify)$/;
 
-const MOST = 100;
+const MAX_TRACKED_OPERATIONS = 100;
 
 /** Somebody changes the keys, or seals the servers: one alert for each operation that takes shares. */
-export function quorum(): Rule {
+export function createQuorumOperationRule(): WatchRule {
   /** When the last operation of each kind began. */
-  const begun = new Bounded(MOST, v.string());
+  const begun = new LruMap(MAX_TRACKED_OPERATIONS, v.string());
   return {
     see(entry, at, report) {
       const { path, namespace, operation: call } = entry.request;
-      if (!isWrite(entry)) return;
-      const operation = quorumKind(path) ?? (KEYRING.test(path) ? 'rotation of the keyring' : undefined);
+      if (!isWriteRequest(entry)) return;
+      const operation = classifyQuorumPath(path) ?? (KEYRING.test(path) ? 'rotation of the keyring' : undefined);
       if (operation === undefined) return;
-      const refused = loggedCall(entry)?.refused ?? false;
+      const refused = parseAuditedRequest(entry)?.refused ?? false;
       const kind = `${namespace?.path ?? ''} ${operation}`.trim();
       const step = STEP.exec(path);
       if (step?.[1] !== undefined && call !== 'delete' && !refused) begun.set(kind, entry.time);
       // Custodians log in as themselves, and who cancels an operation is somebody else again.
-      const subject = step === null || refused ? alike(entry, kind) : `${kind} ${begun.get(kind, () => '')}`.trim();
+      const subject =
+        step === null || refused ? buildAlertSubject(entry, kind) : `${kind} ${begun.get(kind, () => '')}`.trim();
       const what = `${operation}: ${call} ${path}${refused ? ', which was refused' : ''}`;
-      report(findingOf(ADVICE, entry, at, { subject, what, labels: { operation } }));
+      report(createRequestFinding(ADVICE, entry, at, { subject, what, labels: { operation } }));
     },
     ...begun.memory,
   };

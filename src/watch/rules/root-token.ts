@@ -1,6 +1,6 @@
-import { type Advice, findingOf, fullPath, type Rule } from '../rule.ts';
+import { type RuleAdvice, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
 
-const ADVICE: Advice = {
+const ADVICE: RuleAdvice = {
   rule: 'root-token',
   severity: 'critical',
   why: 'A root token has unlimited access and may never expire. It should not exist outside a ceremony.',
@@ -9,10 +9,10 @@ const ADVICE: Advice = {
 };
 
 /** A token with the policy `root` is used: one alert for each token. */
-export const rootToken: Rule = {
+export const rootTokenRule: WatchRule = {
   see(entry, at, report) {
     if (entry.auth?.policies?.includes('root') !== true) return;
-    const what = `a root token is in use, last for ${entry.request.operation} ${fullPath(entry)}`;
-    report(findingOf(ADVICE, entry, at, { subject: entry.auth.accessor ?? '', what }));
+    const what = `a root token is in use, last for ${entry.request.operation} ${getNamespacedPath(entry)}`;
+    report(createRequestFinding(ADVICE, entry, at, { subject: entry.auth.accessor ?? '', what }));
   },
 };

@@ -1,14 +1,14 @@
 import * as v from 'valibot';
-import { type AuditEntry, pathInMount } from '../../vault/audit/entry.ts';
+import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
 import { isRecord } from '../../vault/fields.ts';
-import { Bounded } from '../bounded.ts';
-import { mountPath, type Rule } from '../rule.ts';
+import { LruMap } from '../bounded.ts';
+import { getRequestMountPath, type WatchRule } from '../rule.ts';
 
 /** A node's envelopes, and the parts of large ones, in a KV engine of version 2. */
 const SHARE_PATH = /^(?:data|subkeys|metadata|delete|undelete|destroy)\/([a-z0-9-]+)\/(?:envelopes|(parts)\/[^/]+)$/;
 const MAX_STORES = 5000;
 
-export interface ShareRequest {
+export interface WalletShareAccess {
   readonly wallet: string;
   /** The mount with its namespace, which belongs to one node. */
   readonly store: string;
@@ -18,10 +18,10 @@ export const hasNodePolicy = ({ auth }: AuditEntry, wallet: string): boolean =>
   auth?.policies?.some((one) => one.startsWith(`quorate-shares-${wallet}-`) && !one.endsWith('-operator')) ?? false;
 
 /** Distinguishes the key shares of wallets from other KV secrets that are named `envelopes`. */
-export class SharePaths implements Rule {
+export class WalletSharePathDetector implements WatchRule {
   readonly #wallets: readonly string[];
   /** Whether a store holds shares, by store and wallet, as far as entries have shown it. */
-  readonly #holdsShares = new Bounded(MAX_STORES, v.boolean());
+  readonly #holdsShares = new LruMap(MAX_STORES, v.boolean());
   readonly save = this.#holdsShares.memory.save;
   readonly restore = this.#holdsShares.memory.restore;
 
@@ -36,12 +36,12 @@ export class SharePaths implements Rule {
   }
 
   /** Returns the share that a request is for. Without any evidence, and without known wallets, the path alone decides. */
-  find(entry: AuditEntry): ShareRequest | undefined {
+  find(entry: AuditEntry): WalletShareAccess | undefined {
     const { path, mount_type: type = 'kv' } = entry.request;
     if (type !== 'kv' || !(path.endsWith('/envelopes') || path.includes('/parts/'))) return undefined;
-    const [, wallet, parts] = SHARE_PATH.exec(pathInMount(entry)) ?? [];
+    const [, wallet, parts] = SHARE_PATH.exec(getMountRelativePath(entry)) ?? [];
     if (wallet === undefined) return undefined;
-    const store = mountPath(entry);
+    const store = getRequestMountPath(entry);
     const key = `${store} ${wallet}`;
     const evidence = hasNodePolicy(entry, wallet) || (parts === undefined ? hasEnvelopes(entry) : undefined);
     // Once a store is known to hold shares, overwriting them does not change that.

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { expectedRights } from '../../../src/access/doctor/rights.ts';
+import { computeExpectedCapabilities } from '../../../src/access/doctor/rights.ts';
 
 it('asks for a path that each rule decides, and for none where others may', () => {
-  const rights = expectedRights({
+  const rights = computeExpectedCapabilities({
     'kv/data/*': ['read'],
     'kv/data/app/*': ['update', 'create', 'create'],
     'kv/data/app/key': ['read', 'deny'],

@@ -1,7 +1,7 @@
-import { issue } from '../../../src/database/lease.ts';
+import { issueDatabaseCredential } from '../../../src/database/lease.ts';
 import { connectCluster } from '../../../src/cli/connect-cluster.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import { clusterSession } from '../../../src/vault/cluster-session.ts';
+import { openClusterSession } from '../../../src/vault/cluster-session.ts';
 import { at } from '../../support/http.ts';
 import { brokerFor } from '../broker.ts';
 import type { Benchmark } from '../case.ts';
@@ -21,14 +21,14 @@ export const benchmark: Benchmark = {
     const [peer] = peers;
     if (peer === undefined) throw new Error('there is no peer');
     const secret = Secret.fromText(token);
-    const caller = clusterSession(peer.session(secret), peers);
+    const caller = openClusterSession(peer.session(secret), peers);
     secret.wipe();
     const client = plainClient(ca);
     const url = new URL('/v1/database/creds/read', address);
     const leases = Array.from({ length: LEASES }, () => undefined);
     return {
       ours: rateSide(leases, async () => {
-        (await issue(caller, 'database', 'read')).password.wipe();
+        (await issueDatabaseCredential(caller, 'database', 'read')).password.wipe();
       }),
       reference: rateSide(leases, async () => {
         if (at(await client.call('GET', url, { token }), 'lease_id') === undefined) throw new Error('no lease');

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defined } from '../../../src/core/defined.ts';
-import { KmsPlugin } from '../../../src/hsm/kms/client.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
+import { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
 import { goProgram, NO_GO } from '../../support/go.ts';
 import type { Benchmark, Sample } from '../case.ts';
 import { median } from '../compare.ts';
@@ -20,7 +20,7 @@ const PLAINTEXT = new TextEncoder().encode('a root key has thirty-two bytes.');
  */
 export const benchmark: Benchmark = {
   name: 'kms-go',
-  ...defined({ absent: NO_GO }),
+  ...omitUndefined({ absent: NO_GO }),
   measures: [
     { measure: 'start to connection', unit: 'ms' },
     { measure: 'start to first encryption', unit: 'ms' },
@@ -43,7 +43,7 @@ export const benchmark: Benchmark = {
 
 async function measured(command: string, env: NodeJS.ProcessEnv): Promise<Sample> {
   const launched = performance.now();
-  const plugin = await KmsPlugin.launch({ command, env });
+  const plugin = await KmsPluginClient.launch({ command, env });
   const connected = performance.now();
   await plugin.setConfig(SEAL);
   await plugin.encrypt(PLAINTEXT);
@@ -70,7 +70,7 @@ async function measured(command: string, env: NodeJS.ProcessEnv): Promise<Sample
 }
 
 /** ms, of user and system together. */
-async function cpuTime({ pid }: KmsPlugin): Promise<number> {
+async function cpuTime({ pid }: KmsPluginClient): Promise<number> {
   const fields = (await readFile(`/proc/${String(pid)}/stat`, 'utf8')).replace(/^.*\) /, '').split(' ');
   return (Number(fields[11]) + Number(fields[12])) * TICK;
 }

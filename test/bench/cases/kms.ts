@@ -2,10 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KmsPlugin } from '../../../src/hsm/kms/client.ts';
-import { pluginStanza } from '../../../src/hsm/kms/install.ts';
-import { openLibrary } from '../../../src/hsm/pkcs11/library.ts';
-import { startCluster } from '../../../src/rehearsal/cluster.ts';
+import { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';
+import { openPkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
+import { startThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { baoBinary } from '../../support/server.ts';
 import { at, call } from '../../support/http.ts';
@@ -49,7 +49,7 @@ export const benchmark: Benchmark = {
   async prepare() {
     const { folder, env, plugin: installed, close } = await softSeal('a', 'b', 'c');
     Object.assign(process.env, env);
-    const library = openLibrary(SOFTHSM_MODULE);
+    const library = openPkcs11Library(SOFTHSM_MODULE);
     const session = library.openSession(library.findToken({ label: 'a' }));
     session.login(Secret.fromText(PIN));
     const [key] = session.findKeys({ label: 'seal' });
@@ -64,12 +64,12 @@ export const benchmark: Benchmark = {
       ),
     };
     const seal = [
-      ...pluginStanza(installed),
+      ...renderPluginStanza(installed),
       'seal "quorate-kms" {',
       ...Object.entries(SEAL).map(([name, value]) => `  ${name} = ${JSON.stringify(value)}`),
       '}\n',
     ].join('\n');
-    const cluster = await startCluster({
+    const cluster = await startThrowawayCluster({
       ...{ folder: join(folder, 'cluster'), flavour: 'openbao' as const, peers: 1, audit: false, seal },
       binary: await baoBinary(),
       environment: { SOFTHSM2_CONF: env.SOFTHSM2_CONF },
@@ -104,7 +104,7 @@ export const benchmark: Benchmark = {
     const plugin = async (): Promise<Sample> => {
       const alone = await token();
       const before = performance.now();
-      const launched = await KmsPlugin.launch({ command: installed.path, env: process.env });
+      const launched = await KmsPluginClient.launch({ command: installed.path, env: process.env });
       const start = performance.now() - before;
       await launched.setConfig(SEAL);
       await rounds(launched, PAIRS);
@@ -113,7 +113,7 @@ export const benchmark: Benchmark = {
       much ??= growth(launched);
       const grown = await much;
       await launched.stop();
-      const several = await KmsPlugin.launch({ command: installed.path, env: process.env });
+      const several = await KmsPluginClient.launch({ command: installed.path, env: process.env });
       await several.setConfig(three);
       await rounds(several, PAIRS);
       const memoryOfThree = await atRest(several);
@@ -178,7 +178,7 @@ async function rounds<Blob>(plugin: Operations<Blob>, count: number): Promise<{ 
 }
 
 /** Very many operations, several at once; tells how far it is. */
-async function growth(plugin: KmsPlugin): Promise<Sample> {
+async function growth(plugin: KmsPluginClient): Promise<Sample> {
   let done = 0;
   let [warm, last] = [0, 0];
   const before = performance.now();
@@ -200,13 +200,13 @@ async function growth(plugin: KmsPlugin): Promise<Sample> {
   return { 'memory after 100,000 operations': last, 'growth': last / warm };
 }
 
-async function atRest(plugin: KmsPlugin): Promise<number> {
+async function atRest(plugin: KmsPluginClient): Promise<number> {
   await sleep(REST);
   return resident(plugin);
 }
 
 /** MB. */
-async function resident(plugin: KmsPlugin): Promise<number> {
+async function resident(plugin: KmsPluginClient): Promise<number> {
   const status = await readFile(`/proc/${String(plugin.pid)}/status`, 'utf8');
   return (Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) * 1024) / 1e6;
 }

@@ -1,9 +1,9 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nodeResources } from '../../../src/wallet/setup/resources.ts';
-import { kvStore, statementsEntry } from '../../../src/wallet/shares/kv-store.ts';
+import { buildNodeResources } from '../../../src/wallet/setup/resources.ts';
+import { createKvNodeStore, serialiseStatementsEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { connectPeer } from '../../../src/vault/connect.ts';
-import { login } from '../../../src/vault/login/login.ts';
+import { loginToPeer } from '../../../src/vault/login/login.ts';
 import { committedDisk } from '../../wallet/shares/world.ts';
 import { at } from '../../support/http.ts';
 import { waitUntil } from '../../support/wait.ts';
@@ -42,7 +42,7 @@ export const benchmark: Benchmark = {
     const setUp = async (node: (typeof fleet)[number]): Promise<void> => {
       const { wallet, auth } = node;
       const role = { 'method': 'approle', 'ttl': '10m', 'secret-id-uses': 0, 'secret-id-ttl': '24h' } as const;
-      const resources = nodeResources(wallet, 'north', { mount: MOUNT, network: ['127.0.0.0/8'], role, auth });
+      const resources = buildNodeResources(wallet, 'north', { mount: MOUNT, network: ['127.0.0.0/8'], role, auth });
       for (const { path, data, kind } of resources) {
         if (kind === 'plain' && path !== `${MOUNT}/config`) await asRoot(path, data);
         // A new mount takes nothing in for a moment.
@@ -52,7 +52,7 @@ export const benchmark: Benchmark = {
       node.secretId = String(at(issued, 'data', 'secret_id'));
       await writeFile(auth['secret-id-file'], node.secretId, { mode: 0o600 });
       const options = { cas: 0 };
-      await asRoot(`${MOUNT}/data/${wallet}/statements`, { data: statementsEntry(statements), options });
+      await asRoot(`${MOUNT}/data/${wallet}/statements`, { data: serialiseStatementsEntry(statements), options });
       await asRoot(`${MOUNT}/data/${wallet}/envelopes`, { data: { envelopes }, options });
     };
     const [first, ...others] = fleet;
@@ -74,8 +74,8 @@ export const benchmark: Benchmark = {
     }
     return {
       ours: rateSide(fleet, async ({ wallet, auth, peer }) => {
-        const { session } = await login(peer, auth, { env: {}, home: folder });
-        const store = kvStore(session, MOUNT, { name: wallet, threshold: 2, nodes: new Map() });
+        const { session } = await loginToPeer(peer, auth, { env: {}, home: folder });
+        const store = createKvNodeStore(session, MOUNT, { name: wallet, threshold: 2, nodes: new Map() });
         if ((await store.statements()).length === 0 || (await store.envelopes()).length === 0) {
           throw new Error('there is nothing to boot from');
         }

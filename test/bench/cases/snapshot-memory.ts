@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { atOnce } from '../../../src/core/at-once.ts';
+import { mapConcurrent } from '../../../src/core/at-once.ts';
 import { endAll } from '../../support/at-end.ts';
 import { initialisedCluster } from '../../support/cluster.ts';
 import { asRoot, createOperationsDesk } from '../../support/operations.ts';
@@ -16,7 +16,7 @@ async function saveOfSize(megabytes: number): Promise<Side> {
   await asRoot(live, 'POST', 'sys/mounts/bulk', { type: 'kv' });
   const value = randomBytes(ENTRY_BYTES / 2).toString('hex');
   const keys = Array.from({ length: (megabytes * 1e6) / ENTRY_BYTES }, (_, index) => index);
-  await atOnce(keys, 4, (key) => asRoot(live, 'POST', `bulk/${key}`, { value }));
+  await mapConcurrent(keys, 4, (key) => asRoot(live, 'POST', `bulk/${key}`, { value }));
   const save = [QUORATE, 'snapshot', 'save', 'backups', '--keep', '1'] as const;
   return processSide({ commands: [save], env: environment(env), cwd: folder });
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { joinNodes, nameByAddress } from '../../../src/ceremony/adopt/nodes.ts';
+import { mergeHaAndRaftMembers, derivePeerName } from '../../../src/ceremony/adopt/nodes.ts';
 
 const ha = (host: string, port: number, active = false) => ({
   host,
@@ -14,7 +14,7 @@ it('joins what the cluster tells clients with the list of its members, also of t
     { id: '2d9c8d4e-0a3b-4a52-8a63-0f5b6c7d8e9f', cluster: 'b.example:8201', leads: false },
     { id: 'node-3', cluster: 'c.example:8201', leads: false },
   ];
-  const { nodes, complete } = joinNodes([ha('a.example', 8200, true), ha('b.example', 8200)], raft);
+  const { nodes, complete } = mergeHaAndRaftMembers([ha('a.example', 8200, true), ha('b.example', 8200)], raft);
   expect(complete).toBe(true);
   expect(nodes.map(({ name, address }) => [name, address])).toEqual([
     // An id that the server made up says nothing to people.
@@ -25,7 +25,7 @@ it('joins what the cluster tells clients with the list of its members, also of t
 });
 
 it('gives every peer a name of its own', () => {
-  const { nodes, complete } = joinNodes([ha('vm', 8200, true), ha('vm', 8210), ha('Zoë', 8200)], []);
+  const { nodes, complete } = mergeHaAndRaftMembers([ha('vm', 8200, true), ha('vm', 8210), ha('Zoë', 8200)], []);
   expect(nodes.map(({ name }) => name)).toEqual(['vm', 'vm-8211', 'Zo-']);
   expect(complete).toBe(false);
 });
@@ -37,5 +37,5 @@ it.each([
   ['http://127.0.0.1:18201', '127.0.0.1-18201'],
   ['https://vault-1.example', 'peer-2'],
 ])('names the server at %s so that an operator can find it', (address, name) => {
-  expect(nameByAddress(address, new Set(['vault-1.example']))).toBe(name);
+  expect(derivePeerName(address, new Set(['vault-1.example']))).toBe(name);
 });

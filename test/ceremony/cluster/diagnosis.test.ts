@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { diagnoseCluster } from '../../../src/ceremony/cluster/diagnosis.ts';
-import type { PeerSurvey } from '../../../src/ceremony/survey.ts';
+import type { PeerStatus } from '../../../src/ceremony/survey.ts';
 import type { Peer, SealStatus } from '../../../src/vault/peer.ts';
 
-function survey(state: PeerSurvey['state'], seal: Partial<SealStatus> = {}, leaderAddress = ''): PeerSurvey {
+function survey(state: PeerStatus['state'], seal: Partial<SealStatus> = {}, leaderAddress = ''): PeerStatus {
   const peer = { name: state } as Peer;
   if (state === 'unreachable') return { peer, state };
   const status = { type: 'shamir', storageType: 'raft', initialised: state !== 'uninitialised', ...seal } as SealStatus;
-  return { peer, state, seal: status, leader: { leaderAddress } as NonNullable<PeerSurvey['leader']> };
+  return { peer, state, seal: status, leader: { leaderAddress } as NonNullable<PeerStatus['leader']> };
 }
 
 const [active, standby, sealed, down] = [survey('active'), survey('standby'), survey('sealed'), survey('unreachable')];
@@ -33,7 +33,7 @@ it.each([
 });
 
 it('allows for an active node that only this machine cannot reach', () => {
-  const describe = (surveys: readonly PeerSurvey[]): string | undefined =>
+  const describe = (surveys: readonly PeerStatus[]): string | undefined =>
     diagnoseCluster(surveys, { isWhole: true })[0]?.text;
   expect(describe([down, following, following])).toContain('only this machine');
   expect(describe([down, standby, standby])).not.toContain('only this machine');

@@ -8,7 +8,7 @@ import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
 import { openTerminal, type TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
-import { dataOf } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses.ts';
 
 const shared = sharedCluster({ peers: 1 });
 let folder: string;
@@ -52,7 +52,7 @@ async function loggedIn(): Promise<readonly string[]> {
 async function expectNothingLeft(): Promise<void> {
   const { cluster, rootToken: token } = shared();
   const rotation = await callPeer(cluster, 0, 'GET', `${PATHS.rotateRoot}/init`, { token });
-  expect(at(dataOf(rotation.body), 'started')).toBe(false);
+  expect(at(unwrapResponseData(rotation.body), 'started')).toBe(false);
   const lock = await callPeer(cluster, 0, 'GET', 'quorate/data/ceremony-lock', { token });
   expect(at(lock.body, 'data', 'data', 'ceremony')).toBe('');
   expect(await loggedIn()).toEqual([]);

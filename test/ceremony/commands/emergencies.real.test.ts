@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { trySealEncryption } from '../../../src/ceremony/rotation/seal-encrypts.ts';
-import { PEER_FILES, replaceSeal } from '../../../src/rehearsal/layout.ts';
+import { PEER_FILES, replaceSealStanzas } from '../../../src/rehearsal/layout.ts';
 import { administrate, handIn, invitationTo, joinWith, layApart, tryToJoin } from '../../support/apart.ts';
 import { keyService, transitSeal } from '../../support/auto-seal.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
@@ -262,19 +262,19 @@ it('unseals a server that waits for a seal migration, in both ways that the erro
   const live = await initialisedCluster({ peers: 1 });
   const desk = await createDesk(live);
   const { address = '', folder = '' } = live.cluster.peers[0] ?? {};
-  await replaceSeal(folder, await transitSeal('migrated'));
+  await replaceSealStanzas(folder, await transitSeal('migrated'));
   await reseal(live);
   const refused = await desk.run('unseal', ...desk.shares);
   expect([errorCode(refused), await standings(live)]).toEqual(['not-ready', [SEALED]]);
   expect(unwrap(refused.stderr)).toContain('restore the previous seal configuration, restart the server');
-  await replaceSeal(folder, '');
+  await replaceSealStanzas(folder, '');
   await reseal(live);
   expect((await desk.run('unseal', ...desk.shares)).status).toBe(0);
   await expectServing(live);
 
   // There, and back to Shamir.
   for (const more of ['', DISABLED]) {
-    await replaceSeal(folder, await transitSeal('migrated', more));
+    await replaceSealStanzas(folder, await transitSeal('migrated', more));
     await reseal(live);
     expect(unwrap((await desk.run('unseal', ...desk.shares)).stderr)).toContain('operator unseal -migrate');
     for (const share of live.shares.slice(0, 2)) {

@@ -10,7 +10,7 @@ import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
 import type { TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
-import { dataOf } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses.ts';
 
 const shared = sharedCluster({ peers: 1 });
 let folder: string;
@@ -81,7 +81,7 @@ async function left(): Promise<readonly unknown[]> {
   const { cluster, rootToken } = shared();
   const lock = await callPeer(cluster, 0, 'GET', 'quorate/data/ceremony-lock', { token: rootToken });
   const rotation = await callPeer(cluster, 0, 'GET', `${PATHS.rotateRoot}/init`, { token: rootToken });
-  return [at(lock.body, 'data', 'data', 'ceremony'), at(dataOf(rotation.body), 'started')];
+  return [at(lock.body, 'data', 'data', 'ceremony'), at(unwrapResponseData(rotation.body), 'started')];
 }
 
 describe('a ceremony that ends by itself', () => {

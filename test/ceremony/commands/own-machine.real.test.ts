@@ -2,9 +2,9 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { readTemplate } from '../../../src/core/files/templates.ts';
+import { readCeremonyTemplate } from '../../../src/core/files/templates.ts';
 import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
-import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/rehearsal/custodians.ts';
 import { renderYaml } from '../../../src/core/documents/document.ts';
 import { rotationTo } from '../../support/apart-rotation.ts';
 import { type Apart, type Custodian, handIn, invitationTo, joinWith } from '../../support/apart.ts';
@@ -22,7 +22,7 @@ import { asks, typeQuorate } from '../../support/typing.ts';
 /** Ceremonies that start at the administrator's terminal, where no custodian has their key. */
 
 let cluster: ThrowawayCluster;
-let crew: readonly MadeUpCustodian[];
+let crew: readonly SimulatedCustodian[];
 let desk: { readonly desk: string; readonly handover: string; readonly env: Record<string, string> };
 const people: Custodian[] = [];
 
@@ -81,7 +81,7 @@ async function stopAndFollowHint(terminal: TestTerminal): Promise<TestTerminal> 
 it('completes an init and, with the pasted login, a rotation', async () => {
   const [alice, bo] = people as [Custodian, Custodian];
   const rotation = rotationTo(crew.slice(0, 2));
-  const template = parse((await readTemplate('init')).text) as Record<string, { path: string }[]>;
+  const template = parse((await readCeremonyTemplate('init')).text) as Record<string, { path: string }[]>;
   const writes = (template['first-writes'] ?? []).filter(({ path }) => !path.startsWith('sys/audit/'));
   const script = initScriptText(crew, {
     'cluster': 'prod',

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { checksOf } from '../../../src/ceremony/record/events.ts';
+import { findRecordedChecks } from '../../../src/ceremony/record/events.ts';
 import { administrate, expectNothingOf, handIn, invitationTo, joinWith, layApart } from '../../support/apart.ts';
 import { keyService, transitSeal } from '../../support/auto-seal.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
@@ -63,7 +63,9 @@ describe('quorate restart, with unseal shares', () => {
     expect([restarted.toSorted(), restarted.at(-1), unsafe]).toEqual([[0, 1, 2], active, []]);
     expect([writes.lost, await standings(live)]).toEqual([[], [OPEN, OPEN, OPEN]]);
     const { folder, lines, text } = await lastRecord(desk.folder);
-    expect(checksOf(lines, 'restarted').map(({ facts }) => typeof facts?.['index'])).toEqual(Array(3).fill('number'));
+    expect(findRecordedChecks(lines, 'restarted').map(({ facts }) => typeof facts?.['index'])).toEqual(
+      Array(3).fill('number'),
+    );
     expect([await faultsOf(folder), await compareWithAuditLogs(desk, live)]).toEqual([[], []]);
     expect(live.shares.flatMap(formsOf).filter((form) => (text + output).includes(form))).toEqual([]);
   });

@@ -1,15 +1,15 @@
 import { expect, it } from 'vitest';
-import { createRoom } from '../../../src/ceremony/commands/room.ts';
-import type { Context } from '../../../src/cli/context.ts';
-import type { Programs } from '../../../src/core/programs/programs.ts';
+import { createTerminalParticipants } from '../../../src/ceremony/commands/room.ts';
+import type { CommandContext } from '../../../src/cli/context.ts';
+import type { ExternalPrograms } from '../../../src/core/programs/programs.ts';
 
 it('breaks long lines for people, and none that they copy', () => {
   const said: string[] = [];
   const context = {
     prompts: { quiet: () => undefined },
     output: { say: (line: string) => said.push(line) },
-  } as unknown as Context;
-  const room = createRoom(context, { gpg: {} } as unknown as Programs);
+  } as unknown as CommandContext;
+  const room = createTerminalParticipants(context, { gpg: {} } as unknown as ExternalPrograms);
   const line = `    # ${'a comment of a stanza '.repeat(5)}`;
   room.say(line);
   expect(said.length).toBeGreaterThan(1);

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { readShareSource, type ShareSource } from '../../../src/ceremony/commands/share-sources.ts';
-import { gpg } from '../../../src/core/programs/gpg.ts';
-import { programRunner } from '../../../src/core/programs/run.ts';
+import { createGpgCli } from '../../../src/core/programs/gpg.ts';
+import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
 import { type GnupgHome, gnupgHome } from '../../support/gnupg.ts';
 import { sealTo } from '../../support/pgp.ts';
 
-const program = gpg(programRunner(process.env), process.env);
+const program = createGpgCli(createSubprocessRunner(process.env), process.env);
 let folder: string;
 let home: GnupgHome;
 let publicKey: Uint8Array;

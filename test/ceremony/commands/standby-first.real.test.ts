@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../src/core/documents/document.ts';
-import { readText } from '../../../src/core/files/files.ts';
+import { readTextFile } from '../../../src/core/files/files.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer, leaderIndex, waitForVoters } from '../../support/cluster.ts';
 import { type CuttingProxy, startCuttingProxy } from '../../support/cutting-proxy.ts';
@@ -32,7 +32,7 @@ describe('with a standby listed first', () => {
     const { folder, live, database } = shared();
     await waitForVoters(live);
     proxies = await Promise.all([0, 1, 2].map((index) => startCuttingProxy(live.cluster, index)));
-    const text = await readText(join(folder, 'setup.yaml'));
+    const text = await readTextFile(join(folder, 'setup.yaml'));
     for (const mount of ['one', 'two', 'three'])
       await writeFile(join(folder, `${mount}.yaml`), `mount: ${mount}\n${text}`);
     await writeFile(join(folder, 'second.password'), database.root.password, { mode: 0o600 });
@@ -52,7 +52,7 @@ describe('with a standby listed first', () => {
       expect(JSON.parse(rotated.stdout)).toMatchObject({ outcome: 'rotated' });
     }
     await call(await leader(), 'DELETE', 'sys/mounts/one');
-    const password = (await readText(join(shared().folder, 'admin.password'))).trim();
+    const password = (await readTextFile(join(shared().folder, 'admin.password'))).trim();
     await shared().database.sql(`ALTER ROLE quorate_admin PASSWORD '${password}'`);
   });
 

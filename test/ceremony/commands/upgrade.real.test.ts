@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { linesOf } from '../../../src/ceremony/record/events.ts';
+import { filterRecordLines } from '../../../src/ceremony/record/events.ts';
 import { lastRecord } from '../../support/desk.ts';
 import { createOperationsDesk, serveRestarts, unwrap } from '../../support/operations.ts';
 import { errorCode } from '../../support/quorate.ts';
@@ -31,8 +31,8 @@ it('upgrades from the previous release under a steady writer, and unseals no pee
   });
   expect([writes.lost, unsafe, restarts]).toEqual([[], [], 4]);
   const { lines } = await lastRecord(desk.folder);
-  expect(linesOf(lines, 'peer').map((peer) => peer.version)).toEqual([version, version, version]);
-  expect(linesOf(lines, 'snapshot')).toHaveLength(1);
+  expect(filterRecordLines(lines, 'peer').map((peer) => peer.version)).toEqual([version, version, version]);
+  expect(filterRecordLines(lines, 'snapshot')).toHaveLength(1);
 
   const downgrade = await upgrade('1.0.0');
   expect([errorCode(downgrade), restarts]).toEqual(['preflight-failed', 4]);

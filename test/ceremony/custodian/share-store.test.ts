@@ -1,18 +1,18 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { chooseShare } from '../../../src/ceremony/custodian/choose-share.ts';
-import { custodianHome } from '../../../src/ceremony/custodian/home.ts';
-import { takeInventory } from '../../../src/ceremony/custodian/share-state.ts';
+import { selectStoredShare } from '../../../src/ceremony/custodian/choose-share.ts';
+import { resolveCustodianHome } from '../../../src/ceremony/custodian/home.ts';
+import { buildShareInventory } from '../../../src/ceremony/custodian/share-state.ts';
 import {
-  findShare,
-  markListedShares,
-  markLive,
-  readStore,
-  saveShare,
-  type StoredShare,
+  findCustodianShare,
+  markSharesInEffect,
+  saveLastCeremonyRoster,
+  readCustodianShareStore,
+  saveCustodianShare,
+  type StoredCustodianShare,
 } from '../../../src/ceremony/custodian/share-store.ts';
-import { nextGeneration } from '../../../src/ceremony/roster/roster.ts';
+import { createNextRosterGeneration } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster, RosterEntry } from '../../../src/ceremony/roster/schema.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 
@@ -36,10 +36,10 @@ function passDay(): string {
 
 const fingerprintOf = (x: string, salt = x) => ({ salt: salt.repeat(16), sha256: `${salt}${x}`.repeat(16) });
 
-function save(generation: number, x: string, more: Partial<StoredShare> = {}): Promise<StoredShare> {
+function save(generation: number, x: string, more: Partial<StoredCustodianShare> = {}): Promise<StoredCustodianShare> {
   passDay();
   const share = { cluster: CLUSTER, generation, holder: HOLDER, x, fingerprint: fingerprintOf(x), ...more };
-  return saveShare(home, share, Buffer.from(`message ${x}`));
+  return saveCustodianShare(home, share, Buffer.from(`message ${x}`));
 }
 
 const entry = (x: string): RosterEntry => ({
@@ -56,35 +56,35 @@ const initialise = (x: string): Roster => ({
   seal: 'shamir',
   shares: [entry(x)],
 });
-const rotate = (roster: Roster, x: string): Roster => nextGeneration(roster, [entry(x)], { threshold: 1 });
+const rotate = (roster: Roster, x: string): Roster => createNextRosterGeneration(roster, [entry(x)], { threshold: 1 });
 const states = async (...reviewed: Roster[]): Promise<string[]> =>
-  (await takeInventory(home, reviewed)).shares.map(({ state }) => state);
+  (await buildShareInventory(home, reviewed)).shares.map(({ state }) => state);
 
 it.each([
   [{ QUORATE_CUSTODIAN_HOME: '/a', XDG_DATA_HOME: '/b' }, '/a'],
   [{ XDG_DATA_HOME: '/b', HOME: '/c' }, '/b/quorate/custodian'],
   [{ QUORATE_CUSTODIAN_HOME: '', XDG_DATA_HOME: 'relative', HOME: '/c' }, '/c/.local/share/quorate/custodian'],
 ])('finds the home in %j', (env, folder) => {
-  expect(custodianHome(env)).toBe(folder);
+  expect(resolveCustodianHome(env)).toBe(folder);
 });
 
 describe('saving', () => {
   it('is private and idempotent', async () => {
     const { file } = await save(1, '01');
-    const before = await readStore(home);
+    const before = await readCustodianShareStore(home);
     await save(1, '01');
-    expect(await readStore(home)).toEqual(before);
+    expect(await readCustodianShareStore(home)).toEqual(before);
     const modes = await Promise.all([home, dirname(file), file].map(async (path) => (await stat(path)).mode & 0o777));
     expect(modes).toEqual([0o700, 0o700, 0o600]);
   });
 
   it('keeps two shares of one generation', async () => {
     const [first] = [await save(1, '01'), await save(1, '02')];
-    const found = await findShare(home, initialise('01'), HOLDER);
+    const found = await findCustodianShare(home, initialise('01'), HOLDER);
     expect(found?.file).toBe(first.file);
     expect(await readFile(first.file, 'utf8')).toBe('message 01');
-    expect(await findShare(home, initialise('03'), HOLDER)).toBeUndefined();
-    expect(await findShare(home, initialise('01'), 'Bo Example')).toBeUndefined();
+    expect(await findCustodianShare(home, initialise('03'), HOLDER)).toBeUndefined();
+    expect(await findCustodianShare(home, initialise('01'), 'Bo Example')).toBeUndefined();
   });
 
   it('finds a share by each of its proofs', async () => {
@@ -96,7 +96,7 @@ describe('saving', () => {
   it('reports a damaged message, and repairs it', async () => {
     const { file } = await save(1, '01');
     await writeFile(file, 'message');
-    expect(await readStore(home)).toEqual({ entries: [], damaged: [file] });
+    expect(await readCustodianShareStore(home)).toEqual({ entries: [], damaged: [file] });
     await save(1, '01');
     expect(await states(initialise('01'))).toEqual(['live']);
   });
@@ -111,7 +111,7 @@ describe('states', () => {
     expect(await states(first)).toEqual(['live', 'pending', 'pending']);
     const second = rotate(first, '03');
     expect(await states(second)).toEqual(['old', 'void', 'live']);
-    await markLive(home, second);
+    await saveLastCeremonyRoster(home, second);
     expect(await states(first)).toEqual(['old', 'void', 'live']);
     expect(await states()).toEqual(['old', 'void', 'live']);
     expect(await states(rotate(second, '04'))).toEqual(['old', 'void', 'old']);
@@ -126,12 +126,12 @@ describe('states', () => {
   it('never call the share of an earlier cluster with this name void', async () => {
     await save(1, '01');
     const earlier = initialise('01');
-    await markLive(home, earlier);
+    await saveLastCeremonyRoster(home, earlier);
     await save(2, '02');
     await save(1, '03');
     const later = initialise('03');
     expect(await states(later)).toEqual(['old', 'unknown', 'live']);
-    await markLive(home, later);
+    await saveLastCeremonyRoster(home, later);
     expect(await states(earlier)).toEqual(['unknown', 'unknown', 'unknown']);
   });
 
@@ -147,14 +147,14 @@ describe('states', () => {
     const first = initialise('01');
     const second = rotate(first, '02');
     passDay();
-    await markLive(home, first);
+    await saveLastCeremonyRoster(home, first);
     expect(await states(second)).toEqual(['unknown']);
   });
 
   it('do not call a share old that a newer roster lists', async () => {
     const first = initialise('01');
     await save(2, '02');
-    await markListedShares(home, rotate(first, '02'));
+    await markSharesInEffect(home, rotate(first, '02'));
     expect(await states(first)).toEqual(['unknown']);
   });
 });
@@ -165,10 +165,10 @@ describe('choosing', () => {
     const first = initialise('01');
     await save(2, '03');
     await save(2, '02');
-    const pending = await takeInventory(home, [first]);
-    expect(() => chooseShare(pending, { generation: 2 })).toThrow('2 different stored shares');
-    const inventory = await takeInventory(home, [rotate(first, '03')]);
-    expect([{}, { generation: 1 }, { generation: 2 }].map((one) => chooseShare(inventory, one).x)).toEqual([
+    const pending = await buildShareInventory(home, [first]);
+    expect(() => selectStoredShare(pending, { generation: 2 })).toThrow('2 different stored shares');
+    const inventory = await buildShareInventory(home, [rotate(first, '03')]);
+    expect([{}, { generation: 1 }, { generation: 2 }].map((one) => selectStoredShare(inventory, one).x)).toEqual([
       '03',
       '01',
       '03',
@@ -177,12 +177,12 @@ describe('choosing', () => {
 
   it('does not guess', async () => {
     await save(1, '01');
-    const inventory = await takeInventory(home, []);
-    expect(() => chooseShare(inventory, {})).toThrow('known to be live');
-    expect(chooseShare(inventory, { id: inventory.shares[0]?.id }).x).toBe('01');
+    const inventory = await buildShareInventory(home, []);
+    expect(() => selectStoredShare(inventory, {})).toThrow('known to be live');
+    expect(selectStoredShare(inventory, { id: inventory.shares[0]?.id }).x).toBe('01');
     await save(1, '02', { cluster: 'staging' });
-    const both = await takeInventory(home, [initialise('01')]);
-    expect(() => chooseShare(both, {})).toThrow('several clusters');
-    expect(chooseShare(both, { cluster: CLUSTER }).x).toBe('01');
+    const both = await buildShareInventory(home, [initialise('01')]);
+    expect(() => selectStoredShare(both, {})).toThrow('several clusters');
+    expect(selectStoredShare(both, { cluster: CLUSTER }).x).toBe('01');
   });
 });

@@ -1,11 +1,11 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { LOCK_PLACE } from '../../../src/ceremony/lock.ts';
-import { verifyAudit } from '../../../src/ceremony/record/audit/verify.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/lock.ts';
+import { verifyAgainstAuditLogs } from '../../../src/ceremony/record/audit/verify.ts';
 import { readRecord } from '../../../src/ceremony/record/read.ts';
-import { ticketRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
-import { openLog } from '../../../src/vault/audit/read.ts';
+import { buildTicketRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
+import { openAuditLog } from '../../../src/vault/audit/read.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
 import { freshCluster, temporaryFolder } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
@@ -34,10 +34,12 @@ it('writes the ticket role, gives the ceremony login its policy, and ties the wr
   expect(lines.find(({ event }) => event === 'login')).toMatchObject({
     policies: ['ceremony', 'ceremony-remote', 'default'],
   });
-  const logs = cluster.peers.map(({ auditFile }) => openLog(auditFile));
-  const { audit } = await verifyAudit({ lines, logs, others: () => Promise.resolve([]) });
+  const logs = cluster.peers.map(({ auditFile }) => openAuditLog(auditFile));
+  const { audit } = await verifyAgainstAuditLogs({ lines, logs, others: () => Promise.resolve([]) });
   const found = audit.calls.filter(({ state }) => state === 'found').map(({ request }) => request);
-  expect(found).toEqual(expect.arrayContaining(ticketRoleWrites(LOCK_PLACE.mount).map(({ path }) => `POST ${path}`)));
+  expect(found).toEqual(
+    expect.arrayContaining(buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount).map(({ path }) => `POST ${path}`)),
+  );
   expect(audit.others).toEqual([]);
 });
 

@@ -2,7 +2,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { CeremonySetting } from '../../../src/ceremony/engine.ts';
+import type { CeremonyEnvironment } from '../../../src/ceremony/engine.ts';
 import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
 import { autoSeal } from '../../support/auto-seal.ts';
 import {
@@ -19,8 +19,8 @@ import { madeUpCustodians } from '../../support/custodians.ts';
 import { at } from '../../support/http.ts';
 import { describeOn } from '../../support/only-on.ts';
 import { PATHS, SERVER } from '../../support/server.ts';
-import { verifyAudit } from '../../../src/ceremony/record/audit/verify.ts';
-import { openLog } from '../../../src/vault/audit/read.ts';
+import { verifyAgainstAuditLogs } from '../../../src/ceremony/record/audit/verify.ts';
+import { openAuditLog } from '../../../src/vault/audit/read.ts';
 
 let crew: Crew;
 
@@ -31,7 +31,7 @@ beforeAll(async () => {
 async function initialise(
   cluster: ThrowawayCluster,
   changes: Record<string, unknown> = {},
-  setting: Partial<CeremonySetting> = {},
+  setting: Partial<CeremonyEnvironment> = {},
 ): Promise<string> {
   const folder = await temporaryFolder();
   const script = initScriptText(crew, changes);
@@ -97,7 +97,11 @@ describeOn('vault')('init of HashiCorp Vault', () => {
     ]);
     expect(events.find((one) => one.event === 'check' && one.code === 'audit')).toMatchObject({ ok: true });
     const files = cluster.peers.map(({ auditFile }) => auditFile);
-    const { audit } = await verifyAudit({ lines: events, logs: files.map(openLog), others: () => Promise.resolve([]) });
+    const { audit } = await verifyAgainstAuditLogs({
+      lines: events,
+      logs: files.map(openAuditLog),
+      others: () => Promise.resolve([]),
+    });
     // The trial rotation has no ceremony lock, and Vault 1 logs no rotation.
     const unfound = audit.calls.filter(({ state }) => state !== 'found').map(({ request, state }) => [request, state]);
     expect([unfound, audit.others]).toEqual([SERVER === 'vault' ? [] : [['PUT sys/rekey/init', 'not logged']], []]);

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
-import { pluginStanza } from '../../../src/hsm/kms/install.ts';
+import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { initialisedCluster, type LiveCluster, waitForAll, waitForVoters } from '../../support/cluster.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';
@@ -45,7 +45,11 @@ describe('migrate-seal on three peers', () => {
     if (FLAVOUR === 'openbao') {
       const [plugin, hsm] = await Promise.all([installed(), softHsm()]);
       hsms = await sealTokens(hsm, 'hsm-a', 'hsm-b', 'hsm-c');
-      live = await initialisedCluster({ voters: true, extra: pluginStanza(plugin).join('\n'), environment: hsm.env });
+      live = await initialisedCluster({
+        voters: true,
+        extra: renderPluginStanza(plugin).join('\n'),
+        environment: hsm.env,
+      });
     } else live = await initialisedCluster({ voters: true });
     roster = await rosterOf(live, HOLDERS);
     await writeKept(live);
@@ -202,7 +206,7 @@ describeOn('openbao')('migrate-seal on one peer', () => {
   it('goes from an HSM to another one, while the server has both', async () => {
     const [plugin, hsm] = await Promise.all([installed(), softHsm()]);
     const [old, fresh] = (await sealTokens(hsm, 'hsm-a', 'hsm-b')) as [SoftToken, SoftToken];
-    const extra = pluginStanza(plugin).join('\n');
+    const extra = renderPluginStanza(plugin).join('\n');
     const live = await autoUnsealed(1, { seal: hsmSeal(oneToken(old)), extra, environment: hsm.env });
     const roster = await rosterOf(live, HOLDERS);
     await writeKept(live);

@@ -2,7 +2,7 @@
 import { appendFile, mkdir, open, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { acquireLock, readLock } from '../../../src/ceremony/lock.ts';
+import { acquireCeremonyLock, readCeremonyLock } from '../../../src/ceremony/lock.ts';
 import { createRecord } from '../../../src/ceremony/record/recorder.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
@@ -22,7 +22,7 @@ import { at } from '../../support/http.ts';
 import { handsOn, valueOf, writeValue } from '../../support/recovery.ts';
 import { opensCold, prepareRotation, rosterOf, type RotationTest } from '../../support/rotation.ts';
 import { PATHS } from '../../support/server.ts';
-import { dataOf } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses.ts';
 
 const HOLDERS = ['Alice Example', 'Bo Example', 'Cleo Example'];
 const ROTATION = '2027-03-01-rotate-root-key-1a2b3c4d';
@@ -34,7 +34,7 @@ async function takeSnapshot(live: LiveCluster, folder: string): Promise<{ record
     Secret.fromText(live.rootToken),
   );
   if (session === undefined) throw new Error('nobody leads');
-  await acquireLock(session, { ceremony: ROTATION, kind: 'rotate-root-key', who: 'Erin Example', nonce: '' });
+  await acquireCeremonyLock(session, { ceremony: ROTATION, kind: 'rotate-root-key', who: 'Erin Example', nonce: '' });
   const handle = await open(snapshot, 'wx', 0o600);
   const { sha256, size } = await session.download('sys/storage/raft/snapshot', async (chunk) => {
     await handle.writeFile(chunk);
@@ -74,10 +74,10 @@ async function rotate(live: LiveCluster): Promise<readonly string[]> {
   const call = (path: string, body: unknown) =>
     callPeer(live.cluster, leader, 'PUT', `${PATHS.rotateRoot}/${path}`, { token: live.rootToken, body });
   const started = await call('init', { secret_shares: 3, secret_threshold: 2 });
-  const nonce = at(dataOf(started.body), 'nonce') ?? at(started.body, 'nonce');
+  const nonce = at(unwrapResponseData(started.body), 'nonce') ?? at(started.body, 'nonce');
   let last: unknown;
   for (const key of live.shares.slice(0, live.threshold)) last = (await call('update', { key, nonce })).body;
-  const keys = at(dataOf(last), 'keys') ?? at(last, 'keys');
+  const keys = at(unwrapResponseData(last), 'keys') ?? at(last, 'keys');
   if (!Array.isArray(keys)) throw new Error('the rotation issued nothing');
   return keys.map(String);
 }
@@ -196,7 +196,7 @@ describe('recover on openbao with 3 peers', () => {
       });
       expect(ceremony.refused).toEqual([]);
       const session = peersOf(live.cluster)[0]?.session(Secret.fromText(live.rootToken));
-      expect(session === undefined ? undefined : await readLock(session)).toMatchObject({ kind: 'free' });
+      expect(session === undefined ? undefined : await readCeremonyLock(session)).toMatchObject({ kind: 'free' });
       expect(JSON.stringify(events)).not.toContain(live.rootToken);
 
       // The others join with nothing, and the whole cluster opens cold with the old shares alone.

@@ -1,6 +1,6 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/rehearsal/custodians.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import type { LiveCluster } from '../../support/cluster.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';
@@ -12,7 +12,7 @@ import { PATHS } from '../../support/server.ts';
 /* What it makes of everything else that servers answer: test/ceremony/rotation. */
 
 describe('rotate-recovery-key', () => {
-  let crew: readonly MadeUpCustodian[];
+  let crew: readonly SimulatedCustodian[];
   let live: LiveCluster;
   beforeAll(async () => {
     crew = await madeUpCustodians('Dora', 'Eve', 'Fay');

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
-import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/rehearsal/custodians.ts';
 import { callPeer, type LiveCluster, sharedCluster, temporaryFolder, waitForVoters } from '../../support/cluster.ts';
 import { eventsOf, faultsOf, liveBy } from '../../support/completion.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
@@ -29,7 +29,7 @@ const HOLDERS = ['Alice', 'Bo', 'Cleo'];
 
 describe('rotate-root-key on three peers', () => {
   const shared = sharedCluster({ voters: true });
-  let crew: readonly MadeUpCustodian[];
+  let crew: readonly SimulatedCustodian[];
   /** With the shares that open it, as far as the last record says: each test goes on from there. */
   let live: LiveCluster;
   let roster: Roster;

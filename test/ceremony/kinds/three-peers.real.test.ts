@@ -1,6 +1,6 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { People } from '../../../src/ceremony/people.ts';
+import type { ParticipantInteraction } from '../../../src/ceremony/people.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import {
@@ -26,7 +26,7 @@ import { leadAgain, leader, stepDown, withProxy } from '../../support/rotation-f
 import { SEALED, standings } from '../../support/sealed.ts';
 import { FLAVOUR, PATHS } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
-import { dataOf } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 
 /*
@@ -104,7 +104,7 @@ describe('a drill on three peers', () => {
     // The other one is in its verification: whoever has that share could make it take effect.
     const { body } = await put(other, `${PATHS.rotateRoot}/init`, rotation);
     for (const key of live.shares.slice(0, live.threshold)) {
-      const given = { key, nonce: at(dataOf(body), 'nonce') };
+      const given = { key, nonce: at(unwrapResponseData(body), 'nonce') };
       expect(await put(other, `${PATHS.rotateRoot}/update`, given)).toMatchObject({ status: 200 });
     }
     await put(leading, `${PATHS.generateRoot}/attempt`, {});
@@ -213,7 +213,7 @@ describe('the ceremony lock on three peers', () => {
 });
 
 describe('a seal of three peers', () => {
-  const restart: People['act'] = async ({ say }) => {
+  const restart: ParticipantInteraction['act'] = async ({ say }) => {
     await restarting(live)(say);
     return {};
   };

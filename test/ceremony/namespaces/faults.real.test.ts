@@ -1,6 +1,6 @@
 // Servers: openbao (namespaces with a seal of their own exist only there)
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/rehearsal/custodians.ts';
 import type { Peer } from '../../../src/vault/peer.ts';
 import { initScriptText, peersOf, prepareCeremony, type TestCeremony } from '../../support/ceremony.ts';
 import {
@@ -35,7 +35,7 @@ const HOLDERS = ['Alice', 'Bo', 'Cleo'];
 
 describe('namespaces on one peer, when things go wrong', () => {
   const live = sharedCluster({ peers: 1 });
-  let crew: readonly MadeUpCustodian[];
+  let crew: readonly SimulatedCustodian[];
   let proxy: CuttingProxy;
 
   beforeAll(async () => {

@@ -1,6 +1,6 @@
 // Servers: openbao (namespaces with a seal of their own exist only there)
 import { describe, expect, it } from 'vitest';
-import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/rehearsal/custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, type LiveCluster, reseal, sharedCluster, unsealAll } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
@@ -33,7 +33,7 @@ describe('new shares of a namespace, in a cluster that people unseal', () => {
   const live = sharedCluster({ peers: 1 });
 
   it('are refused, and nobody is asked for a share', async () => {
-    const crew: readonly MadeUpCustodian[] = await madeUpCustodians('Dora', 'Eve', 'Fay');
+    const crew: readonly SimulatedCustodian[] = await madeUpCustodians('Dora', 'Eve', 'Fay');
     await rosterOf(live(), HOLDERS);
     const own = await makeNamespace(live(), 'own');
     const ceremony = await prepareRotation({

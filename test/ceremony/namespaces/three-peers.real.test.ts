@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parseRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
-import { surveyPeers } from '../../../src/ceremony/survey.ts';
-import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
+import { fetchPeerStatuses } from '../../../src/ceremony/survey.ts';
+import type { SimulatedCustodian } from '../../../src/rehearsal/custodians.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
 import { callPeer, reseal, sharedCluster, temporaryFolder, unsealPeer } from '../../support/cluster.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';
@@ -31,7 +31,7 @@ const OTHERS = ['Hal', 'Ida', 'Jon'];
 
 describe('namespaces on three peers', () => {
   const live = sharedCluster({ voters: true });
-  let crew: readonly MadeUpCustodian[];
+  let crew: readonly SimulatedCustodian[];
   let outer: LiveNamespace;
 
   beforeAll(async () => {
@@ -87,7 +87,7 @@ describe('namespaces on three peers', () => {
     for (let count = 0; count < 5; count += 1) {
       await callSeal(live(), `new-${count}`, 'POST', '', { body: {} });
       const { peers } = settingIn(live(), peersOf(live().cluster), `new-${count}/child`).cluster;
-      const states = (await surveyPeers(peers)).map(({ state, fault }) => fault?.message ?? state);
+      const states = (await fetchPeerStatuses(peers)).map(({ state, fault }) => fault?.message ?? state);
       expect(states).toEqual(Array(3).fill('uninitialised'));
     }
   });

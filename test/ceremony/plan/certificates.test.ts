@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { planFindings } from '../../../src/ceremony/plan/diff.ts';
+import { diffPlanAgainstServer } from '../../../src/ceremony/plan/diff.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { QuorumServers } from '../../support/quorum-server.ts';
@@ -19,7 +19,7 @@ it('shows whose certificate a plan lets in, and its fingerprint as openssl print
   const data = { token_policies: ['administrators'], certificate: await readFile(file, 'utf8') };
   const session = peer?.session(Secret.fromText(servers.rootToken));
   if (session === undefined) throw new Error('there is no server');
-  const findings = await planFindings(session, [{ action: 'write', path: 'auth/cert/certs/erin', data }]);
+  const findings = await diffPlanAgainstServer(session, [{ action: 'write', path: 'auth/cert/certs/erin', data }]);
 
   const shown = findings.map(({ message }) => message).join('\n');
   expect(shown).toContain('certificate of O=Example, CN=erin, valid until ');

@@ -1,27 +1,27 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
-import { defined } from '../../../src/core/defined.ts';
-import { planFindings } from '../../../src/ceremony/plan/diff.ts';
-import type { Plan } from '../../../src/ceremony/plan/schema.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
+import { diffPlanAgainstServer } from '../../../src/ceremony/plan/diff.ts';
+import type { RootTokenPlan } from '../../../src/ceremony/plan/schema.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import type { Session } from '../../../src/vault/peer.ts';
+import type { PeerSession } from '../../../src/vault/peer.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, sharedCluster } from '../../support/cluster.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
 import { FLAVOUR, SERVER } from '../../support/server.ts';
 
-const write = (path: string, data = {}): Plan[number] => ({ action: 'write', path, data });
-const remove = (path: string): Plan[number] => ({ action: 'delete', path });
-const read = (path: string, expect?: Record<string, unknown>): Plan[number] => ({
+const write = (path: string, data = {}): RootTokenPlan[number] => ({ action: 'write', path, data });
+const remove = (path: string): RootTokenPlan[number] => ({ action: 'delete', path });
+const read = (path: string, expect?: Record<string, unknown>): RootTokenPlan[number] => ({
   action: 'read',
   path,
-  ...defined({ expect }),
+  ...omitUndefined({ expect }),
 });
 
 describe(`a plan on ${SERVER}`, () => {
   describe('of a real server', () => {
     const shared = sharedCluster({ peers: 1 });
-    let session: Session;
+    let session: PeerSession;
 
     beforeAll(async () => {
       const { cluster, rootToken } = shared();
@@ -38,8 +38,10 @@ describe(`a plan on ${SERVER}`, () => {
       session = peer.session(Secret.fromText(token));
     });
 
-    const faults = async (...plan: Plan): Promise<readonly string[]> =>
-      (await planFindings(session, plan)).flatMap(({ severity, message }) => (severity === 'error' ? [message] : []));
+    const faults = async (...plan: RootTokenPlan): Promise<readonly string[]> =>
+      (await diffPlanAgainstServer(session, plan)).flatMap(({ severity, message }) =>
+        severity === 'error' ? [message] : [],
+      );
 
     it.each([
       ['no auth method is enabled', [write('auth/github/config', { organization: 'x' })]],

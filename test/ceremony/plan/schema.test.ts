@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { loadScript } from '../../../src/ceremony/load.ts';
+import { loadCeremonyScript } from '../../../src/ceremony/load.ts';
 import { renderYaml } from '../../../src/core/documents/document.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const load = (plan: unknown): Promise<unknown> =>
-  loadScript(renderYaml({ ceremony: 'root-token', title: 'A test', cluster: 'test', plan }), 'script.yaml');
+  loadCeremonyScript(renderYaml({ ceremony: 'root-token', title: 'A test', cluster: 'test', plan }), 'script.yaml');
 
 describe('a plan', () => {
   it.each([

@@ -1,11 +1,11 @@
 import { beforeAll, expect, it } from 'vitest';
-import { ServerOperation, type ServerPurpose } from '../../../src/ceremony/quorum/server-operation.ts';
-import { cancelAttempt, readAttempt } from '../../../src/ceremony/root-generation/attempt.ts';
-import { makeOtp } from '../../../src/ceremony/root-generation/otp.ts';
+import { ServerKeyOperation, type KeyOperationKind } from '../../../src/ceremony/quorum/server-operation.ts';
+import { cancelRootGeneration, readRootGenerationStatus } from '../../../src/ceremony/root-generation/attempt.ts';
+import { generateOtp } from '../../../src/ceremony/root-generation/otp.ts';
 import { RotationOperation } from '../../../src/ceremony/rotation/operation.ts';
 import { parseShare, type Share } from '../../../src/ceremony/share.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import type { Session } from '../../../src/vault/peer.ts';
+import type { PeerSession } from '../../../src/vault/peer.ts';
 
 const share = (hex: string): Share => parseShare(Secret.fromText(hex));
 const NOBODYS = 'e0a1c2b3-0000-0000-0000-000000000000';
@@ -13,7 +13,7 @@ const NOBODYS = 'e0a1c2b3-0000-0000-0000-000000000000';
 /** Whoever is asked: real servers, and those in `test/support/quorum-server.ts`, which must answer as they do. */
 interface Asked {
   /** On the peer that leads, as root. */
-  readonly session: Session;
+  readonly session: PeerSession;
   /** Two open it. */
   readonly shares: readonly string[];
   /** Base64 of a public key that the servers can encrypt to. */
@@ -22,7 +22,7 @@ interface Asked {
 
 /** The tests of what a server answers to shares, for a `describe`. */
 export function testAnswers(ask: () => Promise<Asked>): void {
-  let session: Session;
+  let session: PeerSession;
   let request: Parameters<RotationOperation['start']>[0];
   let shares: readonly [Share, Share, Share];
 
@@ -36,14 +36,14 @@ export function testAnswers(ask: () => Promise<Asked>): void {
   });
 
   /** Each answer but the last, which are the same whatever the shares are for. */
-  async function answersTo(purpose: ServerPurpose, start: () => Promise<string>): Promise<ServerOperation> {
+  async function answersTo(purpose: KeyOperationKind, start: () => Promise<string>): Promise<ServerKeyOperation> {
     const [one] = shares;
-    const idle = await ServerOperation.on(session, purpose, { nonce: NOBODYS });
+    const idle = await ServerKeyOperation.on(session, purpose, { nonce: NOBODYS });
     expect(await idle.status()).toMatchObject({ state: 'gone' });
     expect(await idle.give(one, NOBODYS)).toEqual({ kind: 'gone' });
     const nonce = await start();
     expect(await idle.status()).toMatchObject({ state: 'gone' });
-    const operation = await ServerOperation.on(session, purpose, { nonce });
+    const operation = await ServerKeyOperation.on(session, purpose, { nonce });
     expect(await operation.give(one, NOBODYS)).toEqual({ kind: 'gone' });
     expect(await operation.give(one, nonce)).toEqual({ kind: 'counted', progress: 1 });
     expect(await operation.give(one, nonce)).toEqual({ kind: 'again' });
@@ -75,7 +75,7 @@ export function testAnswers(ask: () => Promise<Asked>): void {
     expect(await operation.give(one, nonce)).toEqual({ kind: 'ended' });
     expect(await operation.status()).toMatchObject({ state: 'complete', nonce });
 
-    const verification = await ServerOperation.on(session, 'rotate-root-key', { verifies: true });
+    const verification = await ServerKeyOperation.on(session, 'rotate-root-key', { verifies: true });
     const waiting = { state: 'collecting', nonce: issued.verificationNonce, progress: 0, required: 1 };
     expect(await verification.status()).toEqual(waiting);
     const void32 = parseShare(Secret.fromText('cd'.repeat(32)), { single: true });
@@ -102,11 +102,11 @@ export function testAnswers(ask: () => Promise<Asked>): void {
   });
 
   it('tells those to the generation of a root token apart', async () => {
-    const { otpLength } = await readAttempt(session);
+    const { otpLength } = await readRootGenerationStatus(session);
     const path = `${await session.peer.endpoint('generate-root')}/attempt`;
     const start = async (): Promise<string> => {
-      await session.request('PUT', path, { otp: makeOtp(otpLength) });
-      return (await readAttempt(session)).nonce;
+      await session.request('PUT', path, { otp: generateOtp(otpLength) });
+      return (await readRootGenerationStatus(session)).nonce;
     };
     const operation = await answersTo('generate-root', start);
     const { nonce } = await operation.status();
@@ -118,8 +118,8 @@ export function testAnswers(ask: () => Promise<Asked>): void {
     });
     expect(await operation.status()).toMatchObject({ state: 'gone' });
     const next = await start();
-    expect(await cancelAttempt(session, nonce)).toBe(false);
-    expect(await cancelAttempt(session, next)).toBe(true);
-    expect(await readAttempt(session)).toMatchObject({ started: false });
+    expect(await cancelRootGeneration(session, nonce)).toBe(false);
+    expect(await cancelRootGeneration(session, next)).toBe(true);
+    expect(await readRootGenerationStatus(session)).toMatchObject({ started: false });
   });
 }

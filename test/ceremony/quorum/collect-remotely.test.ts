@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { collectShares } from '../../../src/ceremony/quorum/collect.ts';
-import type { Collected, CollectOptions } from '../../../src/ceremony/quorum/collecting.ts';
-import type { Answer } from '../../../src/ceremony/quorum/operation.ts';
+import type { ShareCollectionResult, ShareCollectionOptions } from '../../../src/ceremony/quorum/collecting.ts';
+import type { ShareResponse } from '../../../src/ceremony/quorum/operation.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createSessionKey } from '../../../src/ceremony/remote/session-key.ts';
+import { createSessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
 import type { Invitation } from '../../../src/ceremony/remote/invitation.ts';
-import { receiptBytes, renderReceipt, type Said } from '../../../src/ceremony/remote/receipt.ts';
+import { serialiseReceiptBody, renderReceipt, type ReceiptPeerResponse } from '../../../src/ceremony/remote/receipt.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -48,11 +48,15 @@ type Turn = number | null | (() => void);
 
 interface Outcome extends FakeRun {
   readonly invitations: readonly Invitation[];
-  readonly collected: Promise<Collected>;
+  readonly collected: Promise<ShareCollectionResult>;
 }
 
 /** Custodians give their shares by themselves, one after the other, and hand in what they were told. */
-function collect(operation: FakeOperation, turns: readonly Turn[], options: Partial<CollectOptions> = {}): Outcome {
+function collect(
+  operation: FakeOperation,
+  turns: readonly Turn[],
+  options: Partial<ShareCollectionOptions> = {},
+): Outcome {
   const invitations: Invitation[] = [];
   const queue = [...turns];
   const give = async (index: number): Promise<string> => {
@@ -64,10 +68,10 @@ function collect(operation: FakeOperation, turns: readonly Turn[], options: Part
       ...{ custodian: holder, x, said: [said] },
       ...(said.answer === 'complete' ? { encoded: 'made' } : {}),
     });
-    return renderReceipt({ bytes: receiptBytes(body), signature: SIGNATURE });
+    return renderReceipt({ bytes: serialiseReceiptBody(body), signature: SIGNATURE });
   };
   const remote: RemoteCustodians = {
-    key: createSessionKey(),
+    key: createSessionSigningKey(),
     report: () => Promise.resolve(),
     invite: (invitation) => Promise.resolve(void invitations.push(invitation)),
     next: async () => {
@@ -92,11 +96,11 @@ function collect(operation: FakeOperation, turns: readonly Turn[], options: Part
   );
   const run = Object.assign(fake.run, { events });
   const set = { name: 'the shares', roster };
-  const task: CollectOptions['task'] = (nonce) => ({ give: 'nothing', nonce });
+  const task: ShareCollectionOptions['task'] = (nonce) => ({ give: 'nothing', nonce });
   return { ...fake, invitations, collected: collectShares(run, operation, set, { task, ...options }) };
 }
 
-function saidOf(answer: Answer): Said {
+function saidOf(answer: ShareResponse): ReceiptPeerResponse {
   const place = { peer: 'vault-1', request: 'PUT sys/fake/update' };
   if (answer.kind === 'counted') return { ...place, answer: 'counted', progress: answer.progress };
   if (answer.kind === 'complete' || answer.kind === 'wrong set' || answer.kind === 'again') {
@@ -125,7 +129,7 @@ describe('shares of remote custodians', () => {
   });
 
   it('are all given again when the set was wrong, with another invitation', async () => {
-    const wrong: Answer = { kind: 'wrong set' };
+    const wrong: ShareResponse = { kind: 'wrong set' };
     const outcome = collect(new FakeOperation({ faults: [undefined, wrong] }), [0, 1, 0, 1]);
     expect(await outcome.collected).toMatchObject({ kind: 'complete' });
     expect(outcome.invitations.map(({ round }) => round)).toEqual([0, 1]);

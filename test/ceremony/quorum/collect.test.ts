@@ -1,17 +1,21 @@
 import { describe, expect, it } from 'vitest';
 import { collectShares } from '../../../src/ceremony/quorum/collect.ts';
-import type { Collected, CollectOptions } from '../../../src/ceremony/quorum/collecting.ts';
+import type { ShareCollectionResult, ShareCollectionOptions } from '../../../src/ceremony/quorum/collecting.ts';
 import { codeOf } from '../../support/errors.ts';
 import { FakeOperation, fakeRun, type FakeRun, type Giver } from './fakes.ts';
 
 const SET = { name: 'the shares' };
-const task: CollectOptions['task'] = (nonce) => ({ give: 'nothing', nonce });
+const task: ShareCollectionOptions['task'] = (nonce) => ({ give: 'nothing', nonce });
 
 interface Outcome extends FakeRun {
-  readonly collected: Promise<Collected>;
+  readonly collected: Promise<ShareCollectionResult>;
 }
 
-function collect(operation: FakeOperation, givers: readonly Giver[], options: Partial<CollectOptions> = {}): Outcome {
+function collect(
+  operation: FakeOperation,
+  givers: readonly Giver[],
+  options: Partial<ShareCollectionOptions> = {},
+): Outcome {
   const fake = fakeRun(givers);
   return { ...fake, collected: collectShares(fake.run, operation, SET, { task, ...options }) };
 }

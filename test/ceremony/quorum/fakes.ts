@@ -1,12 +1,12 @@
-import type { Run } from '../../../src/ceremony/kind.ts';
-import type { Answer, QuorumOperation, QuorumStatus } from '../../../src/ceremony/quorum/operation.ts';
+import type { CeremonyContext } from '../../../src/ceremony/kind.ts';
+import type { ShareResponse, QuorumOperation, QuorumStatus } from '../../../src/ceremony/quorum/operation.ts';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Share } from '../../../src/ceremony/share.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 
 /** What goes wrong with one share on its way: the request is lost, or the reply, or the server says this. */
-export type Fault = 'request lost' | 'reply lost' | Answer;
+export type Fault = 'request lost' | 'reply lost' | ShareResponse;
 
 /** A server that behaves as real ones do, with one operation that takes shares. Shares whose x is above 7f are wrong. */
 export class FakeOperation implements QuorumOperation {
@@ -47,11 +47,11 @@ export class FakeOperation implements QuorumOperation {
     return Promise.resolve({ state, nonce, progress: counted.length, required });
   }
 
-  give(share: Share, nonce: string): Promise<Answer> {
+  give(share: Share, nonce: string): Promise<ShareResponse> {
     this.sent.push(`${share.x} ${nonce}`);
     this.shares.push(share);
     const fault = this.faults.shift();
-    const lost: Answer = { kind: 'unclear', code: 'server-timeout', why: 'no answer' };
+    const lost: ShareResponse = { kind: 'unclear', code: 'server-timeout', why: 'no answer' };
     if (fault === 'request lost') return Promise.resolve(lost);
     if (fault !== undefined && fault !== 'reply lost') {
       if (fault.kind === 'wrong set') this.counted = [];
@@ -61,7 +61,7 @@ export class FakeOperation implements QuorumOperation {
     return Promise.resolve(fault === 'reply lost' ? lost : answer);
   }
 
-  take(x: string, nonce = this.nonce): Answer {
+  take(x: string, nonce = this.nonce): ShareResponse {
     if (this.state === 'gone' || nonce !== this.nonce) return { kind: 'gone' };
     if (this.state === 'complete') return { kind: 'ended' };
     if (this.knowsShares && this.counted.includes(x)) return { kind: 'again' };
@@ -88,14 +88,14 @@ export class FakeOperation implements QuorumOperation {
 export type Giver = string | null | (() => string | null);
 
 export interface FakeRun {
-  readonly run: Run;
+  readonly run: CeremonyContext;
   readonly events: readonly RecordLine[];
   readonly said: readonly string[];
   /** Codes of what givers were told. */
   readonly refused: readonly string[];
 }
 
-export function fakeRun(givers: readonly Giver[], parts: Partial<Run> = {}): FakeRun {
+export function fakeRun(givers: readonly Giver[], parts: Partial<CeremonyContext> = {}): FakeRun {
   const events: RecordLine[] = [];
   const said: string[] = [];
   const refused: string[] = [];
@@ -118,6 +118,6 @@ export function fakeRun(givers: readonly Giver[], parts: Partial<Run> = {}): Fak
       },
     },
     ...parts,
-  } as unknown as Run;
+  } as unknown as CeremonyContext;
   return { run, events, said, refused };
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { isOwn } from '../../../src/ceremony/quorum/started.ts';
+import { wasStartedByCeremony } from '../../../src/ceremony/quorum/started.ts';
 
 const starting: RecordEvent = { event: 'operation.starting', operation: 'root-token' };
 const refused: RecordEvent = { event: 'operation.not-started', operation: 'root-token' };
@@ -33,5 +33,5 @@ it.each([
     own: false,
   },
 ])('takes $what for its own: $own', ({ events, nonce, progress, own }) => {
-  expect(isOwn(events as unknown as readonly RecordLine[], nonce, progress)).toBe(own);
+  expect(wasStartedByCeremony(events as unknown as readonly RecordLine[], nonce, progress)).toBe(own);
 });

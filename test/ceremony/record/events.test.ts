@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { checkLine } from '../../../src/ceremony/record/line.ts';
-import { looksSecret, placeLooksSecret } from '../../../src/core/secret-shapes.ts';
+import { validateRecordLine } from '../../../src/ceremony/record/line.ts';
+import { mayContainSecret, pathContainsSecret } from '../../../src/core/secret-shapes.ts';
 import { accepted, closed, digestOf, opened } from './samples.ts';
 
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
@@ -40,15 +40,15 @@ describe('what looks like a secret', () => {
     fc.assert(
       fc.property(arbitrary, (secret) => {
         fc.pre(/[A-Z]/.test(secret) || !/^[A-Za-z0-9+/]{44}$/.test(secret));
-        expect(looksSecret(secret)).toBe(true);
-        expect(looksSecret(`he read ${secret} aloud`)).toBe(true);
+        expect(mayContainSecret(secret)).toBe(true);
+        expect(mayContainSecret(`he read ${secret} aloud`)).toBe(true);
         for (const event of [
           { event: 'note', text: `see ${secret}` },
           { event: 'participant', role: 'custodian', name: secret },
           { event: 'people', say: 'x', fields: { [secret]: 'x' } },
           { event: 'request', peer: 'p', request: 'r', expected: { a: secret }, actual: {} },
         ]) {
-          const checked = checkLine({ ...envelope, ...event });
+          const checked = validateRecordLine({ ...envelope, ...event });
           expect(checked.ok).toBe(false);
           expect(JSON.stringify(checked)).not.toContain(secret);
         }
@@ -67,13 +67,13 @@ describe('what looks like a secret', () => {
           `/srv/Ceremonies-${secret}.yaml`,
           `https://vault.example/${secret}/x`,
         ]) {
-          expect(placeLooksSecret(place)).toBe(true);
+          expect(pathContainsSecret(place)).toBe(true);
           for (const event of [
             { event: 'snapshot', file: place, digest: digestOf('x'), size: 1 },
             { event: 'write', peer: 'p', request: `POST ${place}`, fields: [], status: 200 },
             { event: 'note', text: `no answer from https://vault.example/${secret}` },
           ]) {
-            const checked = checkLine({ ...envelope, ...event });
+            const checked = validateRecordLine({ ...envelope, ...event });
             expect(checked.ok).toBe(false);
             expect(JSON.stringify(checked)).not.toContain(secret);
           }
@@ -120,7 +120,7 @@ describe('what looks like a secret', () => {
       size: 1,
     },
   ])('the ordinary names in %j do not', (event) => {
-    expect(checkLine({ ...envelope, ...event })).toMatchObject({ ok: true });
+    expect(validateRecordLine({ ...envelope, ...event })).toMatchObject({ ok: true });
   });
 
   test.each([
@@ -131,7 +131,7 @@ describe('what looks like a secret', () => {
     'vault-3 was last heard 41 s ago and is 5,120 entries behind, progress = 2',
     '1F2E 77AB 0C6D 9E41 53B8  2A60 9D1C 44F7 8E05 B39A',
   ])('%s does not', (text) => {
-    expect(looksSecret(text)).toBe(false);
+    expect(mayContainSecret(text)).toBe(false);
   });
 });
 
@@ -147,12 +147,12 @@ describe('the closed schema', () => {
       fc.property(fc.constantFrom(...samples), key, fc.string({ minLength: 6 }), (sample, name, value) => {
         fc.pre(!(name in sample) && !(name in envelope) && !OPTIONAL.has(name) && name !== '__proto__');
         const secret = `canary${value}`;
-        const checked = checkLine({ ...envelope, ...sample, [name]: secret });
+        const checked = validateRecordLine({ ...envelope, ...sample, [name]: secret });
         expect(checked.ok).toBe(false);
         expect(JSON.stringify(checked)).not.toContain(JSON.stringify(secret).slice(1, -1));
       }),
     );
-    expect(checkLine({ ...envelope, ...opened, quorate: { ...opened.quorate, token: 'x' } }).ok).toBe(false);
+    expect(validateRecordLine({ ...envelope, ...opened, quorate: { ...opened.quorate, token: 'x' } }).ok).toBe(false);
   });
 
   const OPTIONAL = new Set(['mode', 'step', 'place', 'nonce', 'next']);
@@ -177,6 +177,6 @@ describe('the closed schema', () => {
     null,
     'text',
   ])('refuses %j', (line) => {
-    expect(checkLine(line).ok).toBe(false);
+    expect(validateRecordLine(line).ok).toBe(false);
   });
 });

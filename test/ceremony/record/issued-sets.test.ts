@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { issuedSets } from '../../../src/ceremony/record/issued-sets.ts';
-import { checkText } from '../../../src/ceremony/record/outputs.ts';
-import { readSoundRecord } from '../../../src/ceremony/record/read.ts';
-import { renderReport } from '../../../src/ceremony/record/report.ts';
+import { listIssuedShareSets } from '../../../src/ceremony/record/issued-sets.ts';
+import { renderVerifyInstructions } from '../../../src/ceremony/record/outputs.ts';
+import { readValidRecord } from '../../../src/ceremony/record/read.ts';
+import { renderCeremonyReport } from '../../../src/ceremony/record/report.ts';
 import { closed, digestOf, opened, writeRecord } from './samples.ts';
 
 const issue = (set: number): RecordEvent => ({
@@ -43,18 +43,18 @@ async function linesOf(...events: readonly RecordEvent[]): Promise<readonly Reco
   files += 1;
   const path = join(folder, `${files}.jsonl`);
   await writeRecord(path, [opened, ...events]);
-  return (await readSoundRecord(path)).lines;
+  return (await readValidRecord(path)).lines;
 }
 
 describe('the shares that a ceremony issued', () => {
   it('are pending until the cluster has taken them', async () => {
-    expect(issuedSets(await linesOf(issue(1)))).toEqual([{ folder: 'issued-1', state: 'pending' }]);
-    expect(issuedSets(await linesOf(issue(1), live('new')))).toEqual([{ folder: 'issued-1', state: 'valid' }]);
+    expect(listIssuedShareSets(await linesOf(issue(1)))).toEqual([{ folder: 'issued-1', state: 'pending' }]);
+    expect(listIssuedShareSets(await linesOf(issue(1), live('new')))).toEqual([{ folder: 'issued-1', state: 'valid' }]);
   });
 
   it('are void where the old ones stayed, or others were issued later', async () => {
-    expect(issuedSets(await linesOf(issue(1), live('old')))).toEqual([{ folder: 'issued-1', state: 'void' }]);
-    expect(issuedSets(await linesOf(issue(1), live('old'), issue(2)))).toEqual([
+    expect(listIssuedShareSets(await linesOf(issue(1), live('old')))).toEqual([{ folder: 'issued-1', state: 'void' }]);
+    expect(listIssuedShareSets(await linesOf(issue(1), live('old'), issue(2)))).toEqual([
       { folder: 'issued-1', state: 'void' },
       { folder: 'issued-2', state: 'pending' },
     ]);
@@ -62,7 +62,9 @@ describe('the shares that a ceremony issued', () => {
 
   it('are told apart by CHECK.txt and the report', async () => {
     const lines = await linesOf(issue(1), prove(1), issue(2), prove(2), live('new'), closed());
-    expect(checkText(lines)).toMatch(/issued-1\/ is void.*\n.*issued-2\/ has the valid shares/);
-    expect(renderReport(lines).match(/invalid, discarded: issued-\d/g)).toEqual(['invalid, discarded: issued-1']);
+    expect(renderVerifyInstructions(lines)).toMatch(/issued-1\/ is void.*\n.*issued-2\/ has the valid shares/);
+    expect(renderCeremonyReport(lines).match(/invalid, discarded: issued-\d/g)).toEqual([
+      'invalid, discarded: issued-1',
+    ]);
   });
 });

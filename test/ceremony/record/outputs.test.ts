@@ -1,8 +1,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { checkText } from '../../../src/ceremony/record/outputs.ts';
-import { readSoundRecord } from '../../../src/ceremony/record/read.ts';
+import { renderVerifyInstructions } from '../../../src/ceremony/record/outputs.ts';
+import { readValidRecord } from '../../../src/ceremony/record/read.ts';
 import { readTracked } from '../../structure/source-tree.ts';
 import { closed, opened, temporary, writeRecord } from './samples.ts';
 
@@ -10,7 +10,7 @@ it('the manual has every command of CHECK.txt, which comes with the folder and c
   const folder = temporary();
   const path = join(folder, 'record.jsonl');
   await writeRecord(path, [opened, closed()]);
-  const text = checkText((await readSoundRecord(path)).lines);
+  const text = renderVerifyInstructions((await readValidRecord(path)).lines);
   rmSync(folder, { recursive: true });
   const commands = text.split('\n\n').filter((part) => /^(?:sha256sum|find|n=0|for) ?/.test(part));
   expect(commands).toHaveLength(5);

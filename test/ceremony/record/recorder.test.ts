@@ -5,7 +5,7 @@ import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { checkRecord, readRecord, readSoundRecord } from '../../../src/ceremony/record/read.ts';
+import { validateRecord, readRecord, readValidRecord } from '../../../src/ceremony/record/read.ts';
 import { createRecord, reopenRecord } from '../../../src/ceremony/record/recorder.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { accepted, clock, closed, opened, temporary, writeRecord } from './samples.ts';
@@ -26,7 +26,7 @@ describe('writing', () => {
     }
     expect(head).toBe(prev);
     expect(statSync(path).mode & 0o777).toBe(0o600);
-    const record = await readSoundRecord(path);
+    const record = await readValidRecord(path);
     expect(record).toMatchObject({ faults: [], notes: [], head, mode: 'REHEARSAL', closed: true, torn: 0 });
   });
 
@@ -44,7 +44,7 @@ describe('writing', () => {
     const closing = recorder.append(closed());
     await recorder.close();
     expect((await closing).seq).toBe(52);
-    const record = await readSoundRecord(path);
+    const record = await readValidRecord(path);
     expect(record.lines.slice(1, -1).map((line) => 'actual' in line && line.actual['progress'])).toEqual(
       Array.from({ length: 50 }, (_, i) => i),
     );
@@ -134,7 +134,7 @@ describe('going on after an interruption', () => {
       expect(await readRecord(path)).toMatchObject({ torn: end - start, faults: [{ kind: 'torn', line: 3 }] });
       const again = await reopenRecord(path, { now: clock() });
       await again.close();
-      const record = await readSoundRecord(path);
+      const record = await readValidRecord(path);
       expect(record.lines.map(({ event }) => event)).toEqual(['ceremony.opened', 'share.accepted', 'exception']);
     }
   });
@@ -168,7 +168,7 @@ describe('checking', async () => {
   const head = await writeRecord(path, [opened, ...Array.from({ length: 8 }, (_, i) => accepted(i)), closed()]);
   const whole = new Uint8Array(readFileSync(path));
   const found = (bytes: Uint8Array): boolean => {
-    const record = checkRecord(bytes);
+    const record = validateRecord(bytes);
     return record.faults.length > 0 || record.head !== head;
   };
   const position = fc.nat({ max: whole.length - 1 });
@@ -205,7 +205,7 @@ describe('checking', async () => {
       fc.property(fc.nat({ max: last }), fc.integer({ min: 1, max: 255 }), (at, change) => {
         const bytes = whole.slice();
         bytes[at] = (bytes[at] ?? 0) ^ change;
-        expect(checkRecord(bytes).faults.length).toBeGreaterThan(0);
+        expect(validateRecord(bytes).faults.length).toBeGreaterThan(0);
       }),
       { numRuns: 300 },
     );
@@ -223,7 +223,7 @@ describe('checking', async () => {
 
   test('says in which line, and of what kind, and quotes nothing', () => {
     const text = new TextDecoder().decode(whole);
-    const of = (bytes: string): unknown[] => checkRecord(encode(bytes)).faults.map(({ line, kind }) => [line, kind]);
+    const of = (bytes: string): unknown[] => validateRecord(encode(bytes)).faults.map(({ line, kind }) => [line, kind]);
     expect(of(text.replace('"seq":3', '"seq":30'))).toEqual([
       [3, 'sequence'],
       [4, 'chain'],
@@ -242,7 +242,9 @@ describe('checking', async () => {
     expect(of('')).toEqual([[1, 'order']]);
     expect(of('canary\n')).toEqual([[1, 'form']]);
     expect(of(text.slice(0, -1))).toEqual([[10, 'torn']]);
-    expect(JSON.stringify(checkRecord(encode(text.replaceAll('Alice', 'canary\\n'))).faults)).not.toContain('canary');
+    expect(JSON.stringify(validateRecord(encode(text.replaceAll('Alice', 'canary\\n'))).faults)).not.toContain(
+      'canary',
+    );
   });
 
   test('a rehearsal in a real record is a fault, a clock that goes back is a note', async () => {
@@ -258,7 +260,7 @@ describe('checking', async () => {
     const mixed = readFileSync(rehearsal, 'utf8').replace('"mode":"REHEARSAL",', '');
     const lines = mixed.split('\n');
     expect(lines[0]).not.toContain('REHEARSAL');
-    expect(checkRecord(encode(mixed)).faults.map(({ kind }) => kind)).toContain('mode');
+    expect(validateRecord(encode(mixed)).faults.map(({ kind }) => kind)).toContain('mode');
   });
 
   test('checks 10,000 events quickly', async () => {
@@ -272,7 +274,7 @@ describe('checking', async () => {
     });
     const bytes = encode(lines.join(''));
     const started = performance.now();
-    expect(checkRecord(bytes).faults).toEqual([]);
+    expect(validateRecord(bytes).faults).toEqual([]);
     console.log(`10,000 events checked in ${(performance.now() - started).toFixed(0)} ms`);
   });
 });

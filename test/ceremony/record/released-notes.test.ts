@@ -2,9 +2,9 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { checkLine } from '../../../src/ceremony/record/line.ts';
-import { readSoundRecord } from '../../../src/ceremony/record/read.ts';
-import { typed } from '../../../src/ceremony/record/released-notes.ts';
+import { validateRecordLine } from '../../../src/ceremony/record/line.ts';
+import { readValidRecord } from '../../../src/ceremony/record/read.ts';
+import { upgradeLegacyLine } from '../../../src/ceremony/record/released-notes.ts';
 import { RELEASED } from '../../support/released.ts';
 
 const NONCE = '3b8d4c1e-0000-4000-8000-000000000000';
@@ -62,20 +62,22 @@ it.each<[string, RecordEvent]>([
 ])('reads "%s" as an event of its own', (text, event) => {
   const line: RecordLine = { event: 'note', text, step: '3', seq: 7, time: '2027-01-12T10:00:00.000Z', prev: 'none' };
   const { event: name, ...fields } = event;
-  const read = typed(line);
+  const read = upgradeLegacyLine(line);
   expect(read).toEqual(
     name === 'note' ? line : { event: name, ...fields, step: '3', seq: 7, time: line.time, prev: 'none' },
   );
-  expect(checkLine(read).ok).toBe(true);
+  expect(validateRecordLine(read).ok).toBe(true);
 });
 
 it('knows where an interrupted rotation of the released version stood', async () => {
   const ends = new Map<string, string>();
   for (const name of await readdir(join(RELEASED, 'interrupted'))) {
     const file = join(RELEASED, 'interrupted', name, 'record/record.jsonl');
-    const record = await readSoundRecord(file).catch(() => undefined);
+    const record = await readValidRecord(file).catch(() => undefined);
     if (record === undefined) continue;
-    const own = record.lines.map(typed).filter(({ event }) => /^(?:operation|share\.offered|last-share)/.test(event));
+    const own = record.lines
+      .map(upgradeLegacyLine)
+      .filter(({ event }) => /^(?:operation|share\.offered|last-share)/.test(event));
     ends.set(name, own.at(-1)?.event ?? '');
   }
   expect(Object.fromEntries(ends)).toEqual({
@@ -87,7 +89,7 @@ it('knows where an interrupted rotation of the released version stood', async ()
 
 it('recognises a manual snapshot of a released version', () => {
   const envelope = { step: '3', seq: 7, time: '2027-01-12T10:00:00.000Z', prev: 'none' };
-  const read = (say: string): RecordLine => typed({ ...envelope, event: 'people', say, fields: {} });
+  const read = (say: string): RecordLine => upgradeLegacyLine({ ...envelope, event: 'people', say, fields: {} });
   expect(read('Take a snapshot of the storage (consul) now, with its own tools.')).toHaveProperty(
     'purpose',
     'snapshot',

@@ -1,20 +1,20 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { kindSummaries } from '../../../src/ceremony/kinds.ts';
+import { listCeremonyKinds } from '../../../src/ceremony/kinds.ts';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { divideChecks } from '../../../src/ceremony/record/report-checks.ts';
-import { summarise } from '../../../src/ceremony/record/report-summary.ts';
-import { readSoundRecord } from '../../../src/ceremony/record/read.ts';
+import { groupChecksByPhase } from '../../../src/ceremony/record/report-checks.ts';
+import { summariseCeremony } from '../../../src/ceremony/record/report-summary.ts';
+import { readValidRecord } from '../../../src/ceremony/record/read.ts';
 import { markup } from '../../../src/core/html.ts';
-import { renderReport } from '../../../src/ceremony/record/report.ts';
-import { digestWords } from '../../../src/ceremony/record/words.ts';
+import { renderCeremonyReport } from '../../../src/ceremony/record/report.ts';
+import { digestToPgpWords } from '../../../src/ceremony/record/words.ts';
 import { accepted, closed, digestOf, everything, opened, temporary, writeRecord } from './samples.ts';
 
 const record = async (events = everything({ 'roster.yaml': digestOf('roster') }), mode?: 'REHEARSAL') => {
   const path = join(temporary(), 'record.jsonl');
   await writeRecord(path, events, mode);
-  return await readSoundRecord(path);
+  return await readValidRecord(path);
 };
 
 const RELEASED_INIT = join(import.meta.dirname, '../../released/ceremonies/init/record.jsonl');
@@ -55,12 +55,12 @@ function strings(value: unknown): readonly string[] {
 describe('the report', () => {
   test('reads like this', async () => {
     const { lines } = await record(undefined, 'REHEARSAL');
-    await expect(renderReport(lines)).toMatchFileSnapshot('report.snapshot.html');
+    await expect(renderCeremonyReport(lines)).toMatchFileSnapshot('report.snapshot.html');
   });
 
   test('shows every word of the record', async () => {
     const { lines } = await record();
-    const text = visible(renderReport(lines));
+    const text = visible(renderCeremonyReport(lines));
     for (const { seq, time, prev, event, ...fields } of lines) {
       expect(time).not.toBe('');
       expect(prev).not.toBe('');
@@ -74,14 +74,14 @@ describe('the report', () => {
 
   test('shows the head, in digits and words', async () => {
     const { lines, head } = await record();
-    const text = visible(renderReport(lines));
+    const text = visible(renderCeremonyReport(lines));
     expect(text).toContain(head);
-    expect(text).toContain(digestWords(head).join(' '));
+    expect(text).toContain(digestToPgpWords(head).join(' '));
   });
 
   test('takes nothing from outside, runs nothing, and says so to the browser', async () => {
     const { lines } = await record();
-    const page = renderReport(lines);
+    const page = renderCeremonyReport(lines);
     expect(page).not.toMatch(/<script|<img|<link|<iframe|<form|\son\w+=|javascript:|url\(|@import|style="/i);
     expect(page).toContain('&lt;script&gt;alert(1)&lt;/script&gt;');
     const style = /<style>([\s\S]*)<\/style>/.exec(page)?.[1] ?? '';
@@ -90,20 +90,22 @@ describe('the report', () => {
   });
 
   test('says REHEARSAL of a rehearsal only', async () => {
-    expect(renderReport((await record()).lines)).not.toContain('REHEARSAL</strong>');
-    const page = renderReport((await record(undefined, 'REHEARSAL')).lines);
+    expect(renderCeremonyReport((await record()).lines)).not.toContain('REHEARSAL</strong>');
+    const page = renderCeremonyReport((await record(undefined, 'REHEARSAL')).lines);
     expect(page).toContain('<title>REHEARSAL: ');
     expect(page.split('REHEARSAL</strong>')).toHaveLength(3);
   });
 
   test('says so when the ceremony is not closed, and when nothing went wrong', async () => {
-    const text = visible(renderReport((await record([opened])).lines));
+    const text = visible(renderCeremonyReport((await record([opened])).lines));
     expect(text).toContain('NOT CLOSED');
     expect(text).toContain('None was recorded');
   });
 
   test('opens with what was done, by whom, and with which result', async () => {
-    const text = visible(renderReport((await record([opened, administrator, started, accepted(1), closed()])).lines));
+    const text = visible(
+      renderCeremonyReport((await record([opened, administrator, started, accepted(1), closed()])).lines),
+    );
     expect(text).toContain(
       `${opened.title} On 12 January 2027, a ceremony was held to unseal the cluster "prod-eu", with a threshold of 3 of 5 shares. ` +
         'It was run by Ada; Alice Example gave a share. It was completed without exceptions. ',
@@ -127,37 +129,37 @@ describe('the report', () => {
   ])('sums up: %s', async (result, events) => {
     const { lines } = await record([opened]);
     const more = events.map((event, index) => ({ ...event, seq: index + 2, time: lines[0]?.time ?? '', prev: 'none' }));
-    expect(summarise([...lines, ...more])[2]).toContain(result);
+    expect(summariseCeremony([...lines, ...more])[2]).toContain(result);
   });
 
   test('calls a rehearsal one in its first sentence', async () => {
-    expect(summarise((await record([opened], 'REHEARSAL')).lines)[0]).toContain('a rehearsal was held');
+    expect(summariseCeremony((await record([opened], 'REHEARSAL')).lines)[0]).toContain('a rehearsal was held');
   });
 
   test('has a plain purpose for every kind of ceremony', async () => {
-    for (const { name: kind } of kindSummaries()) {
-      expect(summarise((await record([{ ...opened, kind }])).lines)[0]).not.toContain(`run a ${kind} script`);
+    for (const { name: kind } of listCeremonyKinds()) {
+      expect(summariseCeremony((await record([{ ...opened, kind }])).lines)[0]).not.toContain(`run a ${kind} script`);
     }
   });
 
   test('does not take the root token of a released init for a share', async () => {
-    const text = visible(renderReport((await readSoundRecord(RELEASED_INIT)).lines));
+    const text = visible(renderCeremonyReport((await readValidRecord(RELEASED_INIT)).lines));
     expect(text).toContain('Dana Example and Eli Example; Wanda');
     expect(text).not.toContain('decryption not verified');
   });
 
   test('separates opening from closing checks', async () => {
-    const { lines } = await readSoundRecord(RELEASED_INIT);
+    const { lines } = await readValidRecord(RELEASED_INIT);
     const codes = (checks: readonly { readonly code: string }[]): string[] => checks.map(({ code }) => code);
-    const { opening, during, closing } = divideChecks(lines);
+    const { opening, during, closing } = groupChecksByPhase(lines);
     expect(codes(opening)).toContain('uninitialised');
     expect([codes(during), codes(closing)]).toEqual([['audit'], ['root-tokens']]);
-    expect(divideChecks(lines.slice(0, -1)).closing).toEqual([]);
+    expect(groupChecksByPhase(lines.slice(0, -1)).closing).toEqual([]);
   });
 
   test('is the same for the same record', async () => {
     const { lines } = await record();
-    expect(renderReport(lines)).toBe(renderReport(lines));
+    expect(renderCeremonyReport(lines)).toBe(renderCeremonyReport(lines));
   });
 });
 

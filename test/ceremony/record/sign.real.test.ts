@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { finishFolder } from '../../../src/ceremony/record/outputs.ts';
+import { finaliseRecordFolder } from '../../../src/ceremony/record/outputs.ts';
 import { reopenRecord } from '../../../src/ceremony/record/recorder.ts';
 import { makeSignedFolder, people, signWith } from './signed-folder.ts';
 import { opened, temporary, writeRecord } from './samples.ts';
@@ -168,13 +168,13 @@ describe('finishing a folder', () => {
     const whole = (name: string): string => readFileSync(join(made, name), 'utf8');
     for (const name of ['report.html', 'CHECK.txt', 'SHA256SUMS']) {
       writeFileSync(join(folder, name), whole(name).slice(0, 100));
-      await finishFolder(folder);
+      await finaliseRecordFolder(folder);
       rmSync(join(folder, name));
-      await finishFolder(folder);
+      await finaliseRecordFolder(folder);
       expect(readFileSync(join(folder, name), 'utf8')).toBe(whole(name));
     }
     writeFileSync(join(folder, 'CHECK.txt'), 'notes of my own');
-    await expect(finishFolder(folder)).rejects.toMatchObject({ code: 'file-exists' });
+    await expect(finaliseRecordFolder(folder)).rejects.toMatchObject({ code: 'file-exists' });
   });
 
   test('nothing is appended to a closed record', async () => {

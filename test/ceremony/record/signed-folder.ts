@@ -1,14 +1,18 @@
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { locateRecord } from '../../../src/ceremony/record/folder.ts';
-import { type Signed, signRecord } from '../../../src/ceremony/record/signatures.ts';
-import { type Verification, type VerifyOptions, verifyFolder } from '../../../src/ceremony/record/verify.ts';
-import { programRunner } from '../../../src/core/programs/run.ts';
-import { sshKeygen } from '../../../src/core/programs/ssh-keygen.ts';
+import { type RecordSignature, signRecord } from '../../../src/ceremony/record/signatures.ts';
+import {
+  type RecordVerification,
+  type RecordVerificationOptions,
+  verifyRecordFolder,
+} from '../../../src/ceremony/record/verify.ts';
+import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
+import { createSshKeygen } from '../../../src/core/programs/ssh-keygen.ts';
 import { temporary } from './samples.ts';
 import { type MadeKey, finishedCeremony, makeKey } from './ssh-keys.ts';
 
-export const ssh = sshKeygen(programRunner(process.env));
+export const ssh = createSshKeygen(createSubprocessRunner(process.env));
 
 export const people = (adaKey: string | undefined, danaKey: string) =>
   [
@@ -17,7 +21,12 @@ export const people = (adaKey: string | undefined, danaKey: string) =>
     { event: 'participant', role: 'custodian', name: 'Zoë Example' },
   ] as const;
 
-export async function signWith(folder: string, name: string, key: MadeKey, disagree?: string): Promise<Signed> {
+export async function signWith(
+  folder: string,
+  name: string,
+  key: MadeKey,
+  disagree?: string,
+): Promise<RecordSignature> {
   return await signRecord({ place: await locateRecord(folder), name, key: key.file, disagree, sshKeygen: ssh });
 }
 
@@ -34,9 +43,9 @@ interface SignedFolder {
   readonly copy: (name: string) => string;
   /** Another ceremony with the same people, unsigned. */
   readonly forge: (name: string, adaKey: string | undefined, danaKey: string) => Promise<string>;
-  readonly verify: (folder: string, more?: Partial<VerifyOptions>) => Promise<Verification>;
+  readonly verify: (folder: string, more?: Partial<RecordVerificationOptions>) => Promise<RecordVerification>;
   /** What the findings that failed are about. */
-  readonly failures: (folder: string, more?: Partial<VerifyOptions>) => Promise<readonly string[]>;
+  readonly failures: (folder: string, more?: Partial<RecordVerificationOptions>) => Promise<readonly string[]>;
 }
 
 export async function makeSignedFolder(): Promise<SignedFolder> {
@@ -62,7 +71,7 @@ export async function makeSignedFolder(): Promise<SignedFolder> {
   await signWith(made, 'dana-example', dana);
 
   const verify: SignedFolder['verify'] = async (folder, more = {}) =>
-    await verifyFolder({ place: await locateRecord(folder), allowedSigners: signers, sshKeygen: ssh, ...more });
+    await verifyRecordFolder({ place: await locateRecord(folder), allowedSigners: signers, sshKeygen: ssh, ...more });
   return {
     base,
     made,

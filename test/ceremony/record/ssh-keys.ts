@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { finishFolder, hashOutputs } from '../../../src/ceremony/record/outputs.ts';
+import { finaliseRecordFolder, hashCeremonyOutputs } from '../../../src/ceremony/record/outputs.ts';
 import { RECORD_FILE } from '../../../src/ceremony/record/folder.ts';
 import { createRecord } from '../../../src/ceremony/record/recorder.ts';
 import { clock, opened } from './samples.ts';
@@ -34,9 +34,9 @@ export async function finishedCeremony(
   await recorder.append({
     event: 'ceremony.closed',
     result: 'complete',
-    outputs: await hashOutputs(folder, outputs),
+    outputs: await hashCeremonyOutputs(folder, outputs),
   });
   await recorder.close();
-  await finishFolder(folder);
+  await finaliseRecordFolder(folder);
   return recorder.last;
 }

@@ -1,32 +1,32 @@
 import { describe, expect, it } from 'vitest';
-import { checkReceipt, isLate, type Signer } from '../../../src/ceremony/remote/check.ts';
-import { INVITATION } from '../../../src/ceremony/remote/handed-out.ts';
-import { type Invitation, invitationDigest } from '../../../src/ceremony/remote/invitation.ts';
+import { checkReceipt, isLateReceipt, type ReceiptSigner } from '../../../src/ceremony/remote/check.ts';
+import { INVITATION_CHECK_CODE } from '../../../src/ceremony/remote/handed-out.ts';
+import { type Invitation, hashInvitation } from '../../../src/ceremony/remote/invitation.ts';
 import type { ReceiptBody } from '../../../src/ceremony/remote/receipt.ts';
-import type { Run } from '../../../src/ceremony/kind.ts';
+import type { CeremonyContext } from '../../../src/ceremony/kind.ts';
 import { sha256 } from '../../../src/ceremony/record/line.ts';
 import { codeOf } from '../../support/errors.ts';
 import { aReceipt, anInvitation, KEY } from './samples.ts';
 
 const invitation = anInvitation();
 const OTHER_KEY = `SHA256:${'B'.repeat(43)}`;
-const signers: readonly Signer[] = [
+const signers: readonly ReceiptSigner[] = [
   { holder: 'Alice Example', ssh: KEY, share: { x: '3f', fingerprint: `sha256:${'ab'.repeat(32)}` } },
   { holder: 'Bo Example', ssh: OTHER_KEY },
   { holder: 'Cleo Example' },
 ];
 
 /** A run that has handed out these invitations. */
-function runOf(...handedOut: readonly Invitation[]): Pick<Run, 'events' | 'cluster'> {
+function runOf(...handedOut: readonly Invitation[]): Pick<CeremonyContext, 'events' | 'cluster'> {
   const events = handedOut.map((one) => ({
     event: 'check',
-    code: INVITATION,
+    code: INVITATION_CHECK_CODE,
     ok: true,
     finding: 'invited',
-    facts: { digest: invitationDigest(one), give: one.task.give, step: one.step.id, nonce: one.task.nonce },
+    facts: { digest: hashInvitation(one), give: one.task.give, step: one.step.id, nonce: one.task.nonce },
   }));
   return { events, cluster: { name: 'prod', peers: [{ name: 'vault-1' }] } } as unknown as Pick<
-    Run,
+    CeremonyContext,
     'events' | 'cluster'
   >;
 }
@@ -84,7 +84,7 @@ describe('a receipt for an invitation that is over', () => {
   const before = anInvitation({ task: { give: 'rotation', nonce, purpose: 'rotate-root-key', use: 'rotation' } });
   const bytes = new TextEncoder().encode('as it was signed');
   const late = (body: ReceiptBody, key: string | undefined = KEY, run = runOf(before, invitation)): boolean =>
-    isLate(run, invitation, signers, { body, bytes, signature: new Uint8Array() }, key);
+    isLateReceipt(run, invitation, signers, { body, bytes, signature: new Uint8Array() }, key);
 
   it('is late, where it is of this ceremony and by whom it says', () => {
     expect(late(aReceipt(before))).toBe(true);

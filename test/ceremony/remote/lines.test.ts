@@ -1,13 +1,13 @@
 import { deflateRawSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
 import {
-  invitationWords,
+  deriveVerificationWords,
   parseInvitation,
   renderInvitation,
-  saysWords,
+  matchesVerificationWords,
 } from '../../../src/ceremony/remote/invitation.ts';
-import { parseReceipt, receiptBytes, renderReceipt } from '../../../src/ceremony/remote/receipt.ts';
+import { parseReceipt, serialiseReceiptBody, renderReceipt } from '../../../src/ceremony/remote/receipt.ts';
 import { codeOf } from '../../support/errors.ts';
 import { aReceipt, anInvitation } from './samples.ts';
 
@@ -22,13 +22,13 @@ describe('an invitation', () => {
 
   it('has other words when anything in it is another', () => {
     const one = anInvitation();
-    const words = invitationWords(one).join(' ');
-    expect(invitationWords(one)).toHaveLength(12);
-    expect(saysWords(words.toUpperCase().replaceAll(' ', '  '), one)).toBe(true);
-    expect(saysWords(words.split(' ').slice(0, 11).join(' '), one)).toBe(false);
+    const words = deriveVerificationWords(one).join(' ');
+    expect(deriveVerificationWords(one)).toHaveLength(12);
+    expect(matchesVerificationWords(words.toUpperCase().replaceAll(' ', '  '), one)).toBe(true);
+    expect(matchesVerificationWords(words.split(' ').slice(0, 11).join(' '), one)).toBe(false);
     for (const changes of [{ round: 1 }, { clusterId: undefined }, { script: 'ceremony: unseal\n' }, { wanted: 'x' }]) {
       const { clusterId, ...rest } = { ...one, ...changes };
-      expect(invitationWords({ ...rest, ...defined({ clusterId }) }).join(' ')).not.toBe(words);
+      expect(deriveVerificationWords({ ...rest, ...omitUndefined({ clusterId }) }).join(' ')).not.toBe(words);
     }
   });
 
@@ -38,7 +38,7 @@ describe('an invitation', () => {
   it.each([
     ['nothing', ''],
     ['a share', 'ab'.repeat(33)],
-    ['a receipt', renderReceipt({ bytes: receiptBytes(aReceipt(anInvitation())), signature })],
+    ['a receipt', renderReceipt({ bytes: serialiseReceiptBody(aReceipt(anInvitation())), signature })],
     ['one that is cut short', renderInvitation(anInvitation()).slice(0, -30)],
     ['more fields', packed({ ...anInvitation(), more: 1 })],
     ['a bomb', `quorate-invitation:${deflateRawSync(Buffer.alloc(8 << 20)).toString('base64url')}`],
@@ -49,24 +49,24 @@ describe('an invitation', () => {
 });
 
 describe('a receipt', () => {
-  const line = renderReceipt({ bytes: receiptBytes(aReceipt(anInvitation())), signature });
+  const line = renderReceipt({ bytes: serialiseReceiptBody(aReceipt(anInvitation())), signature });
 
   it('is one line, read back with the bytes that were signed', () => {
     const receipt = parseReceipt(`${line}\n`);
     expect(receipt.body).toEqual(aReceipt(anInvitation()));
-    expect(receipt.bytes).toEqual(receiptBytes(receipt.body));
+    expect(receipt.bytes).toEqual(serialiseReceiptBody(receipt.body));
     expect(receipt.signature).toEqual(signature);
   });
 
   it('has no place for a share', async () => {
     const share = 'ab'.repeat(33);
     const said = [{ peer: 'vault-1', request: 'PUT x', answer: 'unclear' as const, why: `it said ${share}` }];
-    expect(await codeOf(() => receiptBytes(aReceipt(anInvitation(), { said })))).toBe('bug');
+    expect(await codeOf(() => serialiseReceiptBody(aReceipt(anInvitation(), { said })))).toBe('bug');
   });
 
   const packed = (value: unknown): string =>
     `quorate-receipt:${deflateRawSync(JSON.stringify(value)).toString('base64url')}`;
-  const text = new TextDecoder().decode(receiptBytes(aReceipt(anInvitation())));
+  const text = new TextDecoder().decode(serialiseReceiptBody(aReceipt(anInvitation())));
   const armour = new TextDecoder().decode(signature);
 
   it.each([

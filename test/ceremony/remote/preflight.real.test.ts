@@ -5,7 +5,7 @@ import { TICKET_ROLE } from '../../../src/ceremony/remote/ticket-role.ts';
 import { loadRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { renderYaml } from '../../../src/core/documents/document.ts';
-import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/rehearsal/custodians.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { lastRecord, rosterOf } from '../../support/desk.ts';
@@ -27,7 +27,7 @@ const ROLE = 'auth/approle/role/ceremony';
 
 describe('the preflight of a remote ceremony, on a cluster that was adopted without tickets', () => {
   let live: LiveCluster;
-  let crew: readonly MadeUpCustodian[];
+  let crew: readonly SimulatedCustodian[];
   let cwd: string;
   let rosterFile: string;
   let roster: Roster;

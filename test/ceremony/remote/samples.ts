@@ -1,4 +1,4 @@
-import { type Invitation, invitationDigest, scriptDigest } from '../../../src/ceremony/remote/invitation.ts';
+import { type Invitation, hashInvitation, hashInvitationScript } from '../../../src/ceremony/remote/invitation.ts';
 import type { ReceiptBody } from '../../../src/ceremony/remote/receipt.ts';
 
 export const KEY = `SHA256:${'A'.repeat(43)}`;
@@ -32,8 +32,8 @@ export function aReceipt(invitation: Invitation, changes: Partial<ReceiptBody> =
   return {
     receipt: 1,
     ceremony: invitation.ceremony,
-    script: scriptDigest(invitation),
-    invitation: invitationDigest(invitation),
+    script: hashInvitationScript(invitation),
+    invitation: hashInvitation(invitation),
     step: invitation.step.id,
     give: invitation.task.give,
     nonce: invitation.task.nonce,

@@ -4,48 +4,55 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   type Invitation,
-  invitationWords,
+  deriveVerificationWords,
   parseInvitation,
   renderInvitation,
 } from '../../../src/ceremony/remote/invitation.ts';
-import { Inbox } from '../../../src/ceremony/remote/joining/inbox.ts';
-import { parseOpenTicket, renderOpenTicket } from '../../../src/ceremony/remote/joining/ticket.ts';
-import { createSessionKey, type SessionKey } from '../../../src/ceremony/remote/session-key.ts';
+import { InvitationInbox } from '../../../src/ceremony/remote/joining/inbox.ts';
+import { parseUnwrappedTicket, renderUnwrappedTicket } from '../../../src/ceremony/remote/joining/ticket.ts';
+import { createSessionSigningKey, type SessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
 import { writeSharedFile } from '../../../src/ceremony/remote/handover-folder.ts';
-import { renderStatus, type Status } from '../../../src/ceremony/remote/status.ts';
-import { turnRequestLine, Turns } from '../../../src/ceremony/remote/turns.ts';
+import { renderStatusMessage, type CeremonyStatusMessage } from '../../../src/ceremony/remote/status.ts';
+import { buildTurnRequest, ShareSubmissionQueue } from '../../../src/ceremony/remote/turns.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { anInvitation } from './samples.ts';
 
 const invalid = expect.objectContaining({ code: 'invitation-invalid' }) as Error;
-const signed = (key: SessionKey, changes: Partial<Invitation> = {}) => key.sign('invitation', anInvitation(changes));
+const signed = (key: SessionSigningKey, changes: Partial<Invitation> = {}) =>
+  key.sign('invitation', anInvitation(changes));
 
-function statusOf(key: SessionKey, { ceremony, session }: Invitation, state: Status['state']): Status {
+function statusOf(
+  key: SessionSigningKey,
+  { ceremony, session }: Invitation,
+  state: CeremonyStatusMessage['state'],
+): CeremonyStatusMessage {
   const progress = { state, received: [], turns: [], refused: [] };
   return key.sign('status', { status: 1 as const, ceremony, invitation: session?.sequence ?? 0, ...progress });
 }
 
 describe('the words of a session', () => {
-  const key = createSessionKey();
-  const words = invitationWords(signed(key));
+  const key = createSessionSigningKey();
+  const words = deriveVerificationWords(signed(key));
 
   it('are the same for every step', () => {
-    expect(invitationWords(signed(key, { step: { number: '6', id: 'verify', title: 'verify' } }))).toEqual(words);
+    expect(deriveVerificationWords(signed(key, { step: { number: '6', id: 'verify', title: 'verify' } }))).toEqual(
+      words,
+    );
   });
 
   it.each([
-    ['key', () => signed(createSessionKey())],
+    ['key', () => signed(createSessionSigningKey())],
     ['script', () => signed(key, { script: 'ceremony: drill\n' })],
     ['ceremony', () => signed(key, { ceremony: 'another' })],
     ['administrator', () => signed(key, { administrator: 'Mallory' })],
     ['rehearsal mark', () => signed(key, { rehearsal: true })],
   ])('differ with another %s', (_, other) => {
-    expect(invitationWords(other())).not.toEqual(words);
+    expect(deriveVerificationWords(other())).not.toEqual(words);
   });
 
   it('differ when the signature is stripped', () => {
     const { session: _, ...stripped } = signed(key);
-    expect(invitationWords(stripped)).not.toEqual(words);
+    expect(deriveVerificationWords(stripped)).not.toEqual(words);
   });
 
   it.each<Partial<Invitation>>([
@@ -60,7 +67,7 @@ describe('the words of a session', () => {
 
 describe('the inbox', () => {
   const prepare = () => {
-    const [key, inbox] = [createSessionKey(new Date('2027-01-12T10:00:00Z')), new Inbox()];
+    const [key, inbox] = [createSessionSigningKey(new Date('2027-01-12T10:00:00Z')), new InvitationInbox()];
     const first = signed(key);
     inbox.addInvitation(first);
     return { key, inbox, first };
@@ -76,20 +83,20 @@ describe('the inbox', () => {
   it('ignores a replayed status', () => {
     const { key, inbox, first } = prepare();
     const [open, closed] = [statusOf(key, first, 'collecting'), statusOf(key, first, 'working')];
-    for (const one of [closed, open]) inbox.add(renderStatus(one));
+    for (const one of [closed, open]) inbox.add(renderStatusMessage(one));
     expect(inbox.isOpen(first)).toBe(false);
   });
 
   it('ignores a status that was changed, or signed with another key', () => {
     const { key, inbox, first } = prepare();
-    inbox.add(renderStatus({ ...statusOf(key, first, 'collecting'), state: 'complete' }));
-    inbox.add(renderStatus(statusOf(createSessionKey(), first, 'complete')));
+    inbox.add(renderStatusMessage({ ...statusOf(key, first, 'collecting'), state: 'complete' }));
+    inbox.add(renderStatusMessage(statusOf(createSessionSigningKey(), first, 'complete')));
     expect(inbox.status(first)).toBeUndefined();
   });
 
   it('keeps the invitations of another key out of the confirmed session', () => {
     const { inbox, first } = prepare();
-    const other = createSessionKey(new Date('2027-01-12T11:00:00Z'));
+    const other = createSessionSigningKey(new Date('2027-01-12T11:00:00Z'));
     signed(other);
     const later = signed(other);
     inbox.add(renderInvitation(later));
@@ -99,17 +106,17 @@ describe('the inbox', () => {
   it('finds no running ceremony in a folder whose last one is complete', () => {
     const { key, inbox, first } = prepare();
     expect(inbox.running()).toEqual(first);
-    inbox.add(renderStatus(statusOf(key, first, 'complete')));
+    inbox.add(renderStatusMessage(statusOf(key, first, 'complete')));
     expect(inbox.running()).toBeUndefined();
   });
 });
 
 describe('turns', () => {
-  const key = createSessionKey();
+  const key = createSessionSigningKey();
   const invitation = signed(key);
-  const requested = (...names: readonly string[]): Turns => {
-    const turns = new Turns(invitation, ['Alice', 'Bo', 'Cleo']);
-    for (const name of names) turns.request(`${turnRequestLine(invitation, name)}\n`);
+  const requested = (...names: readonly string[]): ShareSubmissionQueue => {
+    const turns = new ShareSubmissionQueue(invitation, ['Alice', 'Bo', 'Cleo']);
+    for (const name of names) turns.request(`${buildTurnRequest(invitation, name)}\n`);
     return turns;
   };
 
@@ -128,23 +135,23 @@ describe('turns', () => {
 
   it('are not granted for another invitation, or to a stranger', () => {
     const turns = requested('Mallory');
-    turns.request(turnRequestLine(signed(key), 'Alice'));
+    turns.request(buildTurnRequest(signed(key), 'Alice'));
     expect(turns.grant([], 2)).toBe(false);
   });
 });
 
 describe('a decrypted ticket', () => {
   const ticket = { ceremony: 'today', holder: 'Alice', token: 'the token' };
-  const open = (text: string): string => parseOpenTicket(Secret.fromText(text), 'today', 'Alice').exposeText();
+  const open = (text: string): string => parseUnwrappedTicket(Secret.fromText(text), 'today', 'Alice').exposeText();
 
   it('gives its token', () => {
-    expect(open(renderOpenTicket(ticket))).toBe('the token');
+    expect(open(renderUnwrappedTicket(ticket))).toBe('the token');
   });
 
   it.each([
     ['a share', 'ab'.repeat(33)],
-    ["another custodian's ticket", renderOpenTicket({ ...ticket, holder: 'Bo' })],
-    ["another ceremony's ticket", renderOpenTicket({ ...ticket, ceremony: 'yesterday' })],
+    ["another custodian's ticket", renderUnwrappedTicket({ ...ticket, holder: 'Bo' })],
+    ["another ceremony's ticket", renderUnwrappedTicket({ ...ticket, ceremony: 'yesterday' })],
   ])('is refused if it is %s', (_, text) => {
     expect(() => open(text)).toThrow(invalid);
   });

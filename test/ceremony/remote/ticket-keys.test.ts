@@ -3,10 +3,10 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { SCRIPT_FILE } from '../../../src/ceremony/record/folder.ts';
-import { findCustodianKeys, ticketKeys } from '../../../src/ceremony/remote/ticket-keys.ts';
+import { findCustodianKeys, loadTicketEncryptionKeys } from '../../../src/ceremony/remote/ticket-keys.ts';
 import { renderYaml } from '../../../src/core/documents/document.ts';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
-import type { PublicKeyFacts } from '../../../src/core/openpgp/openpgp.ts';
+import type { PgpPublicKeyInfo } from '../../../src/core/openpgp/openpgp.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { rosterOf } from '../../support/desk.ts';
 import { armouredPublicKey, makeKeyPair } from '../../support/pgp.ts';
@@ -24,7 +24,7 @@ async function createKey(): Promise<Awaited<ReturnType<typeof makeKeyPair>> & { 
   return { ...pair, fingerprint };
 }
 
-const fingerprintsIn = (keys: ReadonlyMap<string, PublicKeyFacts>): Record<string, string> =>
+const fingerprintsIn = (keys: ReadonlyMap<string, PgpPublicKeyInfo>): Record<string, string> =>
   Object.fromEntries([...keys].map(([holder, { fingerprint }]) => [holder, fingerprint]));
 
 it('finds public keys by fingerprint, whatever their files are called, and ignores everything else', async () => {
@@ -64,7 +64,7 @@ it("finds the keys of a ceremony's holders and custodians, and prefers the scrip
   );
   const shares = plain.shares.map((one, index) => ({ ...one, pgp: [replaced, bo, cleo][index]?.fingerprint }));
 
-  const found = await ticketKeys({
+  const found = await loadTicketEncryptionKeys({
     cluster: { name: 'prod', peers: [], configFolders: [base] },
     roster: { ...plain, shares },
     scriptFolder: join(base, 'scripts'),

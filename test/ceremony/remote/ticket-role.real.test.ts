@@ -1,12 +1,12 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { LOCK_PLACE } from '../../../src/ceremony/lock.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/lock.ts';
 import {
-  REMOTE_POLICY,
+  REMOTE_CEREMONY_POLICY,
   TICKET_ROLE,
   TICKET_TTL_SECONDS,
-  ticketRoleWrites,
+  buildTicketRoleWrites,
 } from '../../../src/ceremony/remote/ticket-role.ts';
-import { defined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { callPeer, initialisedCluster, type LiveCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
@@ -24,7 +24,7 @@ describe.each([
   let ticket: string;
 
   const call = (token: string, method: string, path: string, body?: unknown): ReturnType<typeof callPeer> =>
-    callPeer(live.cluster, 0, method, path, { token, ...defined({ body }) });
+    callPeer(live.cluster, 0, method, path, { token, ...omitUndefined({ body }) });
 
   async function succeed(...request: Parameters<typeof call>): Promise<unknown> {
     const { status, body } = await call(...request);
@@ -53,9 +53,10 @@ describe.each([
     live = await start();
     await ceremonyToken(live);
     const root = live.rootToken;
-    for (const { path, data } of ticketRoleWrites(LOCK_PLACE.mount)) await succeed(root, 'POST', path, data);
+    for (const { path, data } of buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount))
+      await succeed(root, 'POST', path, data);
     const role = 'auth/approle/role/ceremony';
-    await succeed(root, 'POST', role, { token_policies: ['ceremony', REMOTE_POLICY], token_ttl: '15m' });
+    await succeed(root, 'POST', role, { token_policies: ['ceremony', REMOTE_CEREMONY_POLICY], token_ttl: '15m' });
     const credentials = {
       role_id: at(await succeed(root, 'GET', `${role}/role-id`), 'role_id'),
       secret_id: at(await succeed(root, 'POST', `${role}/secret-id`, {}), 'secret_id'),
@@ -88,7 +89,7 @@ describe.each([
 
   it('gives the ceremony login no token with another policy, and no way to change the role', async () => {
     const requests = [
-      ...['root', 'default', 'ceremony', REMOTE_POLICY].flatMap((name) => [
+      ...['root', 'default', 'ceremony', REMOTE_CEREMONY_POLICY].flatMap((name) => [
         { policies: [name] },
         { policies: [TICKET_ROLE, name] },
       ]),
@@ -104,7 +105,7 @@ describe.each([
       ['POST', 'auth/token/create', {}],
       ['POST', 'auth/token/create-orphan', {}],
       ['POST', 'auth/token/roles/other', {}],
-      ...ticketRoleWrites(LOCK_PLACE.mount).flatMap(
+      ...buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount).flatMap(
         ({ path, data }) =>
           [
             ['POST', path, data],

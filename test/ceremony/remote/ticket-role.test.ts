@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import { loadScript } from '../../../src/ceremony/load.ts';
-import { LOCK_PLACE } from '../../../src/ceremony/lock.ts';
-import { ticketRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
-import { readTemplate } from '../../../src/core/files/templates.ts';
+import { loadCeremonyScript } from '../../../src/ceremony/load.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/lock.ts';
+import { buildTicketRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
+import { readCeremonyTemplate } from '../../../src/core/files/templates.ts';
 
 it('ships a root token plan with the same writes as an init', async () => {
-  const { text, file } = await readTemplate('remote-custodians');
-  const { script } = await loadScript(text, file);
-  const writes = ticketRoleWrites(LOCK_PLACE.mount).map((one) => ({ action: 'write', ...one }));
+  const { text, file } = await readCeremonyTemplate('remote-custodians');
+  const { script } = await loadCeremonyScript(text, file);
+  const writes = buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount).map((one) => ({ action: 'write', ...one }));
   expect(script).toHaveProperty('plan', [expect.objectContaining({ action: 'read' }), ...writes, expect.anything()]);
 });
 
@@ -15,8 +15,8 @@ it.each([
   ['a namespace', 'shares: 5', 'namespace: team/a\nshares: 5', 'does not cover namespaces'],
   ['a write of its own to the same path', 'acl/ceremony-tickets', 'acl/ceremony-remote', 'remove one of the two'],
 ])('refuses remote-custodians in an init script with %s', async (_what, from, to, message) => {
-  const { text, file } = await readTemplate('init');
-  await expect(loadScript(text.replace(from, to), file)).rejects.toMatchObject({
+  const { text, file } = await readCeremonyTemplate('init');
+  await expect(loadCeremonyScript(text.replace(from, to), file)).rejects.toMatchObject({
     faults: expect.arrayContaining([{ message: expect.stringContaining(message) as string }]) as unknown,
   });
 });

@@ -1,14 +1,14 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Run } from '../../../src/ceremony/kind.ts';
+import type { CeremonyContext } from '../../../src/ceremony/kind.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createSessionKey } from '../../../src/ceremony/remote/session-key.ts';
+import { createSessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
 import type { Invitation } from '../../../src/ceremony/remote/invitation.ts';
-import { receiptBytes, renderReceipt } from '../../../src/ceremony/remote/receipt.ts';
-import { unsealRemotely, watch } from '../../../src/ceremony/remote/unsealing.ts';
-import type { PeerSurvey } from '../../../src/ceremony/survey.ts';
-import { JOIN_TIMEOUT } from '../../../src/ceremony/unseal/waiting.ts';
+import { serialiseReceiptBody, renderReceipt } from '../../../src/ceremony/remote/receipt.ts';
+import { unsealRemotely, createUnsealProgressPoller } from '../../../src/ceremony/remote/unsealing.ts';
+import type { PeerStatus } from '../../../src/ceremony/survey.ts';
+import { RAFT_JOIN_TIMEOUT_MS } from '../../../src/ceremony/unseal/waiting.ts';
 import { connectPeer } from '../../../src/vault/connect.ts';
 import type { Peer, SealStatus } from '../../../src/vault/peer.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
@@ -21,8 +21,8 @@ const PATIENCE = 60_000;
 const invitation = anInvitation({ task: { give: 'unseal', nonce: 'abcdefgh', peers: ['one'] } });
 const peer = connectPeer({ name: 'one', address: 'https://127.0.0.1:1' });
 
-function sealed(progress: number): PeerSurvey {
-  const seal = { initialised: true, sealed: true, shares: 3, threshold: 2, progress } as PeerSurvey['seal'] & object;
+function sealed(progress: number): PeerStatus {
+  const seal = { initialised: true, sealed: true, shares: 3, threshold: 2, progress } as PeerStatus['seal'] & object;
   return { peer, state: 'sealed', seal };
 }
 
@@ -32,7 +32,7 @@ describe('an unseal with remote custodians', () => {
 
   it('wants another invitation when a peer has forgotten a share that there is a receipt for', async () => {
     let survey = sealed(1);
-    const look = watch(() => Promise.resolve([survey]), ['one'], PATIENCE);
+    const look = createUnsealProgressPoller(() => Promise.resolve([survey]), ['one'], PATIENCE);
     const [alice, bo] = [aReceipt(invitation), aReceipt(invitation, { custodian: 'Bo Example' })];
     expect(await look([alice])).toMatchObject({ counted: 1, needed: 2, over: false });
     // The peer is restarted, and long after that the second share is its first.
@@ -57,22 +57,22 @@ describe('an unseal with remote custodians', () => {
     const invitations: Invitation[] = [];
     const receipts: string[] = [];
     const remote: RemoteCustodians = {
-      key: createSessionKey(),
+      key: createSessionSigningKey(),
       report: () => Promise.resolve(),
       invite(sent) {
         if (invitations.push(sent) > 1) throw new Error('the custodians were invited again');
         const said = [{ peer: 'one', request: 'POST sys/unseal', answer: 'opening' as const }];
-        const bytes = receiptBytes(aReceipt(sent, { x: '01', fingerprint, said }));
+        const bytes = serialiseReceiptBody(aReceipt(sent, { x: '01', fingerprint, said }));
         receipts.push(renderReceipt({ bytes, signature: SIGNATURE }));
         return Promise.resolve();
       },
       next() {
-        vi.advanceTimersByTime(JOIN_TIMEOUT / 2);
+        vi.advanceTimersByTime(RAFT_JOIN_TIMEOUT_MS / 2);
         return Promise.resolve(receipts.shift());
       },
       signer: () => Promise.resolve(KEY),
     };
-    const tools = { now: () => new Date() } as Run['tools'];
+    const tools = { now: () => new Date() } as CeremonyContext['tools'];
     const { run } = fakeRun([], { folder, remote, roster, tools, cluster: { name: 'prod', peers: [joining] } });
     await run.record({
       event: 'ceremony.opened',

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { staleAttempts } from '../../../src/ceremony/root-generation/stale.ts';
+import { findStaleRootGenerations } from '../../../src/ceremony/root-generation/stale.ts';
 
 const started = (peer: string, nonce: string): RecordEvent => ({
   event: 'request',
@@ -13,7 +13,7 @@ const gone = (peer: string, nonce: string): RecordEvent => ({ event: 'operation.
 const revoked: RecordEvent = { event: 'token.revoked', accessor: 'a', proof: 'a test' };
 
 const stale = (...events: readonly RecordEvent[]): readonly string[] =>
-  staleAttempts(events as unknown as readonly RecordLine[]).map(({ peer, nonce }) => `${peer} ${nonce}`);
+  findStaleRootGenerations(events as unknown as readonly RecordLine[]).map(({ peer, nonce }) => `${peer} ${nonce}`);
 
 describe('attempts that a peer may still hold', () => {
   it('are those whose end was not seen there', () => {

@@ -1,9 +1,9 @@
 // Servers: openbao, vault, vault-1.21
 import { describe, expect, it } from 'vitest';
-import { rootTokens } from '../../../src/ceremony/root-generation/tokens.ts';
+import { listRootTokens } from '../../../src/ceremony/root-generation/tokens.ts';
 import { countRootTokens } from '../../../src/ceremony/way-back.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import type { Session } from '../../../src/vault/peer.ts';
+import type { PeerSession } from '../../../src/vault/peer.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, sharedCluster } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
@@ -15,7 +15,7 @@ describe(`root tokens on ${SERVER}`, () => {
   describe('of a live server', () => {
     const live = sharedCluster({ peers: 1 });
 
-    function session(proxy?: { readonly address: string }): Session {
+    function session(proxy?: { readonly address: string }): PeerSession {
       const [peer] = peersOf(live().cluster, proxy);
       if (peer === undefined) throw new Error('no peer');
       return peer.session(Secret.fromText(live().rootToken));
@@ -39,7 +39,7 @@ describe(`root tokens on ${SERVER}`, () => {
       const quota = 'sys/quotas/rate-limit/few';
       await write(quota, { path: 'auth/token', rate: 4, interval: '1s' });
       try {
-        const found = await rootTokens(session());
+        const found = await listRootTokens(session());
         expect(found.map(({ accessor }) => accessor)).toEqual(expect.arrayContaining(made));
         expect(found).toHaveLength(5);
       } finally {
@@ -49,20 +49,20 @@ describe(`root tokens on ${SERVER}`, () => {
 
     it('that are gone since they were listed are none, and do not hide the others', async () => {
       const accessor = await makeToken('root');
-      const before = (await rootTokens(session())).length;
+      const before = (await listRootTokens(session())).length;
       const inner = session();
-      const request: Session['request'] = async (method, path, ...rest) => {
+      const request: PeerSession['request'] = async (method, path, ...rest) => {
         const reply = await inner.request(method, path, ...rest);
         if (path === 'auth/token/accessors') await write('auth/token/revoke-accessor', { accessor });
         return reply;
       };
-      expect(await rootTokens({ ...inner, request })).toHaveLength(before - 1);
+      expect(await listRootTokens({ ...inner, request })).toHaveLength(before - 1);
     });
 
     it('are not counted where the server does not tell of one', async () => {
       const proxy = await startCuttingProxy(live().cluster);
       void proxy.cut({ path: 'auth/token/lookup-accessor', fault: { kind: 'internal-error' }, times: 100 });
-      for (const count of [rootTokens, countRootTokens]) {
+      for (const count of [listRootTokens, countRootTokens]) {
         expect(await codeOf(count(session(proxy)))).toBe('server-error');
       }
       await proxy.close();

@@ -1,20 +1,20 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { admitShare, type AdmitOptions } from '../../../src/ceremony/roster/admit.ts';
+import { validateShareAgainstRoster, type ShareValidationOptions } from '../../../src/ceremony/roster/admit.ts';
 import {
-  makeClaim,
-  mergeClaims,
-  parseClaim,
-  renderClaim,
-  rosterFromClaims,
+  createShareClaim,
+  mergeShareClaims,
+  parseShareClaim,
+  renderShareClaim,
+  createRosterFromClaims,
 } from '../../../src/ceremony/roster/claims.ts';
 import {
-  follows,
+  canReplaceRoster,
   identifyShare,
-  nextGeneration,
+  createNextRosterGeneration,
   parseRoster,
   renderRoster,
-  withProved,
+  markSharesVerified,
 } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { isQuorateError, QuorateError } from '../../../src/core/errors.ts';
@@ -32,7 +32,7 @@ const codeOf = (work: () => unknown): string => {
 
 describe('the file', () => {
   test('is read back as it was written, and written again the same', () => {
-    const roster = nextGeneration(
+    const roster = createNextRosterGeneration(
       sampleRoster(),
       [0, 1, 2].map((number) => entry(number, 2)),
       { threshold: 2 },
@@ -87,7 +87,7 @@ describe('the file', () => {
 });
 
 describe('identifyShare', () => {
-  const second = nextGeneration(
+  const second = createNextRosterGeneration(
     sampleRoster(),
     [0, 1, 2].map((number) => entry(number, 2)),
     { threshold: 2 },
@@ -111,15 +111,15 @@ describe('identifyShare', () => {
         const digit = (Number.parseInt(text.charAt(at), 16) ^ change).toString(16);
         const typo = `${text.slice(0, at)}${digit}${text.slice(at + 1)}`;
         fc.pre(!typo.endsWith('00'));
-        expect(codeOf(() => admitShare(shareOf(typo), { roster }))).toBe('share-unknown');
+        expect(codeOf(() => validateShareAgainstRoster(shareOf(typo), { roster }))).toBe('share-unknown');
       }),
     );
   });
 });
 
-describe('admitShare', () => {
+describe('validateShareAgainstRoster', () => {
   const first = sampleRoster();
-  const roster = nextGeneration(
+  const roster = createNextRosterGeneration(
     first,
     [0, 1, 2].map((number) => entry(number, 2)),
     { threshold: 2 },
@@ -127,15 +127,15 @@ describe('admitShare', () => {
   const staging: Roster = { ...sampleRoster(), cluster: 'staging', shares: [entry(4, 7)], threshold: 1 };
 
   test('gives holder, fingerprint and generation', () => {
-    expect(admitShare(sample(1, 2), { roster, expectedHolder: 'Bo Example' })).toEqual({
+    expect(validateShareAgainstRoster(sample(1, 2), { roster, expectedHolder: 'Bo Example' })).toEqual({
       holder: 'Bo Example',
       fingerprint: roster.shares[1]?.fingerprint.sha256,
       generation: 2,
     });
-    expect(admitShare(sample(1, 2), {})).toEqual({ generation: 0 });
+    expect(validateShareAgainstRoster(sample(1, 2), {})).toEqual({ generation: 0 });
   });
 
-  const refusals: [string, Parameters<typeof sample>, AdmitOptions, string][] = [
+  const refusals: [string, Parameters<typeof sample>, ShareValidationOptions, string][] = [
     ['of somebody else', [1, 2], { roster, expectedHolder: 'Alice Example' }, 'share-owner'],
     ['given before', [1, 2], { roster, given: new Set(['11']) }, 'share-duplicate'],
     ['given before, without a roster', [1, 2], { given: new Set(['11']) }, 'share-duplicate'],
@@ -163,25 +163,31 @@ describe('admitShare', () => {
     ],
   ];
   test.each(refusals)('refuses a share %s', (_, which, options, code) => {
-    expect(codeOf(() => admitShare(sample(...which), options))).toBe(code);
+    expect(codeOf(() => validateShareAgainstRoster(sample(...which), options))).toBe(code);
   });
 
   test('names the option that takes an earlier share, which a restored snapshot needs', () => {
     const hint = expect.stringContaining('--unlisted-share') as string;
-    expect(() => admitShare(sample(1, 1), { roster })).toThrow(expect.objectContaining({ hint }) as Error);
+    expect(() => validateShareAgainstRoster(sample(1, 1), { roster })).toThrow(
+      expect.objectContaining({ hint }) as Error,
+    );
   });
 
   test('names whose share it is', () => {
-    expect(() => admitShare(sample(1, 2), { roster, expectedHolder: 'Alice Example' })).toThrow(
+    expect(() => validateShareAgainstRoster(sample(1, 2), { roster, expectedHolder: 'Alice Example' })).toThrow(
       "Bo Example's share, not Alice Example's. Not sent.",
     );
   });
 
   test('lets an overruled share through, as what it is', () => {
-    expect(admitShare(sample(1, 3), { roster, overruled: new Set(['share-unknown'] as const) })).toEqual({
+    expect(
+      validateShareAgainstRoster(sample(1, 3), { roster, overruled: new Set(['share-unknown'] as const) }),
+    ).toEqual({
       generation: 0,
     });
-    expect(admitShare(sample(1, 1), { roster, overruled: new Set(['share-generation'] as const) })).toMatchObject({
+    expect(
+      validateShareAgainstRoster(sample(1, 1), { roster, overruled: new Set(['share-generation'] as const) }),
+    ).toMatchObject({
       holder: 'Bo Example',
       generation: 1,
     });
@@ -190,16 +196,16 @@ describe('admitShare', () => {
 
 describe('generations', () => {
   test('keep every share that was', () => {
-    const second = nextGeneration(sampleRoster(), [entry(0, 2), entry(1, 2)], { threshold: 2 });
-    const third = nextGeneration(second, [entry(0, 3), entry(1, 3)], { threshold: 2 });
+    const second = createNextRosterGeneration(sampleRoster(), [entry(0, 2), entry(1, 2)], { threshold: 2 });
+    const third = createNextRosterGeneration(second, [entry(0, 3), entry(1, 3)], { threshold: 2 });
     expect(third.generation).toBe(3);
     expect(third.previous?.map(({ generation }) => generation)).toEqual([1, 1, 1, 1, 1, 2, 2]);
   });
 
   test('do not leave unlisted shares behind unnoticed', () => {
     const partly: Roster = { ...sampleRoster(), unlisted: 2 };
-    expect(codeOf(() => nextGeneration(partly, [entry(0, 2)], { threshold: 1 }))).toBe('roster-invalid');
-    const next = nextGeneration(partly, [entry(0, 2)], { threshold: 1, leaveUnlisted: true });
+    expect(codeOf(() => createNextRosterGeneration(partly, [entry(0, 2)], { threshold: 1 }))).toBe('roster-invalid');
+    const next = createNextRosterGeneration(partly, [entry(0, 2)], { threshold: 1, leaveUnlisted: true });
     expect(next.unlisted).toBeUndefined();
   });
 
@@ -207,7 +213,7 @@ describe('generations', () => {
     const claimed = entry(0);
     delete claimed['proved-at'];
     const roster: Roster = { ...sampleRoster(), shares: [{ ...claimed, status: 'claimed' }, entry(1)], threshold: 1 };
-    const proved = withProved(roster, ['Alice Example'], new Date('2027-02-01T00:00:00Z'));
+    const proved = markSharesVerified(roster, ['Alice Example'], new Date('2027-02-01T00:00:00Z'));
     expect(proved.shares[0]).toMatchObject({ 'status': 'proved', 'proved-at': '2027-02-01T00:00:00.000Z' });
     expect(proved.shares[1]).toEqual(roster.shares[1]);
     renderRoster(proved);
@@ -215,23 +221,27 @@ describe('generations', () => {
 
   test('take the place of none that is newer, or of another cluster', () => {
     const roster = sampleRoster();
-    const drilled = withProved(roster, ['Alice Example'], new Date('2027-02-01T00:00:00Z'));
+    const drilled = markSharesVerified(roster, ['Alice Example'], new Date('2027-02-01T00:00:00Z'));
     const rotated = { ...roster, generation: 2 };
-    expect([follows(drilled, roster), follows(rotated, drilled), follows(roster, roster)]).toEqual([true, true, true]);
-    expect([follows(roster, drilled), follows(drilled, rotated)]).toEqual([false, false]);
-    expect(follows({ ...rotated, cluster: 'prod-us' }, roster)).toBe(false);
+    expect([
+      canReplaceRoster(drilled, roster),
+      canReplaceRoster(rotated, drilled),
+      canReplaceRoster(roster, roster),
+    ]).toEqual([true, true, true]);
+    expect([canReplaceRoster(roster, drilled), canReplaceRoster(drilled, rotated)]).toEqual([false, false]);
+    expect(canReplaceRoster({ ...rotated, cluster: 'prod-us' }, roster)).toBe(false);
   });
 });
 
 describe('claims', () => {
   const claim = (number: number, holder = entry(number).holder, cluster = 'prod-eu') =>
-    makeClaim(sample(number), { cluster, holder });
+    createShareClaim(sample(number), { cluster, holder });
   const of = { shares: 3, threshold: 2, seal: 'shamir' } as const;
 
   test('travel as a file that holds no share', () => {
-    const text = renderClaim(claim(1));
+    const text = renderShareClaim(claim(1));
     expect(text).not.toContain(sampleText(1).slice(0, 16));
-    expect(parseClaim(text, 'bo.yaml')).toMatchObject({
+    expect(parseShareClaim(text, 'bo.yaml')).toMatchObject({
       cluster: 'prod-eu',
       share: { holder: 'Bo Example', status: 'claimed', x: '11' },
     });
@@ -240,8 +250,8 @@ describe('claims', () => {
   test('that say proved are refused', () => {
     expect(
       codeOf(() =>
-        parseClaim(
-          renderClaim(claim(1)).replace('status: claimed', 'status: proved\n  proved-at: 2027-01-12T10:04:31Z'),
+        parseShareClaim(
+          renderShareClaim(claim(1)).replace('status: claimed', 'status: proved\n  proved-at: 2027-01-12T10:04:31Z'),
           'bo.yaml',
         ),
       ),
@@ -249,27 +259,27 @@ describe('claims', () => {
   });
 
   test('make a roster, a few at a time', () => {
-    const begun = rosterFromClaims([claim(0)], of);
+    const begun = createRosterFromClaims([claim(0)], of);
     expect(begun.unlisted).toBe(2);
-    expect(codeOf(() => admitShare(sample(1), { roster: begun }))).toBe('share-unknown');
-    const done = mergeClaims(begun, [claim(1), claim(2)]);
+    expect(codeOf(() => validateShareAgainstRoster(sample(1), { roster: begun }))).toBe('share-unknown');
+    const done = mergeShareClaims(begun, [claim(1), claim(2)]);
     expect(done.unlisted).toBe(0);
     expect(parseRoster(renderRoster(done), 'r').unlisted).toBeUndefined();
-    expect(admitShare(sample(1), { roster: done }).holder).toBe('Bo Example');
-    expect(codeOf(() => mergeClaims(done, [claim(3)]))).toBe('roster-invalid');
+    expect(validateShareAgainstRoster(sample(1), { roster: done }).holder).toBe('Bo Example');
+    expect(codeOf(() => mergeShareClaims(done, [claim(3)]))).toBe('roster-invalid');
   });
 
   test('may be merged twice, and never change what is listed', () => {
     const one = claim(0);
-    const begun = rosterFromClaims([one], of);
-    expect(mergeClaims(begun, [one])).toEqual(begun);
-    expect(codeOf(() => mergeClaims(begun, [claim(1, 'Alice Example')]))).toBe('share-duplicate');
-    expect(codeOf(() => mergeClaims(begun, [claim(0, 'Bo Example')]))).toBe('share-duplicate');
-    expect(codeOf(() => mergeClaims(begun, [{ ...one, share: { ...one.share, holder: 'Bo Example' } }]))).toBe(
+    const begun = createRosterFromClaims([one], of);
+    expect(mergeShareClaims(begun, [one])).toEqual(begun);
+    expect(codeOf(() => mergeShareClaims(begun, [claim(1, 'Alice Example')]))).toBe('share-duplicate');
+    expect(codeOf(() => mergeShareClaims(begun, [claim(0, 'Bo Example')]))).toBe('share-duplicate');
+    expect(codeOf(() => mergeShareClaims(begun, [{ ...one, share: { ...one.share, holder: 'Bo Example' } }]))).toBe(
       'share-duplicate',
     );
-    expect(codeOf(() => mergeClaims(begun, [claim(0)]))).toBe('share-duplicate');
-    expect(codeOf(() => mergeClaims(begun, [claim(1, 'Bo Example', 'staging')]))).toBe('cluster-mismatch');
+    expect(codeOf(() => mergeShareClaims(begun, [claim(0)]))).toBe('share-duplicate');
+    expect(codeOf(() => mergeShareClaims(begun, [claim(1, 'Bo Example', 'staging')]))).toBe('cluster-mismatch');
   });
 
   test('need a name that can be a holder', () => {

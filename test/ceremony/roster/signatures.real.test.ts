@@ -5,16 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { nextGeneration, renderRoster } from '../../../src/ceremony/roster/roster.ts';
+import { createNextRosterGeneration, renderRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
-import { signRoster, signatureFolder, verifyRoster } from '../../../src/ceremony/roster/signatures.ts';
-import { fileNameOf } from '../../../src/ceremony/script.ts';
-import { programRunner } from '../../../src/core/programs/run.ts';
-import { sshKeygen } from '../../../src/core/programs/ssh-keygen.ts';
+import { signRoster, getRosterSignatureFolder, verifyRoster } from '../../../src/ceremony/roster/signatures.ts';
+import { slugifyPersonName } from '../../../src/ceremony/script.ts';
+import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
+import { createSshKeygen } from '../../../src/core/programs/ssh-keygen.ts';
 import { entry, sampleRoster } from './samples.ts';
 
 const run = promisify(execFile);
-const tool = sshKeygen(programRunner(process.env));
+const tool = createSshKeygen(createSubprocessRunner(process.env));
 let folder: string;
 let allowedSigners: string;
 
@@ -25,7 +25,7 @@ beforeAll(async () => {
   for (const { holder } of sampleRoster().shares) {
     const key = keyOf(holder);
     await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', '', '-f', key]);
-    const name = holder === 'Bo Example' ? `"${holder}"` : fileNameOf(holder);
+    const name = holder === 'Bo Example' ? `"${holder}"` : slugifyPersonName(holder);
     lines.push(`${name} ${(await readFile(`${key}.pub`, 'utf8')).trim()}`);
   }
   await writeFile(allowedSigners, `${lines.join('\n')}\n`);
@@ -35,7 +35,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-const keyOf = (holder: string) => join(folder, fileNameOf(holder));
+const keyOf = (holder: string) => join(folder, slugifyPersonName(holder));
 
 async function written(name: string, roster: Roster, signers: readonly string[]): Promise<string> {
   const path = join(folder, `${name}.yaml`);
@@ -51,7 +51,7 @@ describe('roster signatures', () => {
     const path = await written('first', sampleRoster(), three);
     const trust = await verifyRoster(tool, path, { allowedSigners });
     expect(trust).toMatchObject({ signed: three, void: [], needed: 3, trusted: true });
-    const signature = join(signatureFolder(path, 1), 'alice-example.sig');
+    const signature = join(getRosterSignatureFolder(path, 1), 'alice-example.sig');
     const checked = run('sh', [
       '-c',
       `ssh-keygen -Y verify -f "$0" -I alice-example -n quorate-roster -s "$1" < "$2"`,
@@ -98,7 +98,7 @@ describe('roster signatures', () => {
   test('of the next generation: the custodians of the one before', async () => {
     const before = sampleRoster();
     const newcomer = { ...entry(3, 2), holder: 'Zoe Example' };
-    const next = nextGeneration(before, [entry(0, 2), newcomer], { threshold: 2 });
+    const next = createNextRosterGeneration(before, [entry(0, 2), newcomer], { threshold: 2 });
     const path = await written('next', next, three);
     expect(await verifyRoster(tool, path, { allowedSigners, before })).toMatchObject({
       signed: three,

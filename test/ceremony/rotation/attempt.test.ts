@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { LIVE_SET } from '../../../src/ceremony/record/issued-sets.ts';
-import { currentAttempt } from '../../../src/ceremony/rotation/attempt.ts';
+import { VALID_SHARES_CHECK_CODE } from '../../../src/ceremony/record/issued-sets.ts';
+import { getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt.ts';
 
 const started: RecordEvent = {
   event: 'request',
@@ -18,7 +18,7 @@ const ended = (reason: 'refused' | 'not given'): RecordEvent => ({
 });
 const live = (set: string): RecordEvent => ({
   event: 'check',
-  code: LIVE_SET,
+  code: VALID_SHARES_CHECK_CODE,
   ok: true,
   finding: 'a test',
   facts: { set, by: '' },
@@ -26,7 +26,7 @@ const live = (set: string): RecordEvent => ({
 
 describe('a rotation follows one that may have torn what is on disk', () => {
   const followsPartlyWritten = (before: readonly RecordEvent[]): boolean | undefined =>
-    currentAttempt([...before, started] as unknown as readonly RecordLine[])?.followsPartlyWritten;
+    getCurrentRotationAttempt([...before, started] as unknown as readonly RecordLine[])?.followsPartlyWritten;
 
   it.each<[string, readonly RecordEvent[]]>([
     ['the last call was sent', [started, sent]],

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createSessionKey } from '../../../src/ceremony/remote/session-key.ts';
-import type { CeremonySetting } from '../../../src/ceremony/engine.ts';
-import { type Attempt, currentAttempt } from '../../../src/ceremony/rotation/attempt.ts';
+import { createSessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
+import type { CeremonyEnvironment } from '../../../src/ceremony/engine.ts';
+import { type RotationAttempt, getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { Peer } from '../../../src/vault/peer.ts';
@@ -33,7 +33,7 @@ const prepare = (changes: Partial<RotationTest> = {}, own = servers): Promise<Ro
   prepareRotation({ live: own, roster: recoveryRoster(own), script: SCRIPT, onAct: restarting(own), ...changes });
 
 const loginWith =
-  (token: string): CeremonySetting['login'] =>
+  (token: string): CeremonyEnvironment['login'] =>
   (peer) =>
     Promise.resolve(peer.session(Secret.fromText(token)));
 
@@ -113,7 +113,7 @@ describe('a new root key of a cluster that unseals itself', () => {
     const unauthorised = (): readonly string[] => said.filter((line) => line.includes('no receipts confirm a quorum'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
-      key: createSessionKey(),
+      key: createSessionSigningKey(),
       report: () => Promise.resolve(),
       invite: () => Promise.resolve(),
       next: () => waiting.shift()?.() ?? Promise.resolve(null),
@@ -142,7 +142,8 @@ describe('a new root key of a cluster that unseals itself', () => {
         return { login: (peer: Peer) => sitting.login(peer), ...(away ? { remote } : {}) };
       },
     });
-    const attempt = async (): Promise<Attempt | undefined> => currentAttempt(await eventsOf(ceremony.folder));
+    const attempt = async (): Promise<RotationAttempt | undefined> =>
+      getCurrentRotationAttempt(await eventsOf(ceremony.folder));
     const isSent = async (): Promise<boolean | undefined> => (await attempt())?.lastCallSent;
     const cancel = (): void => {
       servers.leader.rotation = undefined;

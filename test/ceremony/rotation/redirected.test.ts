@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { whileRedirected } from '../../../src/ceremony/rotation/under-way.ts';
+import { retryWhileRedirected } from '../../../src/ceremony/rotation/under-way.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 
 const { signal } = new AbortController();
@@ -7,11 +7,11 @@ const { signal } = new AbortController();
 it('asks a standby again while it redirects', async () => {
   const request = vi.fn<() => Promise<string>>().mockResolvedValue('answer');
   request.mockRejectedValueOnce(new QuorateError('server-redirect', 'redirected'));
-  expect(await whileRedirected(request, signal)).toBe('answer');
+  expect(await retryWhileRedirected(request, signal)).toBe('answer');
 });
 
 it('does not repeat a request that failed for another reason', async () => {
   const request = vi.fn<() => Promise<string>>().mockRejectedValue(new QuorateError('denied', 'denied'));
-  await expect(whileRedirected(request, signal)).rejects.toMatchObject({ code: 'denied' });
+  await expect(retryWhileRedirected(request, signal)).rejects.toMatchObject({ code: 'denied' });
   expect(request).toHaveBeenCalledOnce();
 });

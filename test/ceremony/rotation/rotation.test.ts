@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { currentAttempt } from '../../../src/ceremony/rotation/attempt.ts';
+import { getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
@@ -53,7 +53,7 @@ async function expectDone(ceremony: RotationCeremony, own = servers): Promise<re
   expect(own.shares).toEqual([...ceremony.newShares().values()]);
   expect(await faultsOf(ceremony.folder)).toEqual([]);
   const events = await eventsOf(ceremony.folder);
-  expect(currentAttempt(events)?.live?.set).toBe('new');
+  expect(getCurrentRotationAttempt(events)?.live?.set).toBe('new');
   expect(events.at(-1)).toMatchObject({ event: 'ceremony.closed', result: 'complete' });
   return events;
 }
@@ -207,7 +207,7 @@ describe('a rotation', () => {
     });
     const ceremony = await prepare({ onShare: (...given) => onShare(...given) });
     expect(await codeOf(ceremony.start())).toBe('preflight-failed');
-    expect(currentAttempt(await eventsOf(ceremony.folder))?.lastCallSent).toBe(false);
+    expect(getCurrentRotationAttempt(await eventsOf(ceremony.folder))?.lastCallSent).toBe(false);
     expect(servers.leader.rotation?.made?.given).toHaveLength(1);
 
     Object.assign(servers.servers[2] ?? {}, { sealed: false });

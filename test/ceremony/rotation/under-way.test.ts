@@ -1,14 +1,15 @@
 import { expect, it } from 'vitest';
-import type { Run } from '../../../src/ceremony/kind.ts';
-import { lookForOperations } from '../../../src/ceremony/rotation/under-way.ts';
-import type { Reply } from '../../../src/vault/peer.ts';
+import type { CeremonyContext } from '../../../src/ceremony/kind.ts';
+import { findPendingOperations } from '../../../src/ceremony/rotation/under-way.ts';
+import type { VaultResponse } from '../../../src/vault/peer.ts';
 
-const reply = (body: object): Reply => ({ status: 200, body, errors: [], headers: {} }) as unknown as Reply;
+const reply = (body: object): VaultResponse =>
+  ({ status: 200, body, errors: [], headers: {} }) as unknown as VaultResponse;
 const IDLE = { started: false, nonce: '' };
 const HELD = { started: true, nonce: 'a nonce', progress: 1 };
 
 /** A cluster whose leader leads since then, and a standby that passes its first answers on to it. */
-function cluster(since: string): Pick<Run, 'cluster' | 'login' | 'signal'> {
+function cluster(since: string): Pick<CeremonyContext, 'cluster' | 'login' | 'signal'> {
   let looks = 0;
   const peers = [true, false].map((isSelf) => ({
     name: isSelf ? 'leader' : 'standby',
@@ -31,15 +32,19 @@ function cluster(since: string): Pick<Run, 'cluster' | 'login' | 'signal'> {
     };
     return Promise.resolve(session);
   };
-  return { cluster: { name: 'prod', peers }, login, signal: new AbortController().signal } as unknown as Run;
+  return {
+    cluster: { name: 'prod', peers },
+    login,
+    signal: new AbortController().signal,
+  } as unknown as CeremonyContext;
 }
 
 it('asks a standby once more that led a moment ago', async () => {
-  const { underWay, unknown } = await lookForOperations(cluster(new Date().toISOString()));
+  const { underWay, unknown } = await findPendingOperations(cluster(new Date().toISOString()));
   expect(unknown).toEqual([]);
   expect(underWay.map(({ peer, nonce }) => [peer.name, nonce])).toEqual([['standby', 'a nonce']]);
 });
 
 it('believes what peers say at once where the leader has been leading for long', async () => {
-  expect(await lookForOperations(cluster('2026-01-01T00:00:00Z'))).toEqual({ underWay: [], unknown: [] });
+  expect(await findPendingOperations(cluster('2026-01-01T00:00:00Z'))).toEqual({ underWay: [], unknown: [] });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { nextGeneration, renderRoster } from '../../../src/ceremony/roster/roster.ts';
+import { createNextRosterGeneration, renderRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
-import { findRoster } from '../../../src/ceremony/snapshot/generation.ts';
+import { findSnapshotRoster } from '../../../src/ceremony/snapshot/generation.ts';
 import { rosterOf } from '../../support/desk.ts';
 
 function roster(seed: number, count: number, threshold: number): Roster {
@@ -10,7 +10,7 @@ function roster(seed: number, count: number, threshold: number): Roster {
 }
 
 const rotate = (from: Roster, to: Roster): Roster =>
-  nextGeneration(from, to.shares, { threshold: to.threshold, leaveUnlisted: true });
+  createNextRosterGeneration(from, to.shares, { threshold: to.threshold, leaveUnlisted: true });
 
 const FIRST = roster(1, 3, 2);
 const SECOND = rotate(FIRST, roster(2, 5, 3));
@@ -23,9 +23,9 @@ const snapshot = (shares: number, threshold: number, taken = '2027-01-01T00:00:0
   taken,
 });
 
-describe('findRoster', () => {
+describe('findSnapshotRoster', () => {
   it("rebuilds the only generation with the snapshot's number of shares, as claimed", () => {
-    const found = findRoster(snapshot(3, 2), { current: THIRD });
+    const found = findSnapshotRoster(snapshot(3, 2), { current: THIRD });
     expect(found).toMatchObject({
       generation: 1,
       threshold: 2,
@@ -36,44 +36,46 @@ describe('findRoster', () => {
   });
 
   it('does not guess between generations that fit equally', () => {
-    expect(() => findRoster(snapshot(5, 3), { current: THIRD })).toThrow('several generations of shares: 3, 2');
-    expect(() => findRoster(snapshot(5, 3, '2027-01-12T10:05:00Z'), { current: THIRD })).toThrow('several');
-    expect(findRoster(snapshot(5, 3), { current: THIRD, generation: 2 })?.generation).toBe(2);
+    expect(() => findSnapshotRoster(snapshot(5, 3), { current: THIRD })).toThrow('several generations of shares: 3, 2');
+    expect(() => findSnapshotRoster(snapshot(5, 3, '2027-01-12T10:05:00Z'), { current: THIRD })).toThrow('several');
+    expect(findSnapshotRoster(snapshot(5, 3), { current: THIRD, generation: 2 })?.generation).toBe(2);
   });
 
   it("takes the current generation for the cluster's current keys, and for a snapshot well after its proof", () => {
-    expect(findRoster(snapshot(5, 3), { current: THIRD, hasCurrentKeys: true })).toEqual(THIRD);
-    expect(findRoster(snapshot(5, 3, '2027-02-01T00:00:00Z'), { current: THIRD })).toEqual(THIRD);
+    expect(findSnapshotRoster(snapshot(5, 3), { current: THIRD, hasCurrentKeys: true })).toEqual(THIRD);
+    expect(findSnapshotRoster(snapshot(5, 3, '2027-02-01T00:00:00Z'), { current: THIRD })).toEqual(THIRD);
   });
 
   it("takes the manifest's roster, also where none is kept, unless another generation is named", () => {
-    expect(findRoster(snapshot(5, 3), { current: THIRD, fromManifest: SECOND })).toEqual(SECOND);
-    expect(findRoster(snapshot(5, 3), { current: undefined, fromManifest: SECOND })).toEqual(SECOND);
-    expect(findRoster(snapshot(5, 3), { current: THIRD, fromManifest: SECOND, generation: 3 })).toEqual(THIRD);
+    expect(findSnapshotRoster(snapshot(5, 3), { current: THIRD, fromManifest: SECOND })).toEqual(SECOND);
+    expect(findSnapshotRoster(snapshot(5, 3), { current: undefined, fromManifest: SECOND })).toEqual(SECOND);
+    expect(findSnapshotRoster(snapshot(5, 3), { current: THIRD, fromManifest: SECOND, generation: 3 })).toEqual(THIRD);
   });
 
   it('never assumes a roster that was in doubt when the snapshot was saved', () => {
-    expect(() => findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST })).toThrow(
+    expect(() => findSnapshotRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST })).toThrow(
       'keys changed before the snapshot',
     );
-    expect(findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST, generation: 1 })).toEqual(FIRST);
-    expect(findRoster(snapshot(5, 3), { current: THIRD, doubted: SECOND })).toEqual(THIRD);
+    expect(findSnapshotRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST, generation: 1 })).toEqual(FIRST);
+    expect(findSnapshotRoster(snapshot(5, 3), { current: THIRD, doubted: SECOND })).toEqual(THIRD);
   });
 
   it('counts shares that were never enrolled as unlisted', () => {
     const current = rotate({ ...FIRST, shares: FIRST.shares.slice(0, 2), unlisted: 1 }, roster(2, 5, 3));
-    expect(findRoster(snapshot(3, 2), { current })).toMatchObject({ generation: 1, unlisted: 1 });
+    expect(findSnapshotRoster(snapshot(3, 2), { current })).toMatchObject({ generation: 1, unlisted: 1 });
   });
 
   it('turns recovery shares back into unseal shares for a snapshot from before a seal migration', () => {
-    expect(findRoster(snapshot(3, 2), { current: { ...FIRST, seal: 'recovery' } })).toEqual(FIRST);
+    expect(findSnapshotRoster(snapshot(3, 2), { current: { ...FIRST, seal: 'recovery' } })).toEqual(FIRST);
   });
 
   it('refuses a roster that contradicts the snapshot', () => {
-    expect(() => findRoster(snapshot(7, 6), { current: THIRD })).toThrow('no generation of the roster');
-    expect(() => findRoster(snapshot(3, 2), { current: THIRD, named: SECOND })).toThrow(
+    expect(() => findSnapshotRoster(snapshot(7, 6), { current: THIRD })).toThrow('no generation of the roster');
+    expect(() => findSnapshotRoster(snapshot(3, 2), { current: THIRD, named: SECOND })).toThrow(
       'the specified roster does not match',
     );
-    expect(() => findRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow('no matching generation 3');
+    expect(() => findSnapshotRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow(
+      'no matching generation 3',
+    );
   });
 });

@@ -2,10 +2,10 @@ import { Readable } from 'node:stream';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { EntrySplitter, MAX_ENTRY_BYTES } from '../../../src/ceremony/snapshot/entries.ts';
-import { inspectSnapshot, type SnapshotFacts } from '../../../src/ceremony/snapshot/inspect.ts';
+import { StorageEntryParser, MAX_ENTRY_BYTES } from '../../../src/ceremony/snapshot/entries.ts';
+import { inspectSnapshot, type SnapshotMetadata } from '../../../src/ceremony/snapshot/inspect.ts';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { MalformedMessage, message } from '../../../src/core/protobuf.ts';
+import { MalformedProtobufError, encodeProtobuf } from '../../../src/core/protobuf.ts';
 import { buildSnapshot, encodeEntries } from '../../support/snapshot-archive.ts';
 
 const config = (type: string, shares: number, threshold: number): string =>
@@ -22,8 +22,8 @@ const SHAMIR = {
 
 const stateOf = (entries: Readonly<Record<string, string>>): Buffer =>
   encodeEntries(Object.entries(entries).map(([key, value]) => [key, Buffer.from(value)]));
-const inspectBytes = (bytes: Buffer): Promise<SnapshotFacts> => inspectSnapshot(Readable.from([bytes]), 'a.snap');
-const inspect = (entries: Readonly<Record<string, string>>): Promise<SnapshotFacts> =>
+const inspectBytes = (bytes: Buffer): Promise<SnapshotMetadata> => inspectSnapshot(Readable.from([bytes]), 'a.snap');
+const inspect = (entries: Readonly<Record<string, string>>): Promise<SnapshotMetadata> =>
   inspectBytes(buildSnapshot(stateOf(entries)));
 
 describe('inspectSnapshot', () => {
@@ -86,7 +86,7 @@ describe('inspectSnapshot', () => {
   });
 });
 
-describe('EntrySplitter', () => {
+describe('StorageEntryParser', () => {
   it('yields the same entries wherever the chunks end', () => {
     const entry = fc.tuple(
       fc.string({ unit: 'grapheme', minLength: 1 }),
@@ -94,7 +94,7 @@ describe('EntrySplitter', () => {
     );
     fc.assert(
       fc.property(fc.array(entry), fc.integer({ min: 1, max: 400 }), (entries, size) => {
-        const [state, splitter] = [encodeEntries(entries), new EntrySplitter()];
+        const [state, splitter] = [encodeEntries(entries), new StorageEntryParser()];
         const found: unknown[] = [];
         for (let at = 0; at < state.length; at += size) {
           for (const { key, value } of splitter.push(state.subarray(at, at + size)))
@@ -106,7 +106,7 @@ describe('EntrySplitter', () => {
   });
 
   it('refuses an entry above the limit before it has read it', () => {
-    const length = message([1, MAX_ENTRY_BYTES + 1]).subarray(1);
-    expect(() => [...new EntrySplitter().push(length)]).toThrow(MalformedMessage);
+    const length = encodeProtobuf([1, MAX_ENTRY_BYTES + 1]).subarray(1);
+    expect(() => [...new StorageEntryParser().push(length)]).toThrow(MalformedProtobufError);
   });
 });

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { MANIFEST_SUFFIX, readManifest } from '../../../src/ceremony/snapshot/manifest.ts';
+import { MANIFEST_SUFFIX, readSnapshotManifest } from '../../../src/ceremony/snapshot/manifest.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 
 /** Backups outlive releases. This text must stay readable, so never change it. */
@@ -40,7 +40,7 @@ it.each([
 ])('reads version 1 of a manifest %s', async (_, text) => {
   const snapshot = join(await temporaryFolder(), 'a.snap');
   await writeFile(`${snapshot}${MANIFEST_SUFFIX}`, text);
-  expect(await readManifest(snapshot)).toMatchObject({
+  expect(await readSnapshotManifest(snapshot)).toMatchObject({
     'cluster': 'prod-eu',
     'version': '2.0.1+ent',
     'roster': { generation: 2 },

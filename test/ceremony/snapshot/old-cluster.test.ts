@@ -2,25 +2,25 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import type { SnapshotFile } from '../../../src/ceremony/snapshot/load.ts';
-import { checkOldCluster } from '../../../src/ceremony/snapshot/old-cluster.ts';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
+import { checkOldClusterStopped } from '../../../src/ceremony/snapshot/old-cluster.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
 import type { Peer } from '../../../src/vault/peer.ts';
 
 const snapshot = (raftAddresses: readonly string[], addresses: readonly string[] = []): SnapshotFile =>
   ({ raftAddresses, manifest: { addresses } }) as unknown as SnapshotFile;
 
-function check(file: SnapshotFile, peer: object): ReturnType<typeof checkOldCluster> {
+function check(file: SnapshotFile, peer: object): ReturnType<typeof checkOldClusterStopped> {
   const peers = [{ name: 'vault-0', address: 'https://vault-0.example:8200', settings: {}, ...peer } as Peer];
-  return checkOldCluster(
+  return checkOldClusterStopped(
     file,
     { name: 'prod', peers },
     peers.map((one) => ({ peer: one, state: 'uninitialised' })),
   );
 }
 
-describe('checkOldCluster', () => {
+describe('checkOldClusterStopped', () => {
   it("finds a sealed old server by the manifest's address, unless the new server has that address", async () => {
-    const [raftPort, apiPort] = await freePorts(2);
+    const [raftPort, apiPort] = await reserveFreePorts(2);
     const server = createServer((socket) => socket.destroy());
     await once(server.listen(apiPort, '127.0.0.1'), 'listening');
     const address = `https://127.0.0.1:${apiPort}`;

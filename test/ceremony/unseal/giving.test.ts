@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { parseShare } from '../../../src/ceremony/share.ts';
-import { giveToPeer } from '../../../src/ceremony/unseal/giving.ts';
-import { newTarget, type Target } from '../../../src/ceremony/unseal/target.ts';
+import { submitShareToPeer } from '../../../src/ceremony/unseal/giving.ts';
+import { createUnsealTarget, type UnsealTarget } from '../../../src/ceremony/unseal/target.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { Peer, SealStatus } from '../../../src/vault/peer.ts';
@@ -57,17 +57,17 @@ class FakePeer {
 
 interface Unseal extends FakeRun {
   readonly server: FakePeer;
-  readonly target: Target;
+  readonly target: UnsealTarget;
   give(x: string): Promise<boolean>;
 }
 
 function unseal(): Unseal {
   const server = new FakePeer();
-  const target = newTarget(server.peer, server.seal, {});
+  const target = createUnsealTarget(server.peer, server.seal, {});
   const fake = fakeRun([]);
   const give = (x: string): Promise<boolean> => {
     const share = parseShare(Secret.fromText(`${'ab'.repeat(32)}${x}`));
-    return giveToPeer(fake.run, target, { share, admission: { generation: 0 } });
+    return submitShareToPeer(fake.run, target, { share, admission: { generation: 0 } });
   };
   return { ...fake, server, target, give };
 }

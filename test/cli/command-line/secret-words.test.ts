@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto';
 import { PassThrough } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { COMMANDS, main } from '../../../src/cli/command-table.ts';
-import { refuseSecretWords } from '../../../src/cli/command-line/secret-words.ts';
-import type { Command, Entry } from '../../../src/cli/command.ts';
+import { assertNoSecretArguments } from '../../../src/cli/command-line/secret-words.ts';
+import type { Command, CommandTableEntry } from '../../../src/cli/command.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 
 const bytes = createHash('sha512').update('a share').digest();
@@ -21,7 +21,7 @@ const PUBLIC = ['commitment', 'id', 'idempotency-key', 'index', 'key-id', 'run',
 const commands = new Map<string, Command>();
 
 beforeAll(async () => {
-  const load = async (table: Readonly<Record<string, Entry>>, before = ''): Promise<void> => {
+  const load = async (table: Readonly<Record<string, CommandTableEntry>>, before = ''): Promise<void> => {
     for (const [name, entry] of Object.entries(table)) {
       if (entry.load !== undefined) commands.set(`${before}${name}`, (await entry.load()).command);
       await load(entry.commands ?? {}, `${before}${name} `);
@@ -32,7 +32,7 @@ beforeAll(async () => {
 
 function refusal(command: Command, args: readonly string[], values: Readonly<Record<string, unknown>>, others = 0) {
   try {
-    refuseSecretWords(command, { args, values }, others);
+    assertNoSecretArguments(command, { args, values }, others);
     return undefined;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;

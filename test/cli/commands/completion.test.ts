@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { defineCommand, type Entry } from '../../../src/cli/command.ts';
-import { complete } from '../../../src/cli/commands/completion.ts';
+import { defineCommand, type CommandTableEntry } from '../../../src/cli/command.ts';
+import { findCompletions } from '../../../src/cli/commands/completion.ts';
 
 const check = defineCommand({
   arguments: [{ name: 'SCRIPT', description: 'a script' }],
@@ -13,7 +13,7 @@ const check = defineCommand({
   run: () => Promise.resolve(undefined),
 });
 
-const table: Readonly<Record<string, Entry>> = {
+const table: Readonly<Record<string, CommandTableEntry>> = {
   status: { summary: 'every peer', load: () => Promise.resolve({ command: { ...check, arguments: [] } }) },
   ceremony: {
     summary: 'scripts',
@@ -25,7 +25,7 @@ const table: Readonly<Record<string, Entry>> = {
 };
 
 async function offered(line: string): Promise<string> {
-  const { values, files } = await complete(table, line.split(' '));
+  const { values, files } = await findCompletions(table, line.split(' '));
   return [...values.map(({ value }) => value), ...(files ? ['<files>'] : [])].join(' ');
 }
 

@@ -3,20 +3,27 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Expected } from '../../../src/cli/terminal/terminal.ts';
-import { createMemory, knownIn, looksLikePassword, strayAnswer, veiled } from '../../../src/cli/terminal/veil.ts';
+import type { ExpectedAnswer } from '../../../src/cli/terminal/terminal.ts';
+import {
+  createHiddenAnswerHistory,
+  createSafePrefixMeasure,
+  looksLikePassword,
+  checkAnswerForSecret,
+  maskInput,
+} from '../../../src/cli/terminal/veil.ts';
 
 const hex = 'a3f09b1c'.repeat(8) + '01';
 const base64 = 'o/Cbqx7Kp92LmQqT3vYw0ZrUeN5dHsJ1iBgXc8FtMkAa';
 const token = 's.Qm7kZp2VxT9bLrN4cWdYhJ3e';
 
 /** The most that is ever seen of a text on its way in, by key or by paste. */
-function seenOf(expected: Expected, text: string): number {
-  const known = knownIn(expected);
-  return Math.max(...Array.from(text, (_, at) => veiled(text.slice(0, at + 1), known).replaceAll('*', '').length));
+function seenOf(expected: ExpectedAnswer, text: string): number {
+  const known = createSafePrefixMeasure(expected);
+  return Math.max(...Array.from(text, (_, at) => maskInput(text.slice(0, at + 1), known).replaceAll('*', '').length));
 }
 
-const shows = (expected: Expected, text: string): boolean => veiled(text, knownIn(expected)) === text;
+const shows = (expected: ExpectedAnswer, text: string): boolean =>
+  maskInput(text, createSafePrefixMeasure(expected)) === text;
 
 describe('what is seen of an answer', () => {
   let folder: string;
@@ -28,7 +35,7 @@ describe('what is seen of an answer', () => {
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
   it('is hardly anything of a share, a token or a PIN, whatever was asked', () => {
-    const questions: Expected[] = [
+    const questions: ExpectedAnswer[] = [
       'words',
       { path: folder },
       { start: '{"proof"' },
@@ -51,7 +58,7 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path as far as it leads to something', () => {
-    const seen = (text: string): string => veiled(text, knownIn({ path: folder }));
+    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: folder }));
     expect(['al', 'ali', 'alice.share', 'alix', 'records/bo.', './records/bo.pgp', 'records/x1'].map(seen)).toEqual([
       '**',
       'ali',
@@ -64,7 +71,7 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path in the syntax of a shell as far as it leads to something', () => {
-    const seen = (text: string): string => veiled(text, knownIn({ path: '/' }, { HOME: folder }));
+    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: '/' }, { HOME: folder }));
     expect(['~/alice.share ', '"$HOME/records/bo.pgp"', '~/records/x1', "'x7Kp"].map(seen)).toEqual([
       '~/alice.share ',
       '"$HOME/records/bo.pgp"',
@@ -89,13 +96,13 @@ describe('what is seen of an answer', () => {
 });
 
 it('tells what went astray from an answer', () => {
-  const hidden = createMemory();
+  const hidden = createHiddenAnswerHistory();
   hidden.add(' 4711 ');
-  expect(strayAnswer('4711', hidden)).toContain('hidden');
-  expect(strayAnswer('bag 4711', hidden)).toContain('hidden');
-  expect(strayAnswer(hex, hidden)).toContain('share');
-  expect(strayAnswer(`it is ${token}`, hidden)).toContain('token');
-  expect(strayAnswer('bag 4712', hidden)).toBeUndefined();
+  expect(checkAnswerForSecret('4711', hidden)).toContain('hidden');
+  expect(checkAnswerForSecret('bag 4711', hidden)).toContain('hidden');
+  expect(checkAnswerForSecret(hex, hidden)).toContain('share');
+  expect(checkAnswerForSecret(`it is ${token}`, hidden)).toContain('token');
+  expect(checkAnswerForSecret('bag 4712', hidden)).toBeUndefined();
   expect(['x7Kp-92Lm-Qq', 'Tq8zWn4Lp1'].map(looksLikePassword)).toEqual([true, true]);
   expect(['Backup1.snap', 'Room-4B', 'ABC-1234567', 'Alice and Bo 7', '/safe/Kx7.snap'].map(looksLikePassword)).toEqual(
     Array(5).fill(false),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { appendYaml, hasEntry } from '../../../src/core/documents/append.ts';
+import { appendYaml, hasYamlEntry } from '../../../src/core/documents/append.ts';
 
 const TEXT = `# ours
 clusters:
@@ -35,8 +35,8 @@ describe('adding to a document', () => {
   });
 
   it('knows what is there', () => {
-    expect(hasEntry(TEXT, ['clusters', 'prod', 'roster'])).toBe(true);
-    expect(hasEntry(TEXT, ['clusters', 'prod', 'auth'])).toBe(false);
-    expect(hasEntry(TEXT, ['clusters', 'lab', 'auth'])).toBe(false);
+    expect(hasYamlEntry(TEXT, ['clusters', 'prod', 'roster'])).toBe(true);
+    expect(hasYamlEntry(TEXT, ['clusters', 'prod', 'auth'])).toBe(false);
+    expect(hasYamlEntry(TEXT, ['clusters', 'lab', 'auth'])).toBe(false);
   });
 });

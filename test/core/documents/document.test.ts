@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
-import { DOCUMENT_LIMIT, parseDocument, renderYaml } from '../../../src/core/documents/document.ts';
-import { type Fault, QuorateError } from '../../../src/core/errors.ts';
+import { MAX_DOCUMENT_BYTES, parseYamlDocument, renderYaml } from '../../../src/core/documents/document.ts';
+import { type DocumentIssue, QuorateError } from '../../../src/core/errors.ts';
 
 const person = v.strictObject({ name: v.string(), x: v.optional(v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/))) });
 const schema = v.strictObject({ title: v.string(), shares: v.pipe(v.number(), v.integer()), people: v.array(person) });
 const json: v.GenericSchema = v.unknown();
 
-function faults(text: string, against: v.GenericSchema = schema): readonly Fault[] {
+function faults(text: string, against: v.GenericSchema = schema): readonly DocumentIssue[] {
   try {
-    parseDocument(text, against, { file: 'script.yaml' });
+    parseYamlDocument(text, against, { file: 'script.yaml' });
   } catch (error) {
     if (error instanceof QuorateError && error.code === 'document-invalid') return error.faults;
     throw error;
@@ -21,11 +21,15 @@ function faults(text: string, against: v.GenericSchema = schema): readonly Fault
 const places = (text: string, against?: v.GenericSchema) =>
   faults(text, against).map(({ line, column }) => `${String(line)}:${String(column)}`);
 
-describe('parseDocument', () => {
+describe('parseYamlDocument', () => {
   test('gives the typed value', () => {
-    const value = parseDocument('# hello\ntitle: yearly\nshares: 5\npeople:\n  - { name: Alice, x: "30" }\n', schema, {
-      file: 'x',
-    });
+    const value = parseYamlDocument(
+      '# hello\ntitle: yearly\nshares: 5\npeople:\n  - { name: Alice, x: "30" }\n',
+      schema,
+      {
+        file: 'x',
+      },
+    );
     expect(value).toEqual({ title: 'yearly', shares: 5, people: [{ name: 'Alice', x: '30' }] });
   });
 
@@ -120,13 +124,13 @@ describe('parseDocument', () => {
   test('refuses what is too large or too deep, quickly', () => {
     // Of this process alone: others may keep the machine busy.
     const start = process.cpuUsage();
-    expect(faults('a'.repeat(DOCUMENT_LIMIT + 1), json)).toHaveLength(1);
-    expect(faults('ä'.repeat(DOCUMENT_LIMIT / 2 + 1), json)).toHaveLength(1);
-    expect(faults('['.repeat(DOCUMENT_LIMIT), json)).not.toHaveLength(0);
+    expect(faults('a'.repeat(MAX_DOCUMENT_BYTES + 1), json)).toHaveLength(1);
+    expect(faults('ä'.repeat(MAX_DOCUMENT_BYTES / 2 + 1), json)).toHaveLength(1);
+    expect(faults('['.repeat(MAX_DOCUMENT_BYTES), json)).not.toHaveLength(0);
     expect(faults(`${'['.repeat(40)}${']'.repeat(40)}`, json)).toHaveLength(1);
     expect(faults('- '.repeat(1000), json)).not.toHaveLength(0);
     const keys = Array.from({ length: 20_000 }, (_, i) => `k${i}: 1`).join('\n');
-    parseDocument(keys, json, { file: 'x' });
+    parseYamlDocument(keys, json, { file: 'x' });
     expect(process.cpuUsage(start).user / 1000).toBeLessThan(10_000);
   });
 
@@ -222,7 +226,7 @@ describe('renderYaml', () => {
   test('is read back unchanged', () => {
     fc.assert(
       fc.property(value, (original) => {
-        expect(parseDocument(renderYaml(original), json, { file: 'x' })).toEqual(original);
+        expect(parseYamlDocument(renderYaml(original), json, { file: 'x' })).toEqual(original);
       }),
       { numRuns: 1000 },
     );

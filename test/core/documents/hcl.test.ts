@@ -1,12 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { blocksOf, type HclObject, type HclValue, isObject, parseHcl } from '../../../src/core/documents/hcl.ts';
+import {
+  findHclBlocks,
+  type HclObject,
+  type HclValue,
+  isHclObject,
+  parseHcl,
+} from '../../../src/core/documents/hcl.ts';
 
 /** As plain data, the keys of a block joined. */
 function plain(value: HclValue): unknown {
   if (Array.isArray(value)) return (value as readonly HclValue[]).map(plain);
-  if (!isObject(value)) return value;
+  if (!isHclObject(value)) return value;
   return Object.fromEntries(value.entries.map((entry) => [entry.keys.join(' '), plain(entry.value)]));
 }
 
@@ -89,19 +95,19 @@ options = { "quoted key" = "v" }
 
   it('may be JSON', () => {
     const root = parseHcl('{"seal": [{"pkcs11": {"lib": "/x.so"}}], "plugin": {"kms": {"a": {"command": "b"}}}}', 'x');
-    expect(blocksOf(root, 'seal', 1).map(({ labels, body }) => [labels, plain(body)])).toEqual([
+    expect(findHclBlocks(root, 'seal', 1).map(({ labels, body }) => [labels, plain(body)])).toEqual([
       [['pkcs11'], { lib: '/x.so' }],
     ]);
-    expect(blocksOf(root, 'plugin', 2).map(({ labels }) => labels)).toEqual([['kms', 'a']]);
+    expect(findHclBlocks(root, 'plugin', 2).map(({ labels }) => labels)).toEqual([['kms', 'a']]);
   });
 
   it('has its blocks in either notation, with their lines', () => {
     const root = parseHcl('a = 1\nseal "x" {\n}\nseal = { y = {} }\nplugin "kms" { n { command = "c" } }', 'x');
-    expect(blocksOf(root, 'seal', 1).map(({ labels, line }) => [labels, line])).toEqual([
+    expect(findHclBlocks(root, 'seal', 1).map(({ labels, line }) => [labels, line])).toEqual([
       [['x'], 2],
       [['y'], 4],
     ]);
-    expect(blocksOf(root, 'plugin', 2).map(({ labels }) => labels)).toEqual([['kms', 'n']]);
+    expect(findHclBlocks(root, 'plugin', 2).map(({ labels }) => labels)).toEqual([['kms', 'n']]);
   });
 
   it.each([
@@ -162,7 +168,7 @@ describe('the reader', () => {
       fc.property(fc.array(fc.oneof(pieces, fc.string({ maxLength: 3 })), { maxLength: 40 }), (parts) => {
         try {
           const root: HclObject = parseHcl(parts.join(''), 'f');
-          blocksOf(root, 'seal', 1);
+          findHclBlocks(root, 'seal', 1);
         } catch (error) {
           expect(isQuorateError(error, 'document-invalid')).toBe(true);
           expect((error as Error).message).not.toContain('hunter2');

@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { exclusively } from '../../../src/core/files/exclusively.ts';
-import { stateFile } from '../../../src/wallet/shares/home.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
+import { withFileLock } from '../../../src/core/files/exclusively.ts';
+import { openNodeStateFile } from '../../../src/wallet/shares/home.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
 import { makeWorld } from '../../wallet/shares/world.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 
 const busy = (): QuorateError => new QuorateError('node-busy', 'another is at it');
 const calm = { patience: 60_000, busy };
@@ -26,25 +26,25 @@ describe('what a process does alone', { timeout: 60_000 }, () => {
       await new Promise((resolve) => setImmediate(resolve));
       inside -= 1;
     };
-    await Promise.all(Array.from({ length: 8 }, () => exclusively(join(folder, 'a.lock'), calm, work)));
+    await Promise.all(Array.from({ length: 8 }, () => withFileLock(join(folder, 'a.lock'), calm, work)));
     expect(most).toBe(1);
     expect(await readdir(folder)).toEqual([]);
   });
 
   it('blocks nobody who does the same elsewhere, or when it is over, however it ended', async () => {
     const folder = await temporaryFolder();
-    const failing = exclusively(join(folder, 'a.lock'), calm, () => Promise.reject(new Error('no')));
+    const failing = withFileLock(join(folder, 'a.lock'), calm, () => Promise.reject(new Error('no')));
     await expect(failing).rejects.toThrow('no');
-    const nested = () => exclusively(join(folder, 'b.lock'), calm, () => Promise.resolve('both'));
-    expect(await exclusively(join(folder, 'a.lock'), calm, nested)).toBe('both');
+    const nested = () => withFileLock(join(folder, 'b.lock'), calm, () => Promise.resolve('both'));
+    expect(await withFileLock(join(folder, 'a.lock'), calm, nested)).toBe('both');
   });
 
   it('is refused to the next one who has no patience, and goes on itself', async () => {
     const lock = join(await temporaryFolder(), 'a.lock');
     const hasty = { patience: 0, busy };
-    const second = (): Promise<unknown> => exclusively(lock, hasty, () => Promise.resolve('second'));
+    const second = (): Promise<unknown> => withFileLock(lock, hasty, () => Promise.resolve('second'));
     expect(
-      await exclusively(lock, hasty, async () => {
+      await withFileLock(lock, hasty, async () => {
         await expect(second()).rejects.toMatchObject({ code: 'node-busy' });
         return 'first';
       }),
@@ -63,7 +63,7 @@ describe('what a process does alone', { timeout: 60_000 }, () => {
     });
     await once(child.stdout, 'data');
     let killed = false;
-    const waiting = exclusively(lock, calm, () => Promise.resolve(killed));
+    const waiting = withFileLock(lock, calm, () => Promise.resolve(killed));
     expect((await readdir(folder)).length).toBeGreaterThan(0);
     killed = true;
     child.kill('SIGKILL');
@@ -76,7 +76,7 @@ describe('what a process does alone', { timeout: 60_000 }, () => {
     const lock = join(folder, 'a.lock');
     const { pid } = spawnSync('true');
     for (const left of [`${pid}.1.aa`, `${process.pid}.1.bb`]) await writeFile(`${lock}.${left}`, '');
-    expect(await exclusively(lock, calm, () => readdir(folder))).toHaveLength(1);
+    expect(await withFileLock(lock, calm, () => readdir(folder))).toHaveLength(1);
   });
 });
 
@@ -85,10 +85,10 @@ it('a node that is told to sign and to give up at once does one of them', { time
     const { wallet, north, stageAll, carry } = makeWorld(['north', 'south']);
     await stageAll(1);
     carry();
-    const state = stateFile(await temporaryFolder(), 'treasury');
+    const state = openNodeStateFile(await temporaryFolder(), 'treasury');
     await state.write({ committed: 0 });
     const node = { ...north.over(), state };
-    const both = [advance(wallet, node), abandon(wallet, node, 1)];
+    const both = [runNextRefreshStep(wallet, node), abandonEpochOrLostShare(wallet, node, 1)];
     await Promise.allSettled(time % 2 === 0 ? both : both.reverse());
     const kinds = north.disk.statements.filter((one) => one.node === 'north').map(({ kind }) => kind);
     expect(kinds.filter((kind) => kind === 'commit' || kind === 'abandoned')).toHaveLength(1);

@@ -3,10 +3,15 @@ import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { defined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { fileError, isFileFault } from '../../../src/core/files/file-faults.ts';
-import { fillExclusive, readSecretDescriptor, readSecretFile, readText } from '../../../src/core/files/files.ts';
+import { toFileError, isFileSystemError } from '../../../src/core/files/file-faults.ts';
+import {
+  writeExclusiveWith,
+  readSecretDescriptor,
+  readSecretFile,
+  readTextFile,
+} from '../../../src/core/files/files.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-files-'));
@@ -21,9 +26,9 @@ function fault(code: string): Error {
 describe('a new file', () => {
   it('is there with what was written, for its owner alone', async () => {
     const path = join(folder, 'good');
-    expect(await fillExclusive(path, (handle) => handle.writeFile('text').then(() => 7))).toBe(7);
+    expect(await writeExclusiveWith(path, (handle) => handle.writeFile('text').then(() => 7))).toBe(7);
     expect([await readFile(path, 'utf8'), (await stat(path)).mode & 0o777]).toEqual(['text', 0o600]);
-    expect(await codeOf(fillExclusive(path, () => Promise.resolve()))).toBe('file-exists');
+    expect(await codeOf(writeExclusiveWith(path, () => Promise.resolve()))).toBe('file-exists');
     expect(await readFile(path, 'utf8')).toBe('text');
   });
 
@@ -32,7 +37,7 @@ describe('a new file', () => {
     ['something else fails', new QuorateError('denied', 'no'), 'denied'],
   ])('is gone again when %s, so that it can be tried again', async (_, error, code) => {
     const path = join(folder, 'bad');
-    const failing = fillExclusive(path, async (handle) => {
+    const failing = writeExclusiveWith(path, async (handle) => {
       await handle.writeFile('half');
       throw error;
     });
@@ -42,15 +47,15 @@ describe('a new file', () => {
 });
 
 it('tells a full disk, with what to do, and lets faults of quorate be faults', () => {
-  expect(isFileFault(fault('ENOSPC'))).toBe(true);
-  expect(fileError('x', fault('ENOSPC'))).toMatchObject({ code: 'file-invalid', hint: expect.any(String) as string });
+  expect(isFileSystemError(fault('ENOSPC'))).toBe(true);
+  expect(toFileError('x', fault('ENOSPC'))).toMatchObject({ code: 'file-invalid', hint: expect.any(String) as string });
   for (const error of [
     new TypeError('x'),
     Object.assign(new Error('x'), { code: 'ENOSPC' }),
     fault('EWHATEVER'),
     undefined,
   ])
-    expect(isFileFault(error)).toBe(false);
+    expect(isFileSystemError(error)).toBe(false);
 });
 
 it.each([
@@ -63,7 +68,7 @@ it.each([
   ['multi-line text', 'one\ntwo'],
 ])('names %s in place of a path by its kind, and does not repeat it', async (kind, given) => {
   for (const path of [given, join(folder, given)]) {
-    const error = await readText(path).catch((thrown: unknown) => thrown);
+    const error = await readTextFile(path).catch((thrown: unknown) => thrown);
     expect(error).toMatchObject({ message: `expected a file path, but got ${kind} (not shown)` });
   }
 });
@@ -76,16 +81,16 @@ it('shows the name of a missing file, unless it may be the secret that belongs i
 });
 
 it('reads a file whole whose size the kernel does not tell', async () => {
-  expect(await readText('/proc/self/status')).toMatch(/^Name:[^]*\nThreads:\t\d/);
+  expect(await readTextFile('/proc/self/status')).toMatch(/^Name:[^]*\nThreads:\t\d/);
 });
 
 describe('a secret', () => {
   const ways = {
-    'a file': (path: string, form?: 'text' | 'bytes') => readSecretFile(path, defined({ form })),
+    'a file': (path: string, form?: 'text' | 'bytes') => readSecretFile(path, omitUndefined({ form })),
     'a descriptor': async (path: string, form?: 'text' | 'bytes') => {
       const descriptor = openSync(path, 'r');
       try {
-        return await readSecretDescriptor(descriptor, defined({ form }));
+        return await readSecretDescriptor(descriptor, omitUndefined({ form }));
       } finally {
         closeSync(descriptor);
       }

@@ -5,14 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { gpg } from '../../../src/core/programs/gpg.ts';
-import { programRunner } from '../../../src/core/programs/run.ts';
+import { createGpgCli } from '../../../src/core/programs/gpg.ts';
+import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
 import { type GnupgHome, gnupgHome } from '../../support/gnupg.ts';
 import { makeUnusualKeys, partsOf } from '../../support/pgp.ts';
 import { Judge } from './judge.ts';
 
 const openpgp = openPgp;
-const program = gpg(programRunner(process.env), process.env);
+const program = createGpgCli(createSubprocessRunner(process.env), process.env);
 const options = () => ({ now: new Date(), minimumValidityDays: 0 });
 
 let home: GnupgHome;

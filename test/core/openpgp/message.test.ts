@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { isPgpMessage, messageBytes } from '../../../src/core/openpgp/message.ts';
+import { isPgpMessage, decodePgpMessage } from '../../../src/core/openpgp/message.ts';
 
 /** A new-format packet of tag 1 with any body: only its shape matters here. */
 const message = fc.uint8Array({ minLength: 60, maxLength: 180 }).map((body) => Uint8Array.of(0xc1, ...body));
@@ -52,11 +52,11 @@ describe('isPgpMessage', () => {
   });
 });
 
-describe('messageBytes', () => {
+describe('decodePgpMessage', () => {
   test('gives the same bytes for every form', () => {
     fc.assert(
       fc.property(message, newlines, (bytes, newline) => {
-        for (const form of forms(bytes, newline)) expect(messageBytes(form)).toEqual(bytes);
+        for (const form of forms(bytes, newline)) expect(decodePgpMessage(form)).toEqual(bytes);
       }),
     );
   });
@@ -81,14 +81,14 @@ describe('messageBytes', () => {
   ])('takes it %s', (_, input) => {
     const given = Buffer.from(input as string);
     expect(isPgpMessage(given)).toBe(true);
-    expect(messageBytes(given)).toEqual(sample);
+    expect(decodePgpMessage(given)).toEqual(sample);
   });
 
   test('several are messages, of which one has to be chosen', () => {
     const other = Buffer.from(sample).fill(7, 20).toString('base64');
     const printed = Buffer.from(`Unseal Key 1: ${base64}\nUnseal Key 2: ${other}\n`);
     expect(isPgpMessage(printed)).toBe(true);
-    expect(() => messageBytes(printed)).toThrow(/several OpenPGP messages \(2\)/);
+    expect(() => decodePgpMessage(printed)).toThrow(/several OpenPGP messages \(2\)/);
   });
 
   test('throws nothing but share-undecryptable', () => {
@@ -100,7 +100,7 @@ describe('messageBytes', () => {
         ),
         (input) => {
           try {
-            const [first] = messageBytes(input);
+            const [first] = decodePgpMessage(input);
             expect((first ?? 0) >= 0x80).toBe(true);
           } catch (error) {
             if (!isQuorateError(error, 'share-undecryptable')) throw error;
@@ -117,7 +117,7 @@ describe('messageBytes', () => {
     ['a key', '-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nmDME\n-----END PGP PUBLIC KEY BLOCK-----'],
     ['a plain share', 'ab'.repeat(33)],
   ])('refuses %s', (_, text) => {
-    expect(() => messageBytes(Buffer.from(text))).toThrow(
+    expect(() => decodePgpMessage(Buffer.from(text))).toThrow(
       expect.objectContaining({ code: 'share-undecryptable' }) as Error,
     );
   });

@@ -3,12 +3,12 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { gpg } from '../../../src/core/programs/gpg.ts';
-import { programRunner } from '../../../src/core/programs/run.ts';
+import { createGpgCli } from '../../../src/core/programs/gpg.ts';
+import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
 import { type GnupgHome, gnupgHome } from '../../support/gnupg.ts';
 import { armoured, makeKeyPair, sealTo } from '../../support/pgp.ts';
 
-const program = gpg(programRunner(process.env), process.env);
+const program = createGpgCli(createSubprocessRunner(process.env), process.env);
 let home: GnupgHome;
 let fingerprint: string;
 
@@ -74,7 +74,7 @@ describe('decrypt', () => {
   });
 
   test('says when gpg is missing', async () => {
-    const none = gpg(programRunner({ PATH: tmpdir() }), {});
+    const none = createGpgCli(createSubprocessRunner({ PATH: tmpdir() }), {});
     await expect(none.decrypt(await sealed())).rejects.toMatchObject({ code: 'program-missing' });
   });
 

@@ -1,10 +1,10 @@
 // Servers: none
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { type RunRequest, programRunner } from '../../../src/core/programs/run.ts';
+import { type SubprocessRequest, createSubprocessRunner } from '../../../src/core/programs/run.ts';
 import { Secret } from '../../../src/core/secret.ts';
 
-const run = programRunner({
+const run = createSubprocessRunner({
   PATH: process.env['PATH'],
   HOME: '/nonexistent',
   NODE_OPTIONS: '--no-warnings',
@@ -13,7 +13,7 @@ const run = programRunner({
   SOMETHING: 'else',
 });
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
-const sh = (script: string, more: Partial<RunRequest> = {}): RunRequest => ({
+const sh = (script: string, more: Partial<SubprocessRequest> = {}): SubprocessRequest => ({
   program: 'sh',
   args: ['-c', script],
   ...more,
@@ -76,7 +76,7 @@ describe('what comes back', () => {
 describe('failures', () => {
   test('a missing program is named, with a hint how to get it', async () => {
     await expect(run({ program: 'no-such-program', args: [] })).rejects.toMatchObject({ code: 'program-missing' });
-    const nowhere = programRunner({ PATH: '/nonexistent' });
+    const nowhere = createSubprocessRunner({ PATH: '/nonexistent' });
     const error: unknown = await nowhere({ program: 'gpg', args: [] }).catch((reason: unknown) => reason);
     expect(error).toMatchObject({ code: 'program-missing', hint: expect.stringContaining('gnupg') as string });
   });

@@ -4,15 +4,15 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { programRunner } from '../../../src/core/programs/run.ts';
-import { sshKeygen } from '../../../src/core/programs/ssh-keygen.ts';
+import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
+import { createSshKeygen } from '../../../src/core/programs/ssh-keygen.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-ssh-'));
 afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-const ssh = sshKeygen(programRunner(process.env));
+const ssh = createSshKeygen(createSubprocessRunner(process.env));
 const at = (name: string): string => join(folder, name);
 const makeKey = (name: string, type = 'ed25519'): string => {
   execFileSync('ssh-keygen', ['-q', '-t', type, '-N', '', '-C', `SHA256:${'A'.repeat(43)}`, '-f', at(name)]);
@@ -47,7 +47,11 @@ describe('signing', () => {
       makeKey('held');
       execFileSync('ssh-add', ['-q', at('held')], { env, stdio: 'ignore' });
       rmSync(at('held'));
-      const signed = await sshKeygen(programRunner(env)).sign({ key: at('held.pub'), namespace: 'n', bytes });
+      const signed = await createSshKeygen(createSubprocessRunner(env)).sign({
+        key: at('held.pub'),
+        namespace: 'n',
+        bytes,
+      });
       expect(new TextDecoder().decode(signed)).toContain('BEGIN SSH SIGNATURE');
     } finally {
       process.kill(Number(pid));
@@ -58,7 +62,7 @@ describe('signing', () => {
     await expect(ssh.sign({ key: at('nobody'), namespace: 'n', bytes })).rejects.toMatchObject({
       code: 'key-unusable',
     });
-    const alone = sshKeygen(programRunner({ PATH: process.env['PATH'] }));
+    const alone = createSshKeygen(createSubprocessRunner({ PATH: process.env['PATH'] }));
     writeFileSync(at('alone.pub'), dana);
     await expect(alone.sign({ key: at('alone.pub'), namespace: 'n', bytes })).rejects.toMatchObject({
       code: 'key-unusable',

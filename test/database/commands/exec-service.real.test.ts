@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Receipt } from '../../../src/database/receipt.ts';
+import type { DatabaseReceipt } from '../../../src/database/receipt.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer, startAll, unsealAll } from '../../support/cluster.ts';
 import { errorCode, type Running } from '../../support/quorate.ts';
@@ -35,13 +35,16 @@ interface Outcome {
   readonly failures: readonly string[];
 }
 
-async function stop(running: Running, name: string): Promise<{ readonly outcome: Outcome; readonly receipt: Receipt }> {
+async function stop(
+  running: Running,
+  name: string,
+): Promise<{ readonly outcome: Outcome; readonly receipt: DatabaseReceipt }> {
   running.child.kill('SIGTERM');
   const ended = await running.ended;
   expect(ended.status, ended.stderr).toBe(0);
   const read = async (file: string): Promise<unknown> =>
     JSON.parse(await readFile(join(shared().folder, file), 'utf8'));
-  return { outcome: (await read(name)) as Outcome, receipt: (await read(`${name}.receipt`)) as Receipt };
+  return { outcome: (await read(name)) as Outcome, receipt: (await read(`${name}.receipt`)) as DatabaseReceipt };
 }
 
 describe('a service', () => {

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../src/core/documents/document.ts';
-import { quoting } from '../../../src/database/drivers/database.ts';
+import { createIdentifierQuoter } from '../../../src/database/drivers/database.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { doctorFor } from '../../support/doctor.ts';
 
@@ -13,7 +13,7 @@ const TABLE = `Bestellung "Ä".\`1\``;
 describe.each(['postgresql', 'mariadb'] as const)('names that need quotes, on %s', (engine) => {
   const shared = sharedBroker({ engine });
   const isPg = engine === 'postgresql';
-  const quote = quoting(isPg ? 'postgresql' : 'mysql');
+  const quote = createIdentifierQuoter(isPg ? 'postgresql' : 'mysql');
   const { ask, doctor, role } = doctorFor(shared, engine);
 
   it('are those of the database, wherever quorate writes them', async () => {

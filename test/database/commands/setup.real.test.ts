@@ -1,7 +1,7 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
 import { renderYaml } from '../../../src/core/documents/document.ts';
 import { sharedBroker, setupOf, type TestBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
@@ -13,7 +13,7 @@ import { waitUntil } from '../../support/wait.ts';
 const asRoot = (broker: TestBroker, method: string, path: string, body?: unknown) =>
   callPeer(broker.live.cluster, 0, method, path, {
     token: broker.live.rootToken,
-    ...defined({ body }),
+    ...omitUndefined({ body }),
   });
 
 describe.each(['postgresql', 'mariadb'] as const)('db setup for %s', (engine) => {

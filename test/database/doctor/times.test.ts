@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { judgeLeases, judgeLogins, judgeTimes } from '../../../src/database/doctor/times.ts';
+import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls } from '../../../src/database/doctor/times.ts';
 import { type Finding, toFindingJson } from '../../../src/core/finding.ts';
 
 const lease = (ttl: number) => ({
@@ -17,28 +17,28 @@ describe("a role's times", () => {
     [900, 3600, 7200, ['fault max-ttl']],
     [0, 3600, 1200, ['warning ttl']],
   ] as const)('of %d s, at most %d s, for a job of %s s', (defaultTtl, maxTtl, job, wanted) => {
-    expect(codes(judgeTimes({ defaultTtl, maxTtl }, job))).toEqual(wanted);
+    expect(codes(checkRoleTtls({ defaultTtl, maxTtl }, job))).toEqual(wanted);
   });
 });
 
 describe('leases', () => {
   it('are stuck when they are overdue', () => {
-    expect(codes(judgeLeases([lease(-3), lease(20)]))).toEqual(['fault lease']);
-    expect(codes(judgeLeases([lease(20)]))).toEqual(['ok lease']);
-    expect(codes(judgeLeases([]))).toEqual(['ok lease']);
+    expect(codes(checkLeaseBacklog([lease(-3), lease(20)]))).toEqual(['fault lease']);
+    expect(codes(checkLeaseBacklog([lease(20)]))).toEqual(['ok lease']);
+    expect(codes(checkLeaseBacklog([]))).toEqual(['ok lease']);
   });
 
   it('end faster than they can be revoked when too many end in one minute', () => {
     const many = Array.from({ length: 600 }, (_, index) => lease(1000 + (index % 50)));
-    expect(codes(judgeLeases(many))).toEqual(['warning revocation-rate']);
+    expect(codes(checkLeaseBacklog(many))).toEqual(['warning revocation-rate']);
     const spread = Array.from({ length: 600 }, (_, index) => lease(index * 2));
-    expect(codes(judgeLeases(spread))).toEqual(['ok lease']);
+    expect(codes(checkLeaseBacklog(spread))).toEqual(['ok lease']);
   });
 });
 
 const times = { defaultTtl: 900, maxTtl: 28_800 };
-const loginCodes = (...args: Parameters<typeof judgeLogins>): string[] =>
-  judgeLogins(...args)
+const loginCodes = (...args: Parameters<typeof checkTokenLifetimes>): string[] =>
+  checkTokenLifetimes(...args)
     .map(toFindingJson)
     .map(({ level, about }) => `${level} ${about}`);
 const own = (seconds: number) => ({ name: undefined, seconds });

@@ -3,8 +3,8 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { DatabaseTarget } from '../../../src/database/drivers/database.ts';
-import { databases } from '../../../src/database/drivers/open.ts';
-import { makeCertificates } from '../../../src/rehearsal/certificates.ts';
+import { databaseConnector } from '../../../src/database/drivers/open.ts';
+import { generateClusterCertificates } from '../../../src/rehearsal/certificates.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -19,12 +19,12 @@ const target = (more: Partial<DatabaseTarget> = {}): DatabaseTarget => {
 
 it('tells without a login whether an authority vouches for the database', async () => {
   const foreign = join(server().socketFolder, 'foreign.pem');
-  const { ca, peers } = await makeCertificates(['other']);
+  const { ca, peers } = await generateClusterCertificates(['other']);
   for (const { key } of peers) key.wipe();
   await writeFile(foreign, ca);
-  expect(await databases.isTrusted(target())).toBe(true);
-  expect(await databases.isTrusted(target({ caFile: foreign }))).toBe(false);
-  expect(await databases.isTrusted(target({ port: await silentPort() }))).toBeUndefined();
+  expect(await databaseConnector.isTrusted(target())).toBe(true);
+  expect(await databaseConnector.isTrusted(target({ caFile: foreign }))).toBe(false);
+  expect(await databaseConnector.isTrusted(target({ port: await silentPort() }))).toBeUndefined();
 });
 
 it('shows a client certificate where the database demands one', async () => {
@@ -35,7 +35,7 @@ it('shows a client certificate where the database demands one', async () => {
   await server().sql("CREATE ROLE carded LOGIN PASSWORD 'c'");
   await server().sql(`ALTER SYSTEM SET ssl_ca_file = '${server().caFile}'`);
   await server().sql('SELECT pg_reload_conf()');
-  const open = (at: DatabaseTarget) => databases.open(at, 'carded', Secret.fromText('c'), { timeout: LIMIT });
+  const open = (at: DatabaseTarget) => databaseConnector.open(at, 'carded', Secret.fromText('c'), { timeout: LIMIT });
   // It was not the login that was refused.
   await waitUntil('the rule is in force', async () => (await codeOf(open(target()))) === 'database-unreachable');
   const own = { certificate: join(folder, 'server.pem'), key: join(folder, 'server.key') };

@@ -1,7 +1,7 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import type { DatabaseSession, DatabaseTarget, LoginOptions } from '../../../src/database/drivers/database.ts';
-import { databases } from '../../../src/database/drivers/open.ts';
+import type { DatabaseSession, DatabaseTarget, DatabaseTimeouts } from '../../../src/database/drivers/database.ts';
+import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -17,8 +17,8 @@ describe.skipIf(mongod === undefined)('MongoDB', () => {
   const open = (
     at = target(),
     { user, password } = server().root,
-    options: LoginOptions = { timeout: LIMIT },
-  ): Promise<DatabaseSession> => databases.open(at, user, Secret.fromText(password), options);
+    options: DatabaseTimeouts = { timeout: LIMIT },
+  ): Promise<DatabaseSession> => databaseConnector.open(at, user, Secret.fromText(password), options);
   /** Its driver tries again and again, whatever the fault is. */
   const failure = (at: DatabaseTarget): Promise<unknown> => codeOf(open(at, server().root, { timeout: 1000 }));
   const works = async (at: DatabaseTarget): Promise<boolean> => {

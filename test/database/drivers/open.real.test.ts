@@ -1,7 +1,7 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
 import type { DatabaseSession, DatabaseTarget } from '../../../src/database/drivers/database.ts';
-import { databases } from '../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -21,9 +21,9 @@ describe.each([
     return { engine, host, port, database, tls: 'disable', ...more };
   };
   const open = (at: DatabaseTarget, user = server().root.user, password = server().root.password, timeout = LIMIT) =>
-    databases.open(at, user, Secret.fromText(password), { timeout });
+    databaseConnector.open(at, user, Secret.fromText(password), { timeout });
   const openBriefly = (at: DatabaseTarget): Promise<DatabaseSession> =>
-    databases.open(at, server().root.user, Secret.fromText(server().root.password), { statementTimeout: 2000 });
+    databaseConnector.open(at, server().root.user, Secret.fromText(server().root.password), { statementTimeout: 2000 });
   const isEncrypted = async (at: DatabaseTarget): Promise<boolean> => {
     const session = await open(at);
     const [row] = await session.query(

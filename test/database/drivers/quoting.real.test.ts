@@ -1,7 +1,7 @@
 // Servers: none
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { quoting } from '../../../src/database/drivers/database.ts';
+import { createIdentifierQuoter } from '../../../src/database/drivers/database.ts';
 import { sharedMariadb } from '../../support/mariadb.ts';
 import { sharedPostgres } from '../../support/postgres.ts';
 
@@ -24,7 +24,7 @@ describe('a quoted name', () => {
   const servers = { postgresql: sharedPostgres(), mysql: sharedMariadb() };
 
   it.each(['postgresql', 'mysql'] as const)('is that name and nothing else, to %s', async (engine) => {
-    const quote = quoting(engine);
+    const quote = createIdentifierQuoter(engine);
     const names = fc.sample(name, 300);
     const columns = names.map((one, index) => `${index} AS ${quote(one)}`);
     const [row] = await servers[engine]().sql(`SELECT ${columns.join(', ')}`);

@@ -1,7 +1,7 @@
 // Servers: none
 import { expect, it } from 'vitest';
 import type { DatabaseTarget } from '../../../src/database/drivers/database.ts';
-import { databases } from '../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -15,7 +15,7 @@ const target = (more: Partial<DatabaseTarget> = {}): DatabaseTarget => {
   return { engine: 'redis', host, port, database: '', tls: 'verify-full', caFile, ...more };
 };
 const open = (at = target(), { user, password } = redis().root, timeout = LIMIT) =>
-  databases.open(at, user, Secret.fromText(password), { timeout, statementTimeout: timeout });
+  databaseConnector.open(at, user, Secret.fromText(password), { timeout, statementTimeout: timeout });
 
 it('logs in and asks, with words as they are', async () => {
   const session = await open(target({ database: '3' }));

@@ -3,13 +3,17 @@ import { mkdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { refuseHomeOptions } from '../../../src/database/output/environment.ts';
-import { type Fields, PRESETS, variablesOf } from '../../../src/database/output/fields.ts';
+import { assertNoConflictingMyCnf } from '../../../src/database/output/environment.ts';
+import {
+  type CredentialFields,
+  VARIABLE_PRESETS,
+  buildCredentialVariables,
+} from '../../../src/database/output/fields.ts';
 import { codeOf } from '../../support/errors.ts';
 import { jobEnvironment } from '../../support/job-environment.ts';
 
 const place = { host: 'db', port: 1, database: 'app', tls: 'require' } as const;
-const fields = (engine: 'postgresql' | 'mysql'): Fields => ({
+const fields = (engine: 'postgresql' | 'mysql'): CredentialFields => ({
   username: 'u',
   password: 'p',
   target: { engine, ...place },
@@ -38,7 +42,7 @@ const without = (pattern: RegExp): readonly string[] => names(callers).filter((n
 
 describe("a job's environment", () => {
   it("has nothing of the caller's that would win over PostgreSQL's variables", () => {
-    const own = variablesOf(fields('postgresql'), PRESETS.pg);
+    const own = buildCredentialVariables(fields('postgresql'), VARIABLE_PRESETS.pg);
     const env = jobEnvironment(callers, own);
     expect(env).toMatchObject({ PATH: '/bin', PGUSER: 'u', PGPASSWORD: 'p', PGHOST: 'db', PGSSLROOTCERT: '/ca.pem' });
     expect(names(env)).toEqual(
@@ -61,7 +65,7 @@ describe("a job's environment", () => {
   });
 
   it("has nothing that would lead MySQL's clients elsewhere", () => {
-    const env = jobEnvironment(callers, variablesOf(fields('mysql'), PRESETS.mysql));
+    const env = jobEnvironment(callers, buildCredentialVariables(fields('mysql'), VARIABLE_PRESETS.mysql));
     expect(env).toMatchObject({ MYSQL_HOST: 'db', MYSQL_PWD: 'p', MYSQL_TCP_PORT: '1', PGSERVICE: 'theirs' });
     expect(names(env)).not.toContain('MYSQL_UNIX_PORT');
     expect(names(env)).not.toContain('MARIADB_UNIX_PORT');
@@ -69,18 +73,23 @@ describe("a job's environment", () => {
 
   it("has no password that valkey-cli would take before Redis's", () => {
     const redis = { engine: 'redis', ...place, database: '' } as const;
-    const env = jobEnvironment(callers, variablesOf({ username: 'u', password: 'p', target: redis }, PRESETS.redis));
+    const env = jobEnvironment(
+      callers,
+      buildCredentialVariables({ username: 'u', password: 'p', target: redis }, VARIABLE_PRESETS.redis),
+    );
     expect(env).toMatchObject({ REDISCLI_AUTH: 'p', REDIS_URL: 'rediss://u:p@db:1/', PGSERVICE: 'theirs' });
     expect(names(env)).not.toContain('VALKEYCLI_AUTH');
   });
 
   it('has no address or service of theirs beside a URL, which libpq would follow', () => {
-    const env = jobEnvironment(callers, variablesOf(fields('postgresql'), { DB: 'url' }));
+    const env = jobEnvironment(callers, buildCredentialVariables(fields('postgresql'), { DB: 'url' }));
     expect(names(env)).toEqual([...without(/^PG(?:HOSTADDR|SERVICE|SERVICEFILE)$/), 'DB'].sort());
   });
 
   it('keeps what has to do with another database, or was left to the caller', () => {
-    expect(jobEnvironment(callers, variablesOf(fields('mysql'), PRESETS.url))).toMatchObject(callers);
+    expect(jobEnvironment(callers, buildCredentialVariables(fields('mysql'), VARIABLE_PRESETS.url))).toMatchObject(
+      callers,
+    );
     const login = jobEnvironment(
       callers,
       new Map([
@@ -98,13 +107,13 @@ describe('~/.my.cnf', () => {
   afterAll(() => rm(home, { recursive: true }));
   const check = (text: string): Promise<string> => {
     writeFileSync(join(home, '.my.cnf'), text);
-    return codeOf(refuseHomeOptions({ HOME: home }, '/'));
+    return codeOf(assertNoConflictingMyCnf({ HOME: home }, '/'));
   };
 
   it('may be missing, or say something else', async () => {
-    expect(await codeOf(refuseHomeOptions({ HOME: home }, '/'))).toBe('nothing was thrown');
-    expect(await codeOf(refuseHomeOptions({ HOME: join(home, 'nowhere') }, '/'))).toBe('nothing was thrown');
-    expect(await codeOf(refuseHomeOptions({}, '/'))).toBe('nothing was thrown');
+    expect(await codeOf(assertNoConflictingMyCnf({ HOME: home }, '/'))).toBe('nothing was thrown');
+    expect(await codeOf(assertNoConflictingMyCnf({ HOME: join(home, 'nowhere') }, '/'))).toBe('nothing was thrown');
+    expect(await codeOf(assertNoConflictingMyCnf({}, '/'))).toBe('nothing was thrown');
     const text = '# user=x\n[mysql]\nprompt=user=\\u>\npager\n; host\nssl-ca=/ca.pem\nskip-auto-rehash\ndatabase=app\n';
     expect(await check(text)).toBe('nothing was thrown');
   });
@@ -124,6 +133,6 @@ describe('~/.my.cnf', () => {
 
   it('is refused when it cannot be read', async () => {
     await mkdir(join(home, 'folder/.my.cnf'), { recursive: true });
-    expect(await codeOf(refuseHomeOptions({ HOME: 'folder' }, home))).toBe('environment-hostile');
+    expect(await codeOf(assertNoConflictingMyCnf({ HOME: 'folder' }, home))).toBe('environment-hostile');
   });
 });

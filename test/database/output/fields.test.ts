@@ -1,9 +1,15 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Asked, checkFit, PRESET_NAMES, urlOf, variablesOf } from '../../../src/database/output/fields.ts';
-import type { DatabaseTarget, Engine } from '../../../src/database/drivers/database.ts';
-import { makeCertificates } from '../../../src/rehearsal/certificates.ts';
+import {
+  type RequestedOutputOptions,
+  assertOptionsMatchEngine,
+  VARIABLE_PRESET_NAMES,
+  buildDatabaseUrl,
+  buildCredentialVariables,
+} from '../../../src/database/output/fields.ts';
+import type { DatabaseTarget, DatabaseEngine } from '../../../src/database/drivers/database.ts';
+import { generateClusterCertificates } from '../../../src/rehearsal/certificates.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 
@@ -17,7 +23,9 @@ const place = (more: Partial<DatabaseTarget>): DatabaseTarget => ({
   ...more,
 });
 const jdbc = (more: Partial<DatabaseTarget>): string | undefined =>
-  variablesOf({ ...login, target: place(more) }, { SPRING_DATASOURCE_URL: 'jdbc-url' }).get('SPRING_DATASOURCE_URL');
+  buildCredentialVariables({ ...login, target: place(more) }, { SPRING_DATASOURCE_URL: 'jdbc-url' }).get(
+    'SPRING_DATASOURCE_URL',
+  );
 const maria = (more: Partial<DatabaseTarget>): string | undefined => jdbc({ engine: 'mysql', port: 3306, ...more });
 
 describe('a JDBC URL', () => {
@@ -49,16 +57,16 @@ describe('a JDBC URL', () => {
 
 it('a URL for Redis says that there is TLS, and nothing that clients could stumble over', async () => {
   const cache = place({ engine: 'redis', port: 6379, database: '', caFile: '/etc/ca.pem' });
-  expect(urlOf({ username: 'U:1', password: 'p@', target: undefined }, cache)).toBe(
+  expect(buildDatabaseUrl({ username: 'U:1', password: 'p@', target: undefined }, cache)).toBe(
     'rediss://U%3A1:p%40@db.example:6379/',
   );
-  expect(urlOf({ ...login, target: undefined }, { ...cache, tls: 'disable', host: '::1', database: '2' })).toBe(
-    'redis://u:p@[::1]:6379/2',
-  );
+  expect(
+    buildDatabaseUrl({ ...login, target: undefined }, { ...cache, tls: 'disable', host: '::1', database: '2' }),
+  ).toBe('redis://u:p@[::1]:6379/2');
   expect(await codeOf(() => jdbc({ engine: 'redis' }))).toBe('usage');
 });
 
-const url = (more: Partial<DatabaseTarget>): string => urlOf({ ...login, target: undefined }, place(more));
+const url = (more: Partial<DatabaseTarget>): string => buildDatabaseUrl({ ...login, target: undefined }, place(more));
 
 it('a URL names the authority, too', () => {
   const caFile = '/etc/c a#.pem';
@@ -86,7 +94,7 @@ describe("a URL for MySQL has Node's words for TLS", () => {
 
   it('with the certificates of the authority, and nothing else of its file', async () => {
     const caFile = join(await temporaryFolder(), 'ca.pem');
-    const { ca } = await makeCertificates([]);
+    const { ca } = await generateClusterCertificates([]);
     await writeFile(caFile, `a note\n${ca}-----BEGIN PRIVATE KEY-----\nx\n-----END PRIVATE KEY-----\n`);
     expect(ssl({ caFile })).toEqual({ verifyIdentity: true, ca: ca.trimEnd() });
     // Longer than a variable can be: the driver goes by the authorities that it knows.
@@ -107,12 +115,14 @@ it.each<[Partial<DatabaseTarget>, string]>([
   [{ tls: 'disable' }, 'app?authSource=admin'],
 ])('the address of MongoDB has the words of its drivers: %j', (more, end) => {
   const target = { engine: 'mongodb', host: 'db', port: 27017, database: 'app', tls: 'verify-full', ...more } as const;
-  expect(urlOf({ username: 'u', password: 'p/@', target }, target)).toBe(`mongodb://u:p%2F%40@db:27017/${end}`);
+  expect(buildDatabaseUrl({ username: 'u', password: 'p/@', target }, target)).toBe(
+    `mongodb://u:p%2F%40@db:27017/${end}`,
+  );
 });
 
-const isRefused = (engine: Engine, more: Partial<Asked>): boolean => {
+const isRefused = (engine: DatabaseEngine, more: Partial<RequestedOutputOptions>): boolean => {
   try {
-    checkFit(engine, { presets: [], hasNames: false, ...more });
+    assertOptionsMatchEngine(engine, { presets: [], hasNames: false, ...more });
     return false;
   } catch {
     return true;
@@ -133,9 +143,9 @@ describe.each([
     'pg mysql redis prisma spring flyway',
     '--file pgpass --file pg-service --file my.cnf --format pgpass --format my.cnf',
   ],
-] as const)('what is written for %s', (engine: Engine, presets, kinds) => {
+] as const)('what is written for %s', (engine: DatabaseEngine, presets, kinds) => {
   it('is what its programs read', () => {
-    const unfit = PRESET_NAMES.filter((one) => isRefused(engine, { presets: [one] }));
+    const unfit = VARIABLE_PRESET_NAMES.filter((one) => isRefused(engine, { presets: [one] }));
     expect(unfit.join(' ')).toBe(presets);
     const files = ['pgpass', 'pg-service', 'my.cnf', 'json'].map((one) => `--file ${one}`);
     const formats = ['pgpass', 'my.cnf', 'url', 'env', 'github', 'yaml'].map((one) => `--format ${one}`);
@@ -143,13 +153,13 @@ describe.each([
   });
 
   it('may be for several databases, or have names of its own', () => {
-    checkFit(engine, { ...none, presets: ['pg', 'mysql', 'redis', 'mongodb'] });
-    checkFit(engine, { presets: ['pg'], hasNames: true });
+    assertOptionsMatchEngine(engine, { ...none, presets: ['pg', 'mysql', 'redis', 'mongodb'] });
+    assertOptionsMatchEngine(engine, { presets: ['pg'], hasNames: true });
   });
 });
 
 it('names what would do', () => {
   expect(() => {
-    checkFit('redis', { ...none, kind: '--file my.cnf' });
+    assertOptionsMatchEngine('redis', { ...none, kind: '--file my.cnf' });
   }).toThrow(expect.objectContaining({ code: 'usage', hint: 'Omit the option, or use one of --file json.' }));
 });

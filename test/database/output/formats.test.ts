@@ -1,8 +1,8 @@
 import { parseEnv } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Fields, PRESETS } from '../../../src/database/output/fields.ts';
-import { render, type TextFormat } from '../../../src/database/output/formats.ts';
+import { type CredentialFields, VARIABLE_PRESETS } from '../../../src/database/output/fields.ts';
+import { renderCredentialText, type CredentialTextFormat } from '../../../src/database/output/formats.ts';
 import { isQuorateError } from '../../../src/core/errors.ts';
 
 /** Text as a password policy of the server could make it, and worse. */
@@ -18,16 +18,19 @@ const target = { engine: 'postgresql', host: 'db.example', port: 5432, database:
 const fields = fc.record({ username: text, password: text, target: fc.constant(target) });
 
 /** What a reader of the format gets, or undefined where the format said that it cannot hold it. */
-function written(format: TextFormat, of: Fields): string | undefined {
+function written(format: CredentialTextFormat, of: CredentialFields): string | undefined {
   try {
-    return render(format, of, PRESETS.plain);
+    return renderCredentialText(format, of, VARIABLE_PRESETS.plain);
   } catch (error) {
     if (isQuorateError(error, 'usage')) return undefined;
     throw error;
   }
 }
 
-function readsBack(format: TextFormat, read: (out: string) => { username?: string; password?: string }): void {
+function readsBack(
+  format: CredentialTextFormat,
+  read: (out: string) => { username?: string; password?: string },
+): void {
   let refused = 0;
   const runs = 600;
   fc.assert(
@@ -141,8 +144,10 @@ describe('each format, read back', () => {
 
 it('pgpass names a socket also as libpq looks up the one in its default folder', () => {
   const socket = { ...target, host: '/run/postgresql' };
-  expect(render('pgpass', { username: 'u', password: 'a:b', target: socket }, {})).toBe(
+  expect(renderCredentialText('pgpass', { username: 'u', password: 'a:b', target: socket }, {})).toBe(
     '/run/postgresql:5432:app:u:a\\:b\nlocalhost:5432:app:u:a\\:b\n',
   );
-  expect(render('pgpass', { username: 'u', password: 'p', target }, {})).toBe('db.example:5432:app:u:p\n');
+  expect(renderCredentialText('pgpass', { username: 'u', password: 'p', target }, {})).toBe(
+    'db.example:5432:app:u:p\n',
+  );
 });

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { makeJobFolder } from '../../../src/database/output/job-files.ts';
+import { createCredentialFolder } from '../../../src/database/output/job-files.ts';
 
 const target = {
   engine: 'postgresql',
@@ -15,7 +15,7 @@ const fields = { username: 'u', password: 'p', target };
 
 describe("a job's files", () => {
   it.each(['pgpass', 'pg-service'] as const)('say where the authority is: %s', async (kind) => {
-    const folder = await makeJobFolder({});
+    const folder = await createCredentialFolder({});
     try {
       await folder.write(kind, fields);
       const variables = Object.fromEntries(folder.variables(kind, fields));

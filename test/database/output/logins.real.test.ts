@@ -3,10 +3,14 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { makeJobFolder } from '../../../src/database/output/job-files.ts';
-import { refuseHomeOptions } from '../../../src/database/output/environment.ts';
-import { type Fields, PRESETS, variablesOf } from '../../../src/database/output/fields.ts';
-import { render } from '../../../src/database/output/formats.ts';
+import { createCredentialFolder } from '../../../src/database/output/job-files.ts';
+import { assertNoConflictingMyCnf } from '../../../src/database/output/environment.ts';
+import {
+  type CredentialFields,
+  VARIABLE_PRESETS,
+  buildCredentialVariables,
+} from '../../../src/database/output/fields.ts';
+import { renderCredentialText } from '../../../src/database/output/formats.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { silentPort } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -28,11 +32,11 @@ const run = (program: string, args: readonly string[], env: Readonly<Record<stri
 /** What `quorate db exec --file KIND` runs `ask` with, in an environment that would lead it elsewhere. */
 async function asJob(
   kind: 'pgpass' | 'pg-service' | 'my.cnf',
-  fields: Fields,
+  fields: CredentialFields,
   rivals: Readonly<Record<string, string>>,
   ask: (env: Readonly<Record<string, string>>) => string,
 ): Promise<string> {
-  const folder = await makeJobFolder({});
+  const folder = await createCredentialFolder({});
   try {
     await folder.write(kind, fields);
     return ask(jobEnvironment(rivals, folder.variables(kind, fields)));
@@ -51,23 +55,27 @@ describe('psql', () => {
     for (const [index, password] of [...PASSWORDS, ...ONLY_ENV].entries()) {
       const username = `user ${index}'ü`;
       await sql(`CREATE ROLE "${username}" LOGIN PASSWORD '${password.replaceAll("'", "''")}'`);
-      const fields: Fields = { username, password, target };
+      const fields: CredentialFields = { username, password, target };
       const ask = ['-X', '-w', '-A', '-t', '-c', 'SELECT current_user'];
-      const script = `${render('env', fields, PRESETS.pg)}psql -X -w -A -t -c "SELECT current_user"`;
+      const script = `${renderCredentialText('env', fields, VARIABLE_PRESETS.pg)}psql -X -w -A -t -c "SELECT current_user"`;
       expect(run('sh', ['-c', script], {}), 'env').toBe(username);
-      expect(run('psql', [...ask, render('url', fields, {}).trim()], {}), 'url').toBe(username);
+      expect(run('psql', [...ask, renderCredentialText('url', fields, {}).trim()], {}), 'url').toBe(username);
       if (ONLY_ENV.includes(password)) continue;
       const file = join(folder, index.toString());
-      writeFileSync(file, render('pgpass', fields, {}), { mode: 0o600 });
+      writeFileSync(file, renderCredentialText('pgpass', fields, {}), { mode: 0o600 });
       const place = { PGHOST: host, PGPORT: port.toString(), PGDATABASE: database, PGUSER: username };
       expect(run('psql', ask, { PGPASSFILE: file, ...place }), 'pgpass').toBe(username);
-      writeFileSync(`${file}.socket`, render('pgpass', { ...fields, target: { ...target, host: socketFolder } }, {}), {
-        mode: 0o600,
-      });
+      writeFileSync(
+        `${file}.socket`,
+        renderCredentialText('pgpass', { ...fields, target: { ...target, host: socketFolder } }, {}),
+        {
+          mode: 0o600,
+        },
+      );
       expect(run('psql', ask, { PGPASSFILE: `${file}.socket`, ...place, PGHOST: socketFolder }), 'socket').toBe(
         username,
       );
-      writeFileSync(`${file}.service`, render('pg-service', fields, {}), { mode: 0o600 });
+      writeFileSync(`${file}.service`, renderCredentialText('pg-service', fields, {}), { mode: 0o600 });
       expect(run('psql', ask, { PGSERVICEFILE: `${file}.service`, PGSERVICE: 'quorate' }), 'service').toBe(username);
     }
   });
@@ -75,7 +83,7 @@ describe('psql', () => {
   it("logs in as that, whatever the caller's own variables say", async () => {
     const { sql, host, port, database } = postgres();
     const target = { engine: 'postgresql', host, port, database, tls: 'require' } as const;
-    const fields: Fields = { username: 'one', password: 'pw of one', target };
+    const fields: CredentialFields = { username: 'one', password: 'pw of one', target };
     await sql("CREATE ROLE one LOGIN PASSWORD 'pw of one'; CREATE ROLE other LOGIN PASSWORD 'pw of other'");
     const service = join(await temporaryFolder(), 'services');
     writeFileSync(service, `[theirs]\nhost=${host}\nport=${port}\nuser=other\npassword=pw of other\n`);
@@ -88,7 +96,7 @@ describe('psql', () => {
     };
     const ask = (env: Readonly<Record<string, string>>): string =>
       run('psql', ['-X', '-w', '-A', '-t', '-c', 'SELECT current_user'], { PGCONNECT_TIMEOUT: '5', ...env });
-    expect(ask(jobEnvironment(rivals, variablesOf(fields, PRESETS.pg)))).toBe('one');
+    expect(ask(jobEnvironment(rivals, buildCredentialVariables(fields, VARIABLE_PRESETS.pg)))).toBe('one');
     expect(await asJob('pgpass', fields, rivals, ask)).toBe('one');
     expect(await asJob('pg-service', fields, rivals, ask)).toBe('one');
   });
@@ -109,7 +117,7 @@ describe('mariadb', () => {
       const quoted = password.replaceAll('\\', '\\\\').replaceAll("'", "''");
       await sql(`CREATE USER '${username}'@'%' IDENTIFIED BY '${quoted}' REQUIRE SSL`);
       const file = join(folder, index.toString());
-      writeFileSync(file, render('my.cnf', { username, password, target }, {}), { mode: 0o600 });
+      writeFileSync(file, renderCredentialText('my.cnf', { username, password, target }, {}), { mode: 0o600 });
       const args = [`--defaults-file=${file}`, '--default-character-set=utf8mb4', '-N', '-e', 'SELECT USER()'];
       expect(run('mariadb', args, {})).toBe(`${username}@127.0.0.1`);
     }
@@ -123,12 +131,12 @@ describe('mariadb', () => {
     const elsewhere = { MYSQL_HOST: host, MYSQL_TCP_PORT: (await silentPort()).toString(), MYSQL_PWD: 'x' };
     const rivals = { ...elsewhere, MARIADB_HOME: home, HOME: home };
     const ask = (env: Readonly<Record<string, string>>): string => run('mariadb', ['-N', '-e', 'SELECT USER()'], env);
-    const fields: Fields = { username: 'one', password: 'pw of one', target };
+    const fields: CredentialFields = { username: 'one', password: 'pw of one', target };
     writeFileSync(join(home, 'my.cnf'), '[client]\nuser=nobody\n');
-    await refuseHomeOptions(rivals, home);
+    await assertNoConflictingMyCnf(rivals, home);
     expect(await asJob('my.cnf', fields, rivals, ask)).toBe('one@127.0.0.1');
     writeFileSync(join(home, '.my.cnf'), '[client]\nuser=nobody\n');
     await expect(asJob('my.cnf', fields, rivals, ask)).rejects.toThrow("user 'nobody'");
-    expect(await codeOf(refuseHomeOptions(rivals, home))).toBe('environment-hostile');
+    expect(await codeOf(assertNoConflictingMyCnf(rivals, home))).toBe('environment-hostile');
   });
 });

@@ -1,12 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import type { Connection } from '../../../src/database/connection.ts';
-import { compareServers, findNeighbours, refuseShared } from '../../../src/database/root/neighbours.ts';
+import type { DatabaseConnectionConfig } from '../../../src/database/connection.ts';
+import {
+  compareDatabaseServers,
+  findSameAccountConnections,
+  assertAccountNotShared,
+} from '../../../src/database/root/neighbours.ts';
 import { parseConnectionUrl } from '../../../src/database/target.ts';
-import type { Asker } from '../../../src/vault/versioned.ts';
+import type { VaultRequester } from '../../../src/vault/versioned.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const URL = 'postgresql://{{username}}:{{password}}@localhost:5432/app';
-const connection: Connection = {
+const connection: DatabaseConnectionConfig = {
   mount: 'database',
   name: 'app',
   username: 'quorate_admin',
@@ -18,7 +22,7 @@ const connection: Connection = {
 };
 
 /** A server that has these paths, and denies what is `false`. */
-function serving(paths: Readonly<Record<string, object | false>>): Asker {
+function serving(paths: Readonly<Record<string, object | false>>): VaultRequester {
   return {
     request: (method, path) => {
       const found = paths[`${method} ${path}`];
@@ -41,7 +45,7 @@ it('finds whoever has the same account, in every engine that it may see', async 
     'LIST team/db/config': false,
     'LIST sys/namespaces': { keys: ['north/'] },
   });
-  const { found, unseen } = await findNeighbours(caller, connection, {});
+  const { found, unseen } = await findSameAccountConnections(caller, connection, {});
   expect(found.map(({ name }) => name)).toEqual(['database/shop', 'database/old']);
   expect(unseen).toEqual(['team/db/config', 'the namespace north/']);
 });
@@ -49,11 +53,13 @@ it('finds whoever has the same account, in every engine that it may see', async 
 it('refuses what is or may be at the same server, unless somebody says that it is not', async () => {
   const at = (host: string) => ({ name: 'team/shop', target: parseConnectionUrl(`postgresql://${host}/shop`) });
   const refused = 'database-account-unfit';
-  expect(await codeOf(() => refuseShared(connection, [at('127.0.0.1')], ['team/shop']))).toBe(refused);
-  expect(await codeOf(() => refuseShared(connection, [at('192.0.2.1')], []))).toBe(refused);
-  expect(await codeOf(() => refuseShared(connection, [{ name: 'team/shop', target: undefined }], []))).toBe(refused);
-  await refuseShared(connection, [at('192.0.2.1')], ['team/shop']);
-  await refuseShared(connection, [at('127.0.0.1:5433')], []);
+  expect(await codeOf(() => assertAccountNotShared(connection, [at('127.0.0.1')], ['team/shop']))).toBe(refused);
+  expect(await codeOf(() => assertAccountNotShared(connection, [at('192.0.2.1')], []))).toBe(refused);
+  expect(await codeOf(() => assertAccountNotShared(connection, [{ name: 'team/shop', target: undefined }], []))).toBe(
+    refused,
+  );
+  await assertAccountNotShared(connection, [at('192.0.2.1')], ['team/shop']);
+  await assertAccountNotShared(connection, [at('127.0.0.1:5433')], []);
 });
 
 const NAMES: Readonly<Record<string, readonly string[]>> = {
@@ -62,7 +68,9 @@ const NAMES: Readonly<Record<string, readonly string[]>> = {
   'other.example': ['192.0.2.6'],
 };
 const compare = (one: string, two: string): Promise<string> =>
-  compareServers(parseConnectionUrl(one), parseConnectionUrl(two), (host) => Promise.resolve(NAMES[host] ?? []));
+  compareDatabaseServers(parseConnectionUrl(one), parseConnectionUrl(two), (host) =>
+    Promise.resolve(NAMES[host] ?? []),
+  );
 
 describe('two addresses of a database', () => {
   it.each([

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import mysql from 'mysql2/promise';
 import { describe, expect, it } from 'vitest';
-import { databases } from '../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import type { FindingJson } from '../../../src/core/finding.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { type BrokerOptions, sharedBroker } from '../../support/broker.ts';
@@ -94,7 +94,7 @@ describe.each(NEWER)('$name', ({ engine, program, start }) => {
       const { host, port, database, sql } = shared().database;
       await sql("CREATE USER plain IDENTIFIED BY 'a password'; GRANT SELECT ON app.* TO plain");
       const target = { engine: 'mysql', host, port, database, tls: 'disable' } as const;
-      const session = await databases.open(target, 'plain', Secret.fromText('a password'));
+      const session = await databaseConnector.open(target, 'plain', Secret.fromText('a password'));
       expect(await session.query('SELECT CURRENT_USER() AS me')).toEqual([{ me: 'plain@%' }]);
       await session.close();
     });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { policiesOf } from '../../../src/database/setup/policies.ts';
-import { setupSchema } from '../../../src/database/setup/schema.ts';
-import { parseDocument, renderYaml } from '../../../src/core/documents/document.ts';
+import { buildDatabasePolicies } from '../../../src/database/setup/policies.ts';
+import { databaseSetupSchema } from '../../../src/database/setup/schema.ts';
+import { parseYamlDocument, renderYaml } from '../../../src/core/documents/document.ts';
 
 const policies = (...roles: readonly string[]): readonly string[] => {
   const connection = { name: 'app', engine: 'postgresql', host: 'db', database: 'app', admin: 'a' };
@@ -9,7 +9,9 @@ const policies = (...roles: readonly string[]): readonly string[] => {
     connection: { ...connection, 'admin-password-file': 'f' },
     roles: roles.map((name) => ({ name, template: 'read-only' })),
   };
-  return Object.keys(policiesOf(parseDocument(renderYaml(setup), setupSchema, { file: 'app.yaml' })));
+  return Object.keys(
+    buildDatabasePolicies(parseYamlDocument(renderYaml(setup), databaseSetupSchema, { file: 'app.yaml' })),
+  );
 };
 
 it('no two roles of a setup share a policy', () => {

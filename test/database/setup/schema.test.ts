@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import * as v from 'valibot';
-import { defined } from '../../../src/core/defined.ts';
-import { parseDocument, renderYaml } from '../../../src/core/documents/document.ts';
-import { setupLogins, setupSchema } from '../../../src/database/setup/schema.ts';
-import { loginsOf } from '../../../src/database/setup/resources.ts';
-import { loginResources } from '../../../src/vault/setup/logins.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
+import { parseYamlDocument, renderYaml } from '../../../src/core/documents/document.ts';
+import { databaseAuthRolesSchema, databaseSetupSchema } from '../../../src/database/setup/schema.ts';
+import { buildDatabaseAuthRoles } from '../../../src/database/setup/resources.ts';
+import { buildAuthResources } from '../../../src/vault/setup/logins.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 
 const common = { 'name': 'app', 'host': 'db.example', 'admin': 'a', 'admin-password-file': 'f' };
@@ -14,7 +14,7 @@ const role = { name: 'read', template: 'read-only' };
 function faults(connection: object, ...roles: readonly object[]): string {
   try {
     const setup = { connection: { ...common, ...connection }, roles: roles.length === 0 ? [role] : roles };
-    parseDocument(renderYaml(setup), setupSchema, { file: 'app.yaml' });
+    parseYamlDocument(renderYaml(setup), databaseSetupSchema, { file: 'app.yaml' });
     return '';
   } catch (error) {
     return (error as Error).message;
@@ -47,7 +47,7 @@ it('a setup for MongoDB names a database, and may name the replica set', () => {
 
 it('a setup takes names as databases have them, and says why it refuses one', () => {
   const named = (engine: string, database: string, group?: string): string =>
-    faults({ engine, database }, { ...role, ...defined({ group }) });
+    faults({ engine, database }, { ...role, ...omitUndefined({ group }) });
   for (const engine of ['postgresql', 'mariadb', 'mysql'])
     expect(named(engine, `Shop.EU 50% "ü" it's \`so\``)).toBe('');
   expect(named('postgresql', 'app', 'Gruppe "Lesen" 1.0')).toBe('');
@@ -68,7 +68,7 @@ it.each(['mssql', 'cassandra'])('a setup for %s is refused, with what works inst
 
 const jwt = { name: 'ci', method: 'jwt', roles: ['read'], audience: 'https://vault.example' };
 const claims = { repository: 'octo/app', ref: ['refs/heads/main'] };
-const fits = (...logins: readonly object[]): boolean => v.is(setupLogins, logins);
+const fits = (...logins: readonly object[]): boolean => v.is(databaseAuthRolesSchema, logins);
 
 describe('a login of a setup', () => {
   it('by signed tokens names whose jobs may log in', () => {
@@ -112,7 +112,10 @@ describe('a login of a setup', () => {
     const issuer = 'https://gitlab.example';
     const [one, two] = [makeIssuer().publicKey, makeIssuer().publicKey];
     const resources = (more: object, files: ReadonlyMap<string, string> = new Map()) =>
-      loginResources(loginsOf(v.parse(setupLogins, [{ ...jwt, claims, ...more }]), []), files);
+      buildAuthResources(
+        buildDatabaseAuthRoles(v.parse(databaseAuthRolesSchema, [{ ...jwt, claims, ...more }]), []),
+        files,
+      );
     const trust = { bound_issuer: issuer, jwks_url: '' };
     expect(resources({ issuer })).toMatchObject([
       { path: 'sys/auth/jwt', kind: 'mount' },

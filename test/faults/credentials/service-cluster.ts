@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { tokenRoleFor } from '../../../src/database/token-role.ts';
+import { databaseTokenRoleName } from '../../../src/database/token-role.ts';
 import { startBroker, type TestBroker } from '../../support/broker.ts';
 import { callPeer, leaderIndex, reseal, startAll, unsealAll, waitForVoters } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
@@ -57,7 +57,7 @@ export class ServiceCluster {
     const post = (path: string, body: object = {}): Promise<unknown> => this.#request('POST', path, body);
     // `db setup` accepts no TTL below 10 s.
     await post('database/roles/read', { default_ttl: ttl, max_ttl: maxTtl });
-    await post(`auth/token/roles/${tokenRoleFor('read')}`, { token_explicit_max_ttl: maxTtl });
+    await post(`auth/token/roles/${databaseTokenRoleName('read')}`, { token_explicit_max_ttl: maxTtl });
     await post('sys/mounts/secret', { type: 'kv', options: { version: '2' } });
     await post('sys/mounts/pki', { type: 'pki' });
     await post('pki/root/generate/internal', { common_name: 'Trial root', key_type: 'ec', ttl: '24h' });

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { installed } from '../../support/kms.ts';
 import { OTHER_HSMS, type OtherHsm } from '../../support/other-hsms.ts';
@@ -13,7 +13,7 @@ import { RUN_MARK } from '../../support/run-mark.ts';
 
 const PIN = '12345678';
 
-let plugin: Installed;
+let plugin: InstalledPlugin;
 beforeAll(async () => {
   plugin = await installed();
 });

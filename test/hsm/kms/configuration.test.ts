@@ -1,11 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import { describeSeal, readConfiguration, sealKeyId, type SealSettings } from '../../../src/hsm/kms/configuration.ts';
-import type { KeyOnToken } from '../../../src/hsm/kms/envelope.ts';
+import {
+  describeSeal,
+  parseSealSettings,
+  computeSealKeyId,
+  type SealSettings,
+} from '../../../src/hsm/kms/configuration.ts';
+import type { HsmKeyReference } from '../../../src/hsm/kms/envelope.ts';
 
 const ONE = { lib: '/lib/p11.so', token_label: 'hsm', pin: '1234', key_label: 'seal' };
 
 function read(stanza: Record<string, string>, env: Record<string, string> = {}, disallow = false): SealSettings {
-  return readConfiguration(new Map(Object.entries(stanza)), env, disallow);
+  return parseSealSettings(new Map(Object.entries(stanza)), env, disallow);
 }
 
 function faults(stanza: Record<string, string>, env: Record<string, string> = {}): string {
@@ -122,9 +127,9 @@ describe('the stanza of several tokens', () => {
   });
 
   it('has a key id that differs by threshold, tokens and keys', () => {
-    const id = (stanza: Record<string, string>, key?: KeyOnToken): string => {
+    const id = (stanza: Record<string, string>, key?: HsmKeyReference): string => {
       const { threshold, tokens } = read(stanza);
-      return sealKeyId(
+      return computeSealKeyId(
         threshold,
         tokens.map((settings) => ({ settings, key })),
       );

@@ -2,13 +2,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { beforeAll, it } from 'vitest';
-import { COOKIE, makeCertificate } from '../../../src/hsm/kms/handshake.ts';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
+import { PLUGIN_MAGIC_COOKIE, generatePluginCertificate } from '../../../src/hsm/kms/handshake.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import { installed } from '../../support/kms.ts';
 import { isRunning } from '../../support/processes.ts';
 import { waitUntil } from '../../support/wait.ts';
 
-let program: Installed;
+let program: InstalledPlugin;
 
 beforeAll(async () => {
   program = await installed();
@@ -22,8 +22,8 @@ it('ends when the server dies while it starts', async () => {
     process.kill(process.pid, 'SIGKILL');`;
   const env = {
     PATH: process.env['PATH'],
-    [COOKIE.name]: COOKIE.value,
-    PLUGIN_CLIENT_CERT: makeCertificate({ client: true }).certificate,
+    [PLUGIN_MAGIC_COOKIE.name]: PLUGIN_MAGIC_COOKIE.value,
+    PLUGIN_CLIENT_CERT: generatePluginCertificate({ client: true }).certificate,
   };
   const server = spawn(process.execPath, ['-e', script], { env, stdio: ['ignore', 'pipe', 'inherit'] });
   const [pid] = (await once(server.stdout, 'data')) as [Buffer];

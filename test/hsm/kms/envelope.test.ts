@@ -1,7 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { keysFrom } from '../../../src/hsm/kms/data-key.ts';
-import { decryptData, encryptData, readEnvelope, shareContext, writeShares } from '../../../src/hsm/kms/envelope.ts';
-import { readBlob, writeBlob } from '../../../src/hsm/kms/messages.ts';
+import { combineCandidateKeys } from '../../../src/hsm/kms/data-key.ts';
+import {
+  decryptData,
+  encryptData,
+  readEnvelope,
+  buildShareAad,
+  encodeWrappedShares,
+} from '../../../src/hsm/kms/envelope.ts';
+import { decodeBlobInfo, encodeBlobInfo } from '../../../src/hsm/kms/messages.ts';
 
 const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
 const NONE = new Uint8Array();
@@ -27,17 +33,17 @@ const BLOB = { ciphertext: hex(CIPHERTEXT), iv: NONCE, keyId: 'any', wrappedKey:
 
 describe('a blob of format quorate-kms/1', () => {
   it('is written as it always was', () => {
-    const wrapped = writeShares(2, SHARES);
+    const wrapped = encodeWrappedShares(2, SHARES);
     expect(new TextDecoder().decode(wrapped)).toBe(WRAPPED);
     const data = encryptData(DATA_KEY, new TextEncoder().encode('root key'), { nonce: NONCE, wrapped, aad: NONE });
     expect(Buffer.from(data).toString('hex')).toBe(CIPHERTEXT);
-    expect(new TextDecoder().decode(shareContext(2, 'hsm-a', NONCE))).toBe(
+    expect(new TextDecoder().decode(buildShareAad(2, 'hsm-a', NONCE))).toBe(
       '["quorate-kms/1",2,"hsm-a","oKGio6Slpqeoqaqr"]',
     );
   });
 
   it('is read as it always was', async () => {
-    const envelope = readEnvelope(readBlob(writeBlob(BLOB)));
+    const envelope = readEnvelope(decodeBlobInfo(encodeBlobInfo(BLOB)));
     expect(envelope.shares).toEqual(SHARES);
     expect(new TextDecoder().decode(decryptData(DATA_KEY, envelope, NONE))).toBe('root key');
     // Two shares of DATA_KEY over GF(2^8), x = 1 and 2, with the polynomial's other coefficient all 0x53.
@@ -45,7 +51,7 @@ describe('a blob of format quorate-kms/1', () => {
       '53525150575655545b5a59585f5e5d5c43424140474645444b4a49484f4e4d4c01',
       'a6a7a4a5a2a3a0a1aeafacadaaaba8a9b6b7b4b5b2b3b0b1bebfbcbdbabbb8b902',
     ].map(hex);
-    for await (const key of keysFrom(parts, 2)) expect(key).toEqual(DATA_KEY);
+    for await (const key of combineCandidateKeys(parts, 2)) expect(key).toEqual(DATA_KEY);
   });
 
   it('binds the data to the list of shares and to what the server adds', () => {

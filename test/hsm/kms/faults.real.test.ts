@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { KmsPlugin } from '../../../src/hsm/kms/client.ts';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import type { BlobInfo } from '../../../src/hsm/kms/messages.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { smallDisk } from '../../support/full-disk.ts';
@@ -16,10 +16,10 @@ import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts'
 
 const ROOT_KEY = new TextEncoder().encode('the root key, 32 bytes of it ...');
 
-let program: Installed;
+let program: InstalledPlugin;
 let hsm: SoftHsm;
 let tokens: SoftToken[];
-let plugin: KmsPlugin;
+let plugin: KmsPluginClient;
 let shim: Awaited<ReturnType<typeof otherToken>>;
 
 beforeAll(async () => {
@@ -48,7 +48,7 @@ async function refusal(stanza: Stanza, process = plugin): Promise<string> {
 }
 
 /** The token behind a library with other manners, and a plugin that sees them. */
-async function mannered(manner: Manner): Promise<readonly [Stanza, KmsPlugin]> {
+async function mannered(manner: Manner): Promise<readonly [Stanza, KmsPluginClient]> {
   return [oneToken(token(), { lib: shim.path }), await launched(program, { ...hsm.env, ...shim.env(manner) })];
 }
 

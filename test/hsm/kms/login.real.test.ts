@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it } from 'vitest';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { endPlugins, installed, launched, oneToken, sealTokens, slowLibrary } from '../../support/kms.ts';
 import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts';
@@ -10,7 +10,7 @@ import { waitUntil } from '../../support/wait.ts';
 
 const ROOT_KEY = new TextEncoder().encode('the root key, 32 bytes of it ...');
 
-let program: Installed;
+let program: InstalledPlugin;
 let hsm: SoftHsm;
 let token: SoftToken;
 

@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import {
   installed,
@@ -19,7 +19,7 @@ import { waitUntil } from '../../support/wait.ts';
 
 const ROOT_KEY = new TextEncoder().encode('the root key, 32 bytes of it ...');
 
-let program: Installed;
+let program: InstalledPlugin;
 beforeAll(async () => {
   program = await installed();
 });

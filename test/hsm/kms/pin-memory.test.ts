@@ -1,23 +1,32 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { judged, noPinKnown, type PinKnowledge, PinMemory, type PinVerdict } from '../../../src/hsm/kms/pin-memory.ts';
+import {
+  classifyLoginFailure,
+  createPinAttemptHistory,
+  type PinAttemptHistory,
+  PinLockoutGuard,
+  type PinVerdict,
+} from '../../../src/hsm/kms/pin-memory.ts';
 import type { Pkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
-import type { Token } from '../../../src/hsm/pkcs11/token.ts';
+import type { HsmToken } from '../../../src/hsm/pkcs11/token.ts';
 import { Secret } from '../../../src/core/secret.ts';
 
 const PIN = Secret.fromText('1234');
 
-function token(flags: Partial<Token['flags']> = {}, serial = 'a1'): Token {
-  return { serial, flags: { userPinCountLow: false, userPinFinalTry: false, userPinLocked: false, ...flags } } as Token;
+function token(flags: Partial<HsmToken['flags']> = {}, serial = 'a1'): HsmToken {
+  return {
+    serial,
+    flags: { userPinCountLow: false, userPinFinalTry: false, userPinLocked: false, ...flags },
+  } as HsmToken;
 }
 
 /** A memory, and the one that takes its place when its process is gone. */
-function memories(): { memory: PinMemory; next: () => PinMemory } {
-  let known = noPinKnown();
-  const learn = (now: PinKnowledge): void => {
+function memories(): { memory: PinLockoutGuard; next: () => PinLockoutGuard } {
+  let known = createPinAttemptHistory();
+  const learn = (now: PinAttemptHistory): void => {
     known = now;
   };
-  return { memory: new PinMemory(known, learn), next: () => new PinMemory(known, learn) };
+  return { memory: new PinLockoutGuard(known, learn), next: () => new PinLockoutGuard(known, learn) };
 }
 
 const UNCLEAR = { code: 'pin-unclear' };
@@ -145,7 +154,7 @@ it('is not the fault of a PIN when SoftHSM fails in a login without a reason, wh
   const vague = new QuorateError('pin-unclear', 'the login failed');
   const verdict = (manufacturer: string): PinVerdict => {
     const one = { ...token(), manufacturer };
-    return judged(vague, { refresh: () => one } as unknown as Pkcs11Library, one).pin;
+    return classifyLoginFailure(vague, { refresh: () => one } as unknown as Pkcs11Library, one).pin;
   };
   expect(['SoftHSM project', 'Example'].map(verdict)).toEqual(['blameless', 'uncounted']);
 });

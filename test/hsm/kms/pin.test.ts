@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { asPin, readPin } from '../../../src/hsm/kms/pin.ts';
+import { validateHsmPin, readPin } from '../../../src/hsm/kms/pin.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { codeOf } from '../../support/errors.ts';
 
@@ -23,7 +23,7 @@ describe('a PIN', () => {
     ['in any script', utf8('пароль ö ¡'), 'пароль ö ¡'],
   ])('is taken %s', (_how, held, pin) => {
     const raw = new Secret(bytes(held));
-    expect(asPin(raw, 'FILE').exposeText()).toBe(pin);
+    expect(validateHsmPin(raw, 'FILE').exposeText()).toBe(pin);
     expect(raw.wiped).toBe(true);
   });
 
@@ -42,7 +42,7 @@ describe('a PIN', () => {
     ['bytes', '\x8a\x91\xd3\x02\x7f\xfe\x10\x99'],
   ])('is none with %s', async (_what, held) => {
     const raw = new Secret(bytes(held));
-    expect(await codeOf(() => asPin(raw, 'FILE'))).toBe('pin-unusable');
+    expect(await codeOf(() => validateHsmPin(raw, 'FILE'))).toBe('pin-unusable');
     expect(raw.wiped).toBe(true);
   });
 

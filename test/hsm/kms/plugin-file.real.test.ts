@@ -3,15 +3,15 @@ import { createHash } from 'node:crypto';
 import { chmod, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { KmsPlugin } from '../../../src/hsm/kms/client.ts';
-import { type Installed, installPlugin } from '../../../src/hsm/kms/install.ts';
+import { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import { type InstalledPlugin, installPlugin } from '../../../src/hsm/kms/install.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { installed, launched, oneToken, sealTokens } from '../../support/kms.ts';
 import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts';
 
 const PROGRAM_FAILED = 'program-failed';
 
-let program: Installed;
+let program: InstalledPlugin;
 let hsm: SoftHsm;
 let token: SoftToken;
 
@@ -44,7 +44,7 @@ describe('the plugin file', () => {
     const path = join(await temporaryFolder(), 'quorate-kms');
     const bytes = (await readFile(program.path)).toString('latin1').replaceAll(process.execPath, '/nowhere/node');
     await writeFile(path, bytes, { encoding: 'latin1', mode: 0o755 });
-    await expect(KmsPlugin.launch({ command: path, env: {} })).rejects.toMatchObject({
+    await expect(KmsPluginClient.launch({ command: path, env: {} })).rejects.toMatchObject({
       message: 'quorate-kms: there is no Node at /nowhere/node; quorate hsm plugin install puts this plugin in place',
     });
   });

@@ -1,9 +1,9 @@
 // Servers: openbao (the free edition of Vault has no HSM seals)
 import { readdir, readFile } from 'node:fs/promises';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { KmsPlugin } from '../../../src/hsm/kms/client.ts';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
-import { message } from '../../../src/core/protobuf.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
+import { encodeProtobuf } from '../../../src/core/protobuf.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import {
   endPlugins,
@@ -19,7 +19,7 @@ import { isRunning } from '../../support/processes.ts';
 import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts';
 import { waitUntil } from '../../support/wait.ts';
 
-let program: Installed;
+let program: InstalledPlugin;
 let hsm: SoftHsm;
 let tokens: SoftToken[];
 let slow: SlowLibrary;
@@ -37,7 +37,7 @@ const token = (index: number): SoftToken => tokens[index]!;
 const ROOT_KEY = new TextEncoder().encode('the root key, 32 bytes of it ...');
 const PROGRAM_FAILED = 'program-failed';
 
-async function warnings(plugin: KmsPlugin, text: string): Promise<void> {
+async function warnings(plugin: KmsPluginClient, text: string): Promise<void> {
   await waitUntil(`a warning: ${text}`, () =>
     plugin.log.some((one) => one.level === 'warn' && one.message.includes(text)),
   );
@@ -57,10 +57,10 @@ describe('the plugin with one token', () => {
     };
     await expect(plugin.decrypt(changed)).rejects.toMatchObject({ code: PROGRAM_FAILED });
     // As the protocol has it.
-    await expect(plugin.call('/pb.Wrapper/None', message())).rejects.toMatchObject({
+    await expect(plugin.call('/pb.Wrapper/None', encodeProtobuf())).rejects.toMatchObject({
       message: 'function not implemented',
     });
-    await expect(plugin.call('/pb.Wrapper/Type', message([1, 'nobody']))).rejects.toMatchObject({
+    await expect(plugin.call('/pb.Wrapper/Type', encodeProtobuf([1, 'nobody']))).rejects.toMatchObject({
       message: 'instance not found',
     });
     expect(await plugin.stop()).toBe(true);

@@ -2,12 +2,12 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { examineRunning } from '../../../src/hsm/examine-plugin.ts';
-import type { KmsPlugin } from '../../../src/hsm/kms/client.ts';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
-import { writeConfiguration } from '../../../src/hsm/kms/messages.ts';
+import { checkRunningPlugins } from '../../../src/hsm/examine-plugin.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
+import { encodeSetConfigRequest } from '../../../src/hsm/kms/messages.ts';
 import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
-import { stateIn } from '../../../src/hsm/kms/title.ts';
+import { parseProcessTitle } from '../../../src/hsm/kms/title.ts';
 import { callPeer, temporaryFolder } from '../../support/cluster.ts';
 import { at, type HttpReply } from '../../support/http.ts';
 import {
@@ -38,7 +38,7 @@ const ROOT_KEY = new TextEncoder().encode('the root key, 32 bytes of it ...');
 const STORED_KEYS = new TextEncoder().encode(JSON.stringify([Buffer.from(ROOT_KEY).toString('base64')]));
 const PROBE = new TextEncoder().encode('a');
 
-let program: Installed;
+let program: InstalledPlugin;
 beforeAll(async () => {
   program = await installed();
 });
@@ -54,8 +54,8 @@ async function replace(hsm: SoftHsm, old: SoftToken): Promise<SoftToken> {
 }
 
 /** What the running plugin says of its seal. */
-function stateOf(plugin: Installed): readonly string[] {
-  return examineRunning(plugin.path)
+function stateOf(plugin: InstalledPlugin): readonly string[] {
+  return checkRunningPlugins(plugin.path)
     .map(toFindingJson)
     .map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
 }
@@ -143,11 +143,11 @@ describe('the plugin', () => {
     tokens = await sealTokens(hsm, 'hsm-a', 'hsm-b', 'hsm-c');
   });
   const c = (): SoftToken => tokens[2]!;
-  const started = (more: Record<string, string> = {}): Promise<KmsPlugin> =>
+  const started = (more: Record<string, string> = {}): Promise<KmsPluginClient> =>
     launched(program, hsm.env, severalTokens(tokens, 2, more));
   /** What it says of itself that the server has stored something without. */
-  const missing = async ({ pid = 0 }: KmsPlugin): Promise<readonly string[] | undefined> =>
-    stateIn(await readFile(`/proc/${pid}/cmdline`, 'utf8'), program.path)?.missing;
+  const missing = async ({ pid = 0 }: KmsPluginClient): Promise<readonly string[] | undefined> =>
+    parseProcessTitle(await readFile(`/proc/${pid}/cmdline`, 'utf8'), program.path)?.missing;
   const without = async (token: SoftToken, work: () => Promise<void>): Promise<void> => {
     await hsm.takeAway(token);
     try {
@@ -259,7 +259,7 @@ describe('the plugin', () => {
       return (await readdir(join(env.TMPDIR, folder))).filter((name) => name.endsWith('.node')).length;
     };
     const configure = (stanza: Stanza): Promise<unknown> =>
-      plugin.call('/pb.Wrapper/SetConfig', writeConfiguration(stanza));
+      plugin.call('/pb.Wrapper/SetConfig', encodeSetConfigRequest(stanza));
     await Promise.all([1, 2, 3].map(() => configure(oneToken(tokens[0]!))));
     expect(await addons()).toBe(0);
     slow.hang();

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type FindingJson, toFindingJson } from '../../../src/core/finding.ts';
-import { examineRunning } from '../../../src/hsm/examine-plugin.ts';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
+import { checkRunningPlugins } from '../../../src/hsm/examine-plugin.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
 import { refusesRotation } from '../../support/auto-unseal.ts';
 import { callPeer } from '../../support/cluster.ts';
@@ -29,7 +29,7 @@ import { isRunning, processesNaming } from '../../support/processes.ts';
 import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts';
 import { waitUntil } from '../../support/wait.ts';
 
-let plugin: Installed;
+let plugin: InstalledPlugin;
 let hsm: SoftHsm;
 let slow: SlowLibrary;
 let tokens: SoftToken[];
@@ -188,7 +188,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
   /** Waits until the running plugin says exactly this of itself. */
   const says = (...lines: readonly string[]): Promise<unknown> =>
     waitUntil(`the plugin says: ${lines.join('; ')}`, () => {
-      const found = examineRunning(plugin.path);
+      const found = checkRunningPlugins(plugin.path);
       return (
         found
           .map(toFindingJson)

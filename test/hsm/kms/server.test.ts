@@ -4,21 +4,21 @@ import type { AddressInfo } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { makeCertificate, type OwnCertificate } from '../../../src/hsm/kms/handshake.ts';
+import { generatePluginCertificate, type PluginTlsCertificate } from '../../../src/hsm/kms/handshake.ts';
 import {
-  failureIn,
-  framed,
+  readGrpcError,
+  encodeGrpcFrame,
   GrpcError,
-  INVALID_ARGUMENT,
-  MESSAGE_LIMIT,
-  NOT_FOUND,
-  RESOURCE_EXHAUSTED,
-  unframed,
-  UNIMPLEMENTED,
-  UNKNOWN,
+  GRPC_INVALID_ARGUMENT,
+  MAX_GRPC_MESSAGE_BYTES,
+  GRPC_NOT_FOUND,
+  GRPC_RESOURCE_EXHAUSTED,
+  decodeGrpcFrame,
+  GRPC_UNIMPLEMENTED,
+  GRPC_UNKNOWN,
 } from '../../../src/hsm/kms/grpc.ts';
-import { MalformedMessage } from '../../../src/core/protobuf.ts';
-import { createServer } from '../../../src/hsm/kms/server.ts';
+import { MalformedProtobufError } from '../../../src/core/protobuf.ts';
+import { createGrpcServer } from '../../../src/hsm/kms/server.ts';
 
 const ends: (() => void)[] = [];
 afterEach(() => {
@@ -33,9 +33,9 @@ interface Served {
   readonly requests: Uint8Array[];
 }
 
-async function served(shows?: OwnCertificate): Promise<Served> {
-  const client = makeCertificate({ client: true });
-  const own = makeCertificate();
+async function served(shows?: PluginTlsCertificate): Promise<Served> {
+  const client = generatePluginCertificate({ client: true });
+  const own = generatePluginCertificate();
   const requests: Uint8Array[] = [];
   const methods = {
     unary: {
@@ -43,14 +43,14 @@ async function served(shows?: OwnCertificate): Promise<Served> {
         requests.push(request);
         return Promise.resolve(Uint8Array.from(request));
       },
-      '/none': failing(new GrpcError(NOT_FOUND, 'instance not found')),
+      '/none': failing(new GrpcError(GRPC_NOT_FOUND, 'instance not found')),
       '/quorate': failing(new QuorateError('not-ready', 'décryption needs 2 of 3')),
-      '/malformed': failing(new MalformedMessage()),
+      '/malformed': failing(new MalformedProtobufError()),
       '/surprise': failing(new TypeError('a secret')),
     },
     silent: new Set(['/silent']),
   };
-  const server = createServer(own, client.certificate, methods, () => undefined);
+  const server = createGrpcServer(own, client.certificate, methods, () => undefined);
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const session = sessionWith(own, shows ?? client, (server.address() as AddressInfo).port);
@@ -61,7 +61,11 @@ async function served(shows?: OwnCertificate): Promise<Served> {
   return { session, requests };
 }
 
-function sessionWith(server: OwnCertificate, { certificate, key }: OwnCertificate, port: number): ClientHttp2Session {
+function sessionWith(
+  server: PluginTlsCertificate,
+  { certificate, key }: PluginTlsCertificate,
+  port: number,
+): ClientHttp2Session {
   const session = connect('https://localhost', {
     createConnection: () =>
       connectTls({
@@ -79,7 +83,7 @@ async function call({ session }: Served, path: string, body: Uint8Array): Promis
   const chunks: Buffer[] = [];
   const status = new Promise<GrpcError | undefined>((resolve) => {
     const take = (headers: IncomingHttpHeaders): void => {
-      if (headers['grpc-status'] !== undefined) resolve(failureIn(headers));
+      if (headers['grpc-status'] !== undefined) resolve(readGrpcError(headers));
     };
     stream.on('response', take).on('trailers', take);
     stream.on('close', () => {
@@ -91,7 +95,7 @@ async function call({ session }: Served, path: string, body: Uint8Array): Promis
   stream.end(body);
   const [failure] = await Promise.all([status, Promise.race([once(stream, 'end'), once(stream, 'close')])]);
   stream.destroy();
-  return failure ?? (chunks.length === 0 ? undefined : Uint8Array.from(unframed(Buffer.concat(chunks))));
+  return failure ?? (chunks.length === 0 ? undefined : Uint8Array.from(decodeGrpcFrame(Buffer.concat(chunks))));
 }
 
 const HELLO = Uint8Array.of(1, 2, 3);
@@ -99,8 +103,10 @@ const HELLO = Uint8Array.of(1, 2, 3);
 describe("the plugin's end of gRPC", () => {
   it('answers, and leaves nothing of a request behind', async () => {
     const plugin = await served();
-    expect(await call(plugin, '/echo', framed(HELLO))).toEqual(HELLO);
-    expect(await call(plugin, '/echo', framed(new Uint8Array(MESSAGE_LIMIT)))).toHaveLength(MESSAGE_LIMIT);
+    expect(await call(plugin, '/echo', encodeGrpcFrame(HELLO))).toEqual(HELLO);
+    expect(await call(plugin, '/echo', encodeGrpcFrame(new Uint8Array(MAX_GRPC_MESSAGE_BYTES)))).toHaveLength(
+      MAX_GRPC_MESSAGE_BYTES,
+    );
     expect(plugin.requests.every((request) => request.every((byte) => byte === 0))).toBe(true);
   });
 
@@ -110,36 +116,36 @@ describe("the plugin's end of gRPC", () => {
       const failure = await call(plugin, '/echo', body);
       return failure instanceof GrpcError ? [failure.status, failure.message] : ['no failure'];
     };
-    const compressed = framed(HELLO);
+    const compressed = encodeGrpcFrame(HELLO);
     compressed[0] = 1;
-    expect(await refused(compressed)).toEqual([UNIMPLEMENTED, 'compressed messages are not read here']);
-    const large = framed(new Uint8Array(MESSAGE_LIMIT + 1));
-    expect(await refused(large)).toEqual([RESOURCE_EXHAUSTED, 'the message is too large']);
-    expect(await refused(HELLO)).toEqual([INVALID_ARGUMENT, 'a message was expected']);
-    const whole = [INVALID_ARGUMENT, 'exactly one whole message was expected'];
-    expect(await refused(framed(HELLO).subarray(0, -1))).toEqual(whole);
-    expect(await refused(Buffer.concat([framed(HELLO), framed(HELLO)]))).toEqual(whole);
+    expect(await refused(compressed)).toEqual([GRPC_UNIMPLEMENTED, 'compressed messages are not read here']);
+    const large = encodeGrpcFrame(new Uint8Array(MAX_GRPC_MESSAGE_BYTES + 1));
+    expect(await refused(large)).toEqual([GRPC_RESOURCE_EXHAUSTED, 'the message is too large']);
+    expect(await refused(HELLO)).toEqual([GRPC_INVALID_ARGUMENT, 'a message was expected']);
+    const whole = [GRPC_INVALID_ARGUMENT, 'exactly one whole message was expected'];
+    expect(await refused(encodeGrpcFrame(HELLO).subarray(0, -1))).toEqual(whole);
+    expect(await refused(Buffer.concat([encodeGrpcFrame(HELLO), encodeGrpcFrame(HELLO)]))).toEqual(whole);
     // And goes on.
-    expect(await call(plugin, '/echo', framed(HELLO))).toEqual(HELLO);
+    expect(await call(plugin, '/echo', encodeGrpcFrame(HELLO))).toEqual(HELLO);
   });
 
   it('tells of a failure what is its own, and nothing of a surprise', async () => {
     const plugin = await served();
     const failures: readonly (readonly [path: string, status: number, message: string])[] = [
-      ['/none', NOT_FOUND, 'instance not found'],
-      ['/quorate', UNKNOWN, 'décryption needs 2 of 3'],
-      ['/malformed', INVALID_ARGUMENT, 'the message is not a protobuf message'],
-      ['/surprise', UNKNOWN, 'unexpected error in quorate-kms (TypeError); this is a bug'],
-      ['/other', UNIMPLEMENTED, 'function not implemented'],
-      ['/constructor', UNIMPLEMENTED, 'function not implemented'],
+      ['/none', GRPC_NOT_FOUND, 'instance not found'],
+      ['/quorate', GRPC_UNKNOWN, 'décryption needs 2 of 3'],
+      ['/malformed', GRPC_INVALID_ARGUMENT, 'the message is not a protobuf message'],
+      ['/surprise', GRPC_UNKNOWN, 'unexpected error in quorate-kms (TypeError); this is a bug'],
+      ['/other', GRPC_UNIMPLEMENTED, 'function not implemented'],
+      ['/constructor', GRPC_UNIMPLEMENTED, 'function not implemented'],
     ];
     for (const [path, status, message] of failures) {
-      expect(await call(plugin, path, framed(HELLO))).toMatchObject({ status, message });
+      expect(await call(plugin, path, encodeGrpcFrame(HELLO))).toMatchObject({ status, message });
     }
   });
 
   it('listens to the one client whose certificate it was given', async () => {
-    const { session } = await served(makeCertificate({ client: true }));
+    const { session } = await served(generatePluginCertificate({ client: true }));
     await once(session, 'close');
     expect(session.destroyed).toBe(true);
   });

@@ -1,5 +1,10 @@
 import { expect, it } from 'vitest';
-import { SealStates, stateIn, titleOf, type SealState } from '../../../src/hsm/kms/title.ts';
+import {
+  SealHealthRegistry,
+  parseProcessTitle,
+  formatProcessTitle,
+  type SealHealth,
+} from '../../../src/hsm/kms/title.ts';
 
 const PROGRAM = '/etc/openbao/plugins/quorate-kms';
 
@@ -9,22 +14,24 @@ it('says which tokens are missing, and is read back', () => {
     { missing: ['hsm-c/seal'], away: [] },
     { missing: ['hsm-a/seal', 'hsm-c/seal'], away: ['hsm-c/seal'] },
   ]) {
-    expect(stateIn(`${titleOf(PROGRAM, state)}\0\0`, PROGRAM)).toEqual(state);
+    expect(parseProcessTitle(`${formatProcessTitle(PROGRAM, state)}\0\0`, PROGRAM)).toEqual(state);
   }
-  expect(titleOf(PROGRAM, { missing: ['hsm-c/seal'], away: [] })).toBe(
+  expect(formatProcessTitle(PROGRAM, { missing: ['hsm-c/seal'], away: [] })).toBe(
     `quorate-kms ${PROGRAM}: degraded, stored without hsm-c/seal`,
   );
 });
 
 it('is not read from another program, nor steers a terminal', () => {
-  expect(stateIn(titleOf(PROGRAM, { missing: [], away: [] }), '/other/quorate-kms')).toBeUndefined();
-  expect(stateIn(`/usr/bin/node\0${PROGRAM}\0`, PROGRAM)).toBeUndefined();
-  expect(titleOf(PROGRAM, { missing: ['a\u001b[2J'], away: [] })).not.toMatch(/\p{C}/u);
+  expect(
+    parseProcessTitle(formatProcessTitle(PROGRAM, { missing: [], away: [] }), '/other/quorate-kms'),
+  ).toBeUndefined();
+  expect(parseProcessTitle(`/usr/bin/node\0${PROGRAM}\0`, PROGRAM)).toBeUndefined();
+  expect(formatProcessTitle(PROGRAM, { missing: ['a\u001b[2J'], away: [] })).not.toMatch(/\p{C}/u);
 });
 
 it('holds what all seals of a process say, until they are removed', () => {
-  const told: SealState[] = [];
-  const states = new SealStates((state) => told.push(state));
+  const told: SealHealth[] = [];
+  const states = new SealHealthRegistry((state) => told.push(state));
   const [first, second] = [states.add('first'), states.add('second')];
   first({ missing: ['hsm-c/seal'], away: [] });
   second({ missing: ['hsm-c/seal', 'hsm-d/seal'], away: ['hsm-d/seal'] });

@@ -1,8 +1,8 @@
 // Servers: openbao (the free edition of Vault has no HSM seals)
 import { readFile } from 'node:fs/promises';
 import { afterEach, beforeAll, expect, it } from 'vitest';
-import type { KmsPlugin } from '../../../src/hsm/kms/client.ts';
-import type { Installed } from '../../../src/hsm/kms/install.ts';
+import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
+import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
 import type { BlobInfo } from '../../../src/hsm/kms/messages.ts';
 import {
   endPlugins,
@@ -21,7 +21,7 @@ import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts'
 const ROOT_KEY = new TextEncoder().encode('the root key, 32 bytes of it ...');
 const RSA: Stanza = { key_label: 'pair', rsa_oaep_hash: 'sha1' };
 
-let program: Installed;
+let program: InstalledPlugin;
 let hsm: SoftHsm;
 let token: SoftToken;
 let shim: Awaited<ReturnType<typeof otherToken>>;
@@ -36,7 +36,7 @@ beforeAll(async () => {
 
 afterEach(endPlugins);
 
-function withManner(manner: Manner, more: Stanza = {}): Promise<KmsPlugin> {
+function withManner(manner: Manner, more: Stanza = {}): Promise<KmsPluginClient> {
   return launched(program, { ...hsm.env, ...shim.env(manner) }, oneToken(token, { lib: shim.path, ...more }));
 }
 

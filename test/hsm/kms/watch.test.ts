@@ -1,25 +1,25 @@
 import { randomBytes } from 'node:crypto';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { KeyOnToken } from '../../../src/hsm/kms/envelope.ts';
-import type { SealState } from '../../../src/hsm/kms/title.ts';
-import { storedAs, Watch } from '../../../src/hsm/kms/watch.ts';
+import type { HsmKeyReference } from '../../../src/hsm/kms/envelope.ts';
+import type { SealHealth } from '../../../src/hsm/kms/title.ts';
+import { classifyPlaintext, SealHealthMonitor } from '../../../src/hsm/kms/watch.ts';
 
-const key = (serial: string): KeyOnToken => ({ serial, key: 'seal', id: '01', mechanism: 'aes-gcm' });
+const key = (serial: string): HsmKeyReference => ({ serial, key: 'seal', id: '01', mechanism: 'aes-gcm' });
 const ALL = new Map(['a', 'b', 'c'].map((name) => [name, key(name)]));
 
 let said: string[];
-let state: SealState | undefined;
-let watch: Watch;
+let state: SealHealth | undefined;
+let watch: SealHealthMonitor;
 beforeEach(() => {
   said = [];
   const log = (level: string, message: string): void => {
     said.push(`${level} ${message}`);
   };
-  watch = new Watch([...ALL.keys()], log, (now) => {
+  watch = new SealHealthMonitor([...ALL.keys()], log, (now) => {
     state = now;
   });
 });
-const uses = (keys: ReadonlyMap<string, KeyOnToken>): void => {
+const uses = (keys: ReadonlyMap<string, HsmKeyReference>): void => {
   for (const [name, one] of keys) watch.used(name, one);
 };
 
@@ -83,12 +83,12 @@ it('a token that cannot decrypt is not away, and says so once', () => {
 });
 
 it('knows what the server keeps of what it has encrypted', () => {
-  const of = (text: string): unknown => storedAs(new TextEncoder().encode(text));
+  const of = (text: string): unknown => classifyPlaintext(new TextEncoder().encode(text));
   expect(of(JSON.stringify([randomBytes(32).toString('base64')]))).toBe('root key');
   const sums = `${'0a'.repeat(32)}  meta.json\n${'0b'.repeat(32)}  state.bin\n`;
   for (const other of ['a', 'Heartbeat 7', 'diagnose-5c5a4a9e', sums]) expect(of(other)).toBeUndefined();
-  for (const length of [16, 24]) expect(storedAs(new Uint8Array(randomBytes(length)))).toBeUndefined();
-  expect(storedAs(new Uint8Array(32).fill(7))).toBe('recovery key');
+  for (const length of [16, 24]) expect(classifyPlaintext(new Uint8Array(randomBytes(length)))).toBeUndefined();
+  expect(classifyPlaintext(new Uint8Array(32).fill(7))).toBe('recovery key');
   // All that nobody knows.
-  expect(storedAs(new Uint8Array(1000))).toBe('recovery key');
+  expect(classifyPlaintext(new Uint8Array(1000))).toBe('recovery key');
 });

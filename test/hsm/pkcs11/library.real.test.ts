@@ -1,8 +1,8 @@
 // Servers: none
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import { openLibrary, type Pkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
-import type { Session } from '../../../src/hsm/pkcs11/session.ts';
-import type { TokenChoice } from '../../../src/hsm/pkcs11/token.ts';
+import { openPkcs11Library, type Pkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
+import type { Pkcs11Session } from '../../../src/hsm/pkcs11/session.ts';
+import type { HsmTokenSelector } from '../../../src/hsm/pkcs11/token.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { codeOf } from '../../support/errors.ts';
 import { SOFTHSM_MODULE, type SoftHsm, softHsm, type SoftToken } from '../../support/softhsm.ts';
@@ -17,14 +17,14 @@ beforeAll(async () => {
   one = await hsm.addToken('one');
   two = await hsm.addToken('two');
   for (const [name, value] of Object.entries(hsm.env)) vi.stubEnv(name, value);
-  library = openLibrary(SOFTHSM_MODULE);
+  library = openPkcs11Library(SOFTHSM_MODULE);
   return () => {
     library.close();
   };
 });
 
 /** A session with a token, for `use`. */
-function withSession<T>(choice: TokenChoice, use: (session: Session) => T): T {
+function withSession<T>(choice: HsmTokenSelector, use: (session: Pkcs11Session) => T): T {
   const session = library.openSession(library.findToken(choice), { write: true });
   try {
     return use(session);
@@ -34,7 +34,7 @@ function withSession<T>(choice: TokenChoice, use: (session: Session) => T): T {
 }
 
 /** The same, logged in. */
-function on<T>({ serial, pin }: SoftToken, use: (session: Session) => T): T {
+function on<T>({ serial, pin }: SoftToken, use: (session: Pkcs11Session) => T): T {
   return withSession({ serial }, (session) => {
     session.login(Secret.fromText(pin));
     return use(session);
@@ -76,8 +76,8 @@ describe('a library', () => {
     ['/etc/passwd', /not a library for this machine/],
     ['/lib/x86_64-linux-gnu/libm.so.6', /not a PKCS#11 library/],
   ])('that is none is told: %s', (path, why) => {
-    expect(() => openLibrary(path)).toThrow(expect.objectContaining({ code: 'hsm-library-invalid' }));
-    expect(() => openLibrary(path)).toThrow(why);
+    expect(() => openPkcs11Library(path)).toThrow(expect.objectContaining({ code: 'hsm-library-invalid' }));
+    expect(() => openPkcs11Library(path)).toThrow(why);
   });
 });
 

@@ -2,7 +2,7 @@
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { openRemote, type RemoteLibrary } from '../../../src/hsm/pkcs11/remote.ts';
+import { openIsolatedPkcs11Library, type IsolatedPkcs11Library } from '../../../src/hsm/pkcs11/remote.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { atThisEnd } from '../../support/at-end.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -12,14 +12,14 @@ import { SOFTHSM_MODULE, type SoftHsm, softHsm } from '../../support/softhsm.ts'
 import { LIMIT, waitUntil } from '../../support/wait.ts';
 
 const signal = new AbortController().signal;
-const open: RemoteLibrary[] = [];
+const open: IsolatedPkcs11Library[] = [];
 
 atThisEnd(() => {
   for (const library of open) library.close();
 });
 
-async function opened(path: string, env: Record<string, string>, options = {}): Promise<RemoteLibrary> {
-  const library = await openRemote(path, { env, signal, ...options });
+async function opened(path: string, env: Record<string, string>, options = {}): Promise<IsolatedPkcs11Library> {
+  const library = await openIsolatedPkcs11Library(path, { env, signal, ...options });
   open.push(library);
   return library;
 }
@@ -91,7 +91,7 @@ describe('a library that is broken', () => {
 
   it('does not keep Ctrl-C from working', async () => {
     const controller = new AbortController();
-    const library = await openRemote(path, { env: {}, signal: controller.signal });
+    const library = await openIsolatedPkcs11Library(path, { env: {}, signal: controller.signal });
     const asked = codeOf(library.info());
     controller.abort();
     expect(await asked).toBe('cancelled');

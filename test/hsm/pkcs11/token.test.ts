@@ -1,12 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { chooseToken, type Token } from '../../../src/hsm/pkcs11/token.ts';
+import { selectHsmToken, type HsmToken } from '../../../src/hsm/pkcs11/token.ts';
 
-const token = (label: string, serial: string): Token => ({ label, serial, flags: { initialised: true } }) as Token;
+const token = (label: string, serial: string): HsmToken =>
+  ({ label, serial, flags: { initialised: true } }) as HsmToken;
 const there = [token('hsm-a', 'a1'), token('hsm-b', 'b2')];
 
 describe('the choice of a token', () => {
   it('tells of the one that may have taken the place of a lost one', () => {
-    expect(() => chooseToken(there, { label: 'hsm-b', serial: 'b1' })).toThrow(
+    expect(() => selectHsmToken(there, { label: 'hsm-b', serial: 'b1' })).toThrow(
       expect.objectContaining({
         code: 'hsm-token-missing',
         hint: 'Another token has this label, with the serial number b2: if it is the replacement, use that number.',
@@ -15,7 +16,7 @@ describe('the choice of a token', () => {
   });
 
   it('tells what else is there', () => {
-    expect(() => chooseToken(there, { label: 'hsm-c' })).toThrow(
+    expect(() => selectHsmToken(there, { label: 'hsm-c' })).toThrow(
       expect.objectContaining({ hint: 'Available tokens: "hsm-a", "hsm-b".' }) as Error,
     );
   });

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { findPostgres } from '../../../src/rehearsal/database/find-postgres.ts';
 import type { DatabaseRehearsal } from '../../../src/rehearsal/database/rehearse.ts';
-import { renderSummary } from '../../../src/rehearsal/database/summary.ts';
+import { renderDatabaseRehearsalSummary } from '../../../src/rehearsal/database/summary.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { markedServer } from '../../support/marked-server.ts';
 import { waitUntilNoProcessIn } from '../../support/processes.ts';
@@ -70,7 +70,7 @@ it('runs a job, proves that its user is gone, and keeps servers that work until 
   expect(log).toContain(`${username}|3`);
   expect(log).toContain(`password authentication failed for user "${username}"`);
 
-  const summary = renderSummary(rehearsal, 5_000);
+  const summary = renderDatabaseRehearsalSummary(rehearsal, 5_000);
   const lines = [...ended.stderr.split('\n'), ...summary].map((line) => line.replace(cwd, ''));
   expect(lines.filter((line) => line.length > 80)).toEqual([]);
   const printed = [ended.stdout, ...lines, log, await readFile(join(directory, 'postgres/server.log'), 'utf8')].join();

@@ -1,9 +1,9 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { kindSummaries } from '../../../src/ceremony/kinds.ts';
+import { listCeremonyKinds } from '../../../src/ceremony/kinds.ts';
 import { renderYaml } from '../../../src/core/documents/document.ts';
-import { readTemplate } from '../../../src/core/files/templates.ts';
+import { readCeremonyTemplate } from '../../../src/core/files/templates.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { eventsOf } from '../../support/completion.ts';
 import { itOn } from '../../support/only-on.ts';
@@ -43,11 +43,11 @@ async function rehearse(text: string, ...args: readonly string[]): Promise<Rehea
   return JSON.parse(ended.stdout) as Rehearsal;
 }
 
-const OTHER_KINDS = kindSummaries().flatMap(({ name }) => (['init', 'restore-share'].includes(name) ? [] : [name]));
+const OTHER_KINDS = listCeremonyKinds().flatMap(({ name }) => (['init', 'restore-share'].includes(name) ? [] : [name]));
 
 describe('a rehearsal', { concurrent: true }, () => {
   it.each(OTHER_KINDS)('runs the template of %s to its end', async (kind) => {
-    const rehearsal = await rehearse((await readTemplate(kind)).text);
+    const rehearsal = await rehearse((await readCeremonyTemplate(kind)).text);
     expect(rehearsal).toMatchObject({ server: FLAVOUR, ceremony: kind, verified: true });
     const events = await eventsOf(rehearsal.record);
     expect([events[0], events.at(-1)]).toMatchObject([{ kind, mode: 'REHEARSAL' }, { event: 'ceremony.closed' }]);
@@ -70,7 +70,7 @@ it('rehearses a restore in place', async () => {
 });
 
 it('refuses a restore-share script, and points to the wallet scenario', async () => {
-  await writeFile(join(folder, 'restore.yaml'), (await readTemplate('restore-share')).text);
+  await writeFile(join(folder, 'restore.yaml'), (await readCeremonyTemplate('restore-share')).text);
   const ended = await quorate(['rehearse', 'restore.yaml'], { cwd: folder, env });
   expect([ended.status, errorCode(ended)]).toEqual([1, 'usage']);
   expect(ended.stderr).toMatch(/--scenario\s+wallet/);
@@ -92,7 +92,7 @@ it('migrates back from a seal that it does not have, and keeps and stops its sta
 
 itOn('vault')("writes nothing into the audit log that a script names, which may be the real cluster's", async () => {
   const real = await temporaryFolder();
-  const text = (await readTemplate('init')).text
+  const text = (await readCeremonyTemplate('init')).text
     .replace('# - path: sys/audit/file', '- path: sys/audit/file')
     .replace(
       '#   data: { type: file, options: { file_path: /var/log/vault/',

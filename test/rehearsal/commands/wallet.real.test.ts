@@ -6,7 +6,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { hexToBytes } from '@noble/curves/utils.js';
 import { expect, it, onTestFinished } from 'vitest';
 import type { WalletRehearsal } from '../../../src/rehearsal/wallet/rehearse.ts';
-import { renderSummary } from '../../../src/rehearsal/wallet/summary.ts';
+import { renderWalletRehearsalSummary } from '../../../src/rehearsal/wallet/summary.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { markedServer } from '../../support/marked-server.ts';
 import { processesNaming } from '../../support/processes.ts';
@@ -65,7 +65,7 @@ it('restores a lost node and signs again, in few commands, and keeps a wallet th
   expect(commandsOf('loss').map(({ status }) => status)).toEqual([0, 1, 1]);
   expect(await readdir(join(rehearsal.record, 'signatures'))).toEqual(['bert.sig', 'cora.sig', 'olga.sig']);
 
-  const summary = renderSummary(rehearsal, 25_000);
+  const summary = renderWalletRehearsalSummary(rehearsal, 25_000);
   const lines = [...ended.stderr.split('\n'), ...summary].map((line) => line.replace(directory, 'w'));
   expect(lines.filter((line) => line.length > 80)).toEqual([]);
 

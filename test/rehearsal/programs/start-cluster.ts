@@ -4,16 +4,16 @@
  */
 import { join } from 'node:path';
 import { argv, env, stdout } from 'node:process';
-import { programRunner } from '../../../src/core/programs/run.ts';
-import { startCluster } from '../../../src/rehearsal/cluster.ts';
-import { createCustodians } from '../../../src/rehearsal/custodians.ts';
+import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
+import { startThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
+import { createSimulatedCustodians } from '../../../src/rehearsal/custodians.ts';
 
 async function main(folder: string, binary: string, keep: boolean): Promise<void> {
-  const cluster = await startCluster({ folder: join(folder, 'cluster'), binary, flavour: 'openbao' });
-  const custodians = await createCustodians({
+  const cluster = await startThrowawayCluster({ folder: join(folder, 'cluster'), binary, flavour: 'openbao' });
+  const custodians = await createSimulatedCustodians({
     folder: join(folder, 'people'),
     names: ['Alice'],
-    run: programRunner(env),
+    run: createSubprocessRunner(env),
   });
   const { gnupgHomes } = custodians;
   const pids = cluster.peers.map((peer) => peer.pid);

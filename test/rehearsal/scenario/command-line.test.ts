@@ -1,12 +1,12 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { quoteWord, wrapCommand } from '../../../src/rehearsal/scenario/command-line.ts';
+import { quoteShellArgument, wrapCommand } from '../../../src/rehearsal/scenario/command-line.ts';
 
 const runInShell = (script: string): string => execFileSync('/bin/sh', ['-c', script], { encoding: 'utf8' });
 
 it('wraps a command at 80 columns without changing it for the shell', () => {
   const path = "/a folder/Zoë's $HOME  *";
-  const options = Array.from({ length: 6 }, (_, index) => `--option-name value-${index} ${quoteWord(path)}`);
+  const options = Array.from({ length: 6 }, (_, index) => `--option-name value-${index} ${quoteShellArgument(path)}`);
   const command = `printf '%s\\n' ${options.join(' ')} | sort`;
   const lines = wrapCommand(command, '  ', '      ');
   expect(lines.length).toBeGreaterThan(3);

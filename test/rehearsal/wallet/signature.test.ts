@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { verifySignature } from '../../../src/rehearsal/wallet/signature.ts';
+import { verifyEd25519Signature } from '../../../src/rehearsal/wallet/signature.ts';
 
 // RFC 8032, section 7.1, test 2.
 const KEY = '3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c';
@@ -8,7 +8,7 @@ const SIGNATURE =
   '085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00';
 
 it('accepts a valid signature', () => {
-  expect(verifySignature(KEY, '72', SIGNATURE)).toBe(true);
+  expect(verifyEd25519Signature(KEY, '72', SIGNATURE)).toBe(true);
 });
 
 it.each([
@@ -17,5 +17,5 @@ it.each([
   ['text after the signature', KEY, '72', `${SIGNATURE} ok`],
   ['a missing key', '', '72', SIGNATURE],
 ])('rejects %s', (_name, key, message, signature) => {
-  expect(verifySignature(key, message, signature)).toBe(false);
+  expect(verifyEd25519Signature(key, message, signature)).toBe(false);
 });

@@ -2,8 +2,8 @@ import { execFile, spawn } from 'node:child_process';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { makeCertificates } from '../../../src/rehearsal/certificates.ts';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
+import { generateClusterCertificates } from '../../../src/rehearsal/certificates.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
 import { atThisEnd } from '../at-end.ts';
 import { temporaryFolder } from '../cluster.ts';
 import { forged } from '../forge.ts';
@@ -85,11 +85,11 @@ async function startKubelet(folder: string): Promise<number> {
   await promisify(execFile)(forged('go', 'go') ?? 'go', ['build', '-mod=readonly', '-o', program, '.'], {
     cwd: join(import.meta.dirname, 'kubelet'),
   });
-  const [identity] = (await makeCertificates([NODE])).peers;
+  const [identity] = (await generateClusterCertificates([NODE])).peers;
   await writeFile(certificate, identity?.certificate ?? '');
   await writeFile(key, identity?.key.exposeText() ?? '', { mode: 0o600 });
   await mkdir(sandboxes);
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const child = spawn(program, [`127.0.0.1:${port}`, certificate, key, sandboxes], { stdio: 'ignore' });
   atThisEnd(() => child.kill('SIGKILL'));
   await waitUntil('the kubelet listens', () => isListening(port));

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
 import { atThisEnd } from '../at-end.ts';
 import { temporaryFolder } from '../cluster.ts';
 import { FLAVOUR, serverBinary } from '../server.ts';
@@ -52,7 +52,7 @@ export class Release {
   }
 
   static async install(kubernetes: Kubernetes, options: ReleaseOptions): Promise<Release> {
-    const [port = 0] = await freePorts(1);
+    const [port = 0] = await reserveFreePorts(1);
     const release = new Release(kubernetes, options, await temporaryFolder(), port);
     atThisEnd(() => release.stopAll());
     await release.#createObjects();
@@ -166,7 +166,7 @@ export class Release {
 
   /** A pod keeps its cluster address when it is recreated, as its DNS name does in the charts. */
   async #configure(name: string): Promise<string> {
-    const clusterPort = this.#clusterPorts.get(name) ?? (await freePorts(1))[0] ?? 0;
+    const clusterPort = this.#clusterPorts.get(name) ?? (await reserveFreePorts(1))[0] ?? 0;
     this.#clusterPorts.set(name, clusterPort);
     const { top = '', raft = '' } = this.#options.configure?.(name, this) ?? {};
     const tls = 'tls_cert_file = "../tls.crt"\n  tls_key_file = "../tls.key"';

@@ -1,4 +1,4 @@
-import type { Peer, Session } from '../../../src/vault/peer.ts';
+import type { Peer, PeerSession } from '../../../src/vault/peer.ts';
 import { connectPeer } from '../../../src/vault/connect.ts';
 import { type Crew, prepareCeremony } from '../ceremony.ts';
 
@@ -31,12 +31,12 @@ function deadly(peer: Peer, request: string): Peer {
     ...peer,
     session: (token) => {
       const session = peer.session(token);
-      const request: Session['request'] = async (method, path, ...rest) => {
+      const request: PeerSession['request'] = async (method, path, ...rest) => {
         const reply = await session.request(method, path, ...rest);
         strike(`${method} ${path}`);
         return reply;
       };
-      const write: Session['write'] = async (path, ...rest) => {
+      const write: PeerSession['write'] = async (path, ...rest) => {
         const reply = await session.write(path, ...rest);
         strike(`POST ${path}`);
         return reply;

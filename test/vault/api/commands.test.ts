@@ -11,7 +11,7 @@ import {
 } from '../../../src/vault/api/commands.ts';
 import { ADDED_ENDPOINTS, NODE_VAULT_ENDPOINTS } from '../../../src/vault/api/endpoints.ts';
 import { connectPeer } from '../../../src/vault/connect.ts';
-import type { Session } from '../../../src/vault/peer.ts';
+import type { PeerSession } from '../../../src/vault/peer.ts';
 import { codeOf } from '../../support/errors.ts';
 import { listen, type Listener } from '../../support/listener.ts';
 
@@ -135,7 +135,7 @@ const resolve = apiCall as (name: EndpointName, parameters: object) => ApiCall;
 
 describe('a command on the wire', () => {
   let listener: Listener;
-  let session: Session;
+  let session: PeerSession;
 
   beforeAll(async () => {
     listener = await listen((_seen, reply) => {

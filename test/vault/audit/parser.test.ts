@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { AuditLogParser, type LineCounts } from '../../../src/vault/audit/parser.ts';
+import { AuditLogParser, type LogLineCounts } from '../../../src/vault/audit/parser.ts';
 import { WRAPPERS } from './wrappers.ts';
 
 const SEED = 29;
@@ -24,7 +24,7 @@ const SERVER_OUTPUT = [
   '{"@level":"info","@message":"vault is unsealed","@module":"core","@timestamp":"2026-12-24T08:00:00Z"}',
 ];
 
-function parse(text: string | Buffer, chunkBytes = Infinity): { ids: string[]; counts: LineCounts } {
+function parse(text: string | Buffer, chunkBytes = Infinity): { ids: string[]; counts: LogLineCounts } {
   const [parser, bytes] = [new AuditLogParser(), Buffer.from(text)];
   const found = [];
   for (let at = 0; at < bytes.length; at += chunkBytes) found.push(...parser.push(bytes.subarray(at, at + chunkBytes)));

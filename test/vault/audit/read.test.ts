@@ -1,7 +1,12 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { describeGaps, type LogInput, openLog, readLogs } from '../../../src/vault/audit/read.ts';
+import {
+  describeAuditLogGaps,
+  type AuditLogInput,
+  openAuditLog,
+  readAuditLogs,
+} from '../../../src/vault/audit/read.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const line = (second: number, path = 'kv/data/a'): string => {
@@ -9,14 +14,14 @@ const line = (second: number, path = 'kv/data/a'): string => {
   return `${JSON.stringify({ time, type: 'response', request: { id: second.toString(), operation: 'read', path } })}\n`;
 };
 
-const log = (name: string, ...chunks: readonly (string | Buffer)[]): LogInput => ({
+const log = (name: string, ...chunks: readonly (string | Buffer)[]): AuditLogInput => ({
   name,
   stream: Readable.from(chunks.map((chunk) => Buffer.from(chunk))),
 });
 
-async function readIds(...logs: readonly LogInput[]): Promise<string> {
+async function readIds(...logs: readonly AuditLogInput[]): Promise<string> {
   const ids: string[] = [];
-  await readLogs(logs, ({ entry }, name) => ids.push(`${name}${entry.request.id}`));
+  await readAuditLogs(logs, ({ entry }, name) => ids.push(`${name}${entry.request.id}`));
   return ids.join(' ');
 }
 
@@ -44,14 +49,14 @@ describe('logs', () => {
   });
 
   it('report their time span and the first unreadable line', async () => {
-    const [summary] = await readLogs([log('a', `${line(2)}garbage\n${line(1)}`)], () => undefined);
+    const [summary] = await readAuditLogs([log('a', `${line(2)}garbage\n${line(1)}`)], () => undefined);
     expect(summary).toMatchObject({ lines: 3, from: '2026-12-24T00:00:01.000Z', to: '2026-12-24T00:00:02.000Z' });
-    expect(describeGaps(summary!)).toEqual(['a: 1 line was not understood (first: line 2)']);
+    expect(describeAuditLogGaps(summary!)).toEqual(['a: 1 line was not understood (first: line 2)']);
   });
 
   it('fail if a file or its decompressor is missing', async () => {
-    expect(await codeOf(readIds(openLog('/nowhere/audit.log')))).toBe('file-missing');
-    expect(await codeOf(readIds(openLog(import.meta.dirname)))).toBe('file-invalid');
+    expect(await codeOf(readIds(openAuditLog('/nowhere/audit.log')))).toBe('file-missing');
+    expect(await codeOf(readIds(openAuditLog(import.meta.dirname)))).toBe('file-invalid');
     vi.stubEnv('PATH', '/nowhere');
     expect(await codeOf(readIds(log('z', Buffer.from('fd377a585a000004', 'hex'))))).toBe('program-missing');
   });
@@ -68,13 +73,13 @@ describe.for(['gzip', 'zstd', 'xz', 'bzip2'])('a log compressed by %s', (program
   it.skipIf(isMissing).each([['\0'], [line(2)]])('has a gap if %j and more follow it', async (between) => {
     const chunks = [compress(line(1)), Buffer.from(between), compress(line(3))];
     for (const input of [chunks, [Buffer.concat(chunks)]]) {
-      const [summary] = await readLogs([log('z', ...input)], () => undefined);
+      const [summary] = await readAuditLogs([log('z', ...input)], () => undefined);
       expect(summary?.isTruncated).toBe(true);
     }
   });
 
   it.skipIf(isMissing)('has a gap if it is truncated', async () => {
-    const [summary] = await readLogs([log('z', compress(line(1).repeat(1000)).subarray(0, -6))], () => undefined);
+    const [summary] = await readAuditLogs([log('z', compress(line(1).repeat(1000)).subarray(0, -6))], () => undefined);
     expect(summary?.isTruncated).toBe(true);
   });
 });

@@ -2,12 +2,12 @@ import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { chooseProxy, variablesFor } from '../../../src/vault/environment.ts';
-import { parseProxy } from '../../../src/vault/http/proxy.ts';
+import { chooseProxy, buildVaultClientEnv } from '../../../src/vault/environment.ts';
+import { parseProxyUrl } from '../../../src/vault/http/proxy.ts';
 
 const PASSWORD = 'Zk3canary9Qw';
 
-describe('parseProxy', () => {
+describe('parseProxyUrl', () => {
   it.each([
     ['http://proxy.test:3128', 'http', 'proxy.test', 3128],
     ['HTTP://proxy.test/', 'http', 'proxy.test', 80],
@@ -15,13 +15,13 @@ describe('parseProxy', () => {
     ['socks5://[::1]', 'socks5', '::1', 1080],
     ['socks5h://127.0.0.1:9050', 'socks5', '127.0.0.1', 9050],
   ])('reads %s', (url, protocol, host, port) => {
-    expect(parseProxy(url, 'VARIABLE')).toMatchObject({ protocol, host, port });
+    expect(parseProxyUrl(url, 'VARIABLE')).toMatchObject({ protocol, host, port });
   });
 
   it('decodes any percent-encoded password', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', minLength: 1 }), (password) => {
-        const { url, credentials } = parseProxy(
+        const { url, credentials } = parseProxyUrl(
           `socks5://a%40b:${encodeURIComponent(password)}@proxy.test`,
           'VARIABLE',
         );
@@ -43,7 +43,7 @@ describe('parseProxy', () => {
   ])('refuses %s without quoting it', (url) => {
     let error: unknown;
     try {
-      parseProxy(url, 'VARIABLE');
+      parseProxyUrl(url, 'VARIABLE');
     } catch (caught) {
       error = caught;
     }
@@ -84,6 +84,6 @@ describe('chooseProxy', () => {
     const url = `http://alice:${PASSWORD}%24%26@a.test:3128`;
     const settings = { name: 'peer', address, ...chooseProxy({ BAO_PROXY_ADDR: url }) };
     expect(inspect(settings, { depth: null })).not.toContain(PASSWORD);
-    expect(variablesFor(settings, address).get('VAULT_PROXY_ADDR')).toBe(url);
+    expect(buildVaultClientEnv(settings, address).get('VAULT_PROXY_ADDR')).toBe(url);
   });
 });

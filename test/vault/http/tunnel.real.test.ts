@@ -7,10 +7,10 @@ import { createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../src/core/documents/document.ts';
 import { PEER_FILES } from '../../../src/rehearsal/layout.ts';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
-import { parseAddress } from '../../../src/vault/address.ts';
-import { parseProxy } from '../../../src/vault/http/proxy.ts';
-import { openTunnel } from '../../../src/vault/http/tunnel.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
+import { parseServerAddress } from '../../../src/vault/address.ts';
+import { parseProxyUrl } from '../../../src/vault/http/proxy.ts';
+import { openProxyTunnel } from '../../../src/vault/http/tunnel.ts';
 import { atEnd } from '../../support/at-end.ts';
 import { reseal, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -103,7 +103,7 @@ describe.each(['http', 'socks5'] as const)('a %s proxy', (scheme) => {
   });
 
   it('is not bypassed when it is down', async () => {
-    const [port = 0] = await freePorts(1);
+    const [port = 0] = await reserveFreePorts(1);
     const env = { VAULT_PROXY_ADDR: urlOf(port, LOGIN.password) };
     const { status, text } = await run(['status'], env);
     expect(text).toContain(`the proxy ${urlOf(port)} is unreachable`);
@@ -113,7 +113,7 @@ describe.each(['http', 'socks5'] as const)('a %s proxy', (scheme) => {
 
   it('reports a server that it cannot reach', async () => {
     const proxy = await startForwardProxy(scheme);
-    const [port = 0] = await freePorts(1);
+    const [port = 0] = await reserveFreePorts(1);
     const env = { VAULT_ADDR: `https://127.0.0.1:${port}`, VAULT_PROXY_ADDR: urlOf(proxy.port) };
     expect((await run(['status'], env)).text).toContain(`did not connect to 127.0.0.1:${port}`);
   });
@@ -131,13 +131,13 @@ describe.each(['http', 'socks5'] as const)('a %s proxy', (scheme) => {
     const port = await serve(createServer((socket) => socket.on('error', () => undefined).resume()));
     const options = {
       peerName: 'peer',
-      address: parseAddress('https://127.0.0.1:8200'),
-      proxy: parseProxy(urlOf(port), 'VARIABLE'),
+      address: parseServerAddress('https://127.0.0.1:8200'),
+      proxy: parseProxyUrl(urlOf(port), 'VARIABLE'),
       proxyContext: undefined,
     };
-    expect(await codeOf(openTunnel({ ...options, timeoutMs: 200 }, undefined))).toBe('server-timeout');
+    expect(await codeOf(openProxyTunnel({ ...options, timeoutMs: 200 }, undefined))).toBe('server-timeout');
     for (const cancel of [AbortSignal.abort(), AbortSignal.timeout(200)]) {
-      expect(await codeOf(openTunnel({ ...options, timeoutMs: 600_000 }, cancel))).toBe('cancelled');
+      expect(await codeOf(openProxyTunnel({ ...options, timeoutMs: 600_000 }, cancel))).toBe('cancelled');
     }
   });
 });
@@ -163,7 +163,7 @@ it('does not read the variable for a cluster without a proxy', async () => {
 });
 
 it('says that HTTPS_PROXY is not used when a connection fails', async () => {
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const env = { HTTPS_PROXY: `http://${LOGIN.user}:${LOGIN.password}@127.0.0.1:${port}` };
   const failed = await run(['status'], { ...env, VAULT_ADDR: `https://127.0.0.1:${port}` });
   expect(failed.text).toContain('HTTPS_PROXY is set, but quorate does not use it');

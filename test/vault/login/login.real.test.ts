@@ -5,8 +5,8 @@ import type { Peer } from '../../../src/vault/peer.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
-import { HeldLogin } from '../../../src/vault/login/held.ts';
-import { connectPeer, login, Secret } from '../subject.ts';
+import { CachedLogin } from '../../../src/vault/login/held.ts';
+import { connectPeer, loginToPeer, Secret } from '../subject.ts';
 
 const live = sharedCluster({ peers: 1 });
 const settings = (): Parameters<typeof connectPeer>[0] => {
@@ -40,8 +40,8 @@ const write = async (name: string, text: string, mode = 0o600): Promise<string> 
 };
 
 describe('a token', () => {
-  const withEnv = (env: Record<string, string> = {}): ReturnType<typeof login> =>
-    login(peer, { method: 'token' }, { env, home });
+  const withEnv = (env: Record<string, string> = {}): ReturnType<typeof loginToPeer> =>
+    loginToPeer(peer, { method: 'token' }, { env, home });
 
   it('comes from BAO_TOKEN before VAULT_TOKEN', async () => {
     const { session, accessor, policies } = await withEnv({ BAO_TOKEN: live().rootToken, VAULT_TOKEN: 's.wrong' });
@@ -88,7 +88,7 @@ describe('a token', () => {
 
   it('comes from a named file', async () => {
     const file = await write('token', `${live().rootToken}\n`);
-    const { policies } = await login(peer, { method: 'token-file', file }, { env: {}, home });
+    const { policies } = await loginToPeer(peer, { method: 'token-file', file }, { env: {}, home });
     expect(policies).toEqual(['root']);
   });
 });
@@ -97,12 +97,12 @@ describe('an approle', () => {
   it('logs in with a secret id from a file, once when it is good for one use', async () => {
     const file = await write('secret-id', `${made.secretId}\n`);
     const auth = { 'method': 'approle', 'mount': 'approle', 'role-id': made.roleId, 'secret-id-file': file } as const;
-    const { session, accessor, policies } = await login(peer, auth, { env: {}, home });
+    const { session, accessor, policies } = await loginToPeer(peer, auth, { env: {}, home });
     expect(policies).toEqual(['default', 'job']);
     expect(await session.read('auth/token/lookup-self')).toMatchObject({ accessor });
-    expect(await codeOf(login(peer, auth, { env: {}, home }))).toBe('denied');
+    expect(await codeOf(loginToPeer(peer, auth, { env: {}, home }))).toBe('denied');
     await chmod(file, 0o644);
-    expect(await codeOf(login(peer, auth, { env: {}, home }))).toBe('file-mode');
+    expect(await codeOf(loginToPeer(peer, auth, { env: {}, home }))).toBe('file-mode');
   });
 });
 
@@ -111,21 +111,21 @@ describe('a user', () => {
 
   it('logs in with a password that is asked for, which is wiped', async () => {
     const password = Secret.fromText('correct horse');
-    const { policies } = await login(peer, auth, { env: {}, home, password: () => Promise.resolve(password) });
+    const { policies } = await loginToPeer(peer, auth, { env: {}, home, password: () => Promise.resolve(password) });
     expect(policies).toEqual(['ceremony', 'default']);
     expect(password.wiped).toBe(true);
   });
 
   it('logs in with a password from a file', async () => {
     const file = await write('password', 'correct horse\n');
-    const { accessor } = await login(peer, { ...auth, 'password-file': file }, { env: {}, home });
+    const { accessor } = await loginToPeer(peer, { ...auth, 'password-file': file }, { env: {}, home });
     expect(accessor).toBeDefined();
   });
 
   it('is denied with a wrong password, and asked nothing without a way to ask', async () => {
     const wrong = (): Promise<Secret> => Promise.resolve(Secret.fromText('battery staple'));
-    expect(await codeOf(login(peer, auth, { env: {}, home, password: wrong }))).toBe('denied');
-    expect(await codeOf(login(peer, auth, { env: {}, home }))).toBe('token-missing');
+    expect(await codeOf(loginToPeer(peer, auth, { env: {}, home, password: wrong }))).toBe('denied');
+    expect(await codeOf(loginToPeer(peer, auth, { env: {}, home }))).toBe('token-missing');
   });
 });
 
@@ -141,7 +141,7 @@ describe('a held login', () => {
       return Promise.resolve(Secret.fromText('correct horse'));
     };
     const before = await accessors();
-    const held = new HeldLogin((one) => login(one, auth, { env: {}, home, password }));
+    const held = new CachedLogin((one) => loginToPeer(one, auth, { env: {}, home, password }));
     const all = await Promise.all([held.login(peer), held.login(peer)]);
     const again = await held.login(peer);
     expect(asked).toBe(1);
@@ -161,7 +161,7 @@ describe('a held login', () => {
       asked += 1;
       return Promise.resolve(Secret.fromText('correct horse'));
     };
-    const held = new HeldLogin((one) => login(one, auth, { env: {}, home, password }));
+    const held = new CachedLogin((one) => loginToPeer(one, auth, { env: {}, home, password }));
     const { session, accessor } = await held.login(peer);
     const root = peer.session(Secret.fromText(live().rootToken));
     const inner = session.inNamespace('');
@@ -188,7 +188,7 @@ describe('a held login', () => {
     await root.write('auth/people/users/bo', body);
     const auth = { method: 'userpass', mount: 'people', username: 'bo' } as const;
     const password = (): Promise<Secret> => Promise.resolve(Secret.fromText('x'));
-    const held = new HeldLogin((one) => login(one, auth, { env: {}, home, password }));
+    const held = new CachedLogin((one) => loginToPeer(one, auth, { env: {}, home, password }));
     const { accessor } = await held.login(peer);
     expect((await held.login(peer)).accessor).toBe(accessor);
     expect(await held.end([peer])).toEqual([accessor]);
@@ -199,8 +199,8 @@ describe('a held login', () => {
     const auth = { method: 'userpass', mount: 'people', username: 'alice' } as const;
     const password = (): Promise<Secret> => Promise.resolve(Secret.fromText('correct horse'));
     const gone = connectPeer({ ...settings(), address: 'https://127.0.0.1:1' });
-    const held = new HeldLogin(async (one) => {
-      const made = await login(one, auth, { env: {}, home, password });
+    const held = new CachedLogin(async (one) => {
+      const made = await loginToPeer(one, auth, { env: {}, home, password });
       return { ...made, session: made.session.at(gone) };
     });
     const { accessor } = await held.login(peer);

@@ -2,13 +2,13 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { makeCertificates } from '../../../src/rehearsal/certificates.ts';
-import type { Peer, Session } from '../../../src/vault/peer.ts';
+import { generateClusterCertificates } from '../../../src/rehearsal/certificates.ts';
+import type { Peer, PeerSession } from '../../../src/vault/peer.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 import { makeIssuer, startGithub, startService } from '../../support/issuer.ts';
 import { FLAVOUR, SERVER } from '../../support/server.ts';
-import { connectPeer, login, Secret } from '../subject.ts';
+import { connectPeer, loginToPeer, Secret } from '../subject.ts';
 
 const AUDIENCE = 'https://vault.example';
 const CLAIMS = { iss: 'https://issuer.example', aud: AUDIENCE, sub: 'repo:octo/app', repository: 'octo/app' };
@@ -18,7 +18,7 @@ describe(SERVER, () => {
     const live = sharedCluster({ peers: 1 });
     const issuer = makeIssuer();
     let peer: Peer;
-    let root: Session;
+    let root: PeerSession;
     let folder = '';
     const connect = (more: Partial<Parameters<typeof connectPeer>[0]> = {}): Peer => {
       const { cluster } = live();
@@ -29,11 +29,11 @@ describe(SERVER, () => {
       await writeFile(file, text, { mode });
       return file;
     };
-    type Auth = Parameters<typeof login>[1];
-    const enter = (auth: Auth, env: Record<string, string> = {}, at = peer): ReturnType<typeof login> =>
-      login(at, auth, { env, home: folder });
+    type Auth = Parameters<typeof loginToPeer>[1];
+    const enter = (auth: Auth, env: Record<string, string> = {}, at = peer): ReturnType<typeof loginToPeer> =>
+      loginToPeer(at, auth, { env, home: folder });
     /** The policies of a login, which is ended. */
-    const policiesOf = async (made: ReturnType<typeof login>): Promise<readonly string[]> => {
+    const policiesOf = async (made: ReturnType<typeof loginToPeer>): Promise<readonly string[]> => {
       const { session, policies, own, accessor } = await made;
       expect(own).toBe(true);
       expect(await session.read('auth/token/lookup-self')).toMatchObject({ accessor });
@@ -179,7 +179,10 @@ describe(SERVER, () => {
 
     describe('with a certificate', () => {
       it('that it trusts, and says what it refuses it for', async () => {
-        const [trusted, foreign] = await Promise.all([makeCertificates(['job', 'other']), makeCertificates(['job'])]);
+        const [trusted, foreign] = await Promise.all([
+          generateClusterCertificates(['job', 'other']),
+          generateClusterCertificates(['job']),
+        ]);
         await root.write('sys/auth/cert', { type: 'cert' });
         await root.write('auth/cert/certs/job', {
           certificate: trusted.ca,
@@ -228,8 +231,8 @@ describe(SERVER, () => {
         const file = await wrap('wrapped');
         const unwrapped = new Map<string, Secret>();
         const surroundings = { env: {}, home: folder, unwrapped };
-        expect(await policiesOf(login(peer, auth(file), surroundings))).toEqual(['job']);
-        expect(await policiesOf(login(peer, auth(file), surroundings))).toEqual(['job']);
+        expect(await policiesOf(loginToPeer(peer, auth(file), surroundings))).toEqual(['job']);
+        expect(await policiesOf(loginToPeer(peer, auth(file), surroundings))).toEqual(['job']);
         for (const secret of unwrapped.values()) secret.wipe();
         expect(await codeOf(enter(auth(file)))).toBe('login-wrap-opened');
       });

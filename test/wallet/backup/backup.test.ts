@@ -4,14 +4,19 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { BackupConfig } from '../../../src/config/wallet-backup.ts';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import { createBackup } from '../../../src/wallet/backup/create.ts';
-import { createRecipient, encryptPiece, verifyRecipient } from '../../../src/wallet/backup/hand-over.ts';
-import { parseManifest, pieceFile, SHARES_FILE, verifyManifest } from '../../../src/wallet/backup/manifest.ts';
-import { identifyPiece, openBackup } from '../../../src/wallet/backup/pieces.ts';
+import { createShareBackup } from '../../../src/wallet/backup/create.ts';
+import { createPieceRecipient, encryptBackupPiece, verifyPieceRequest } from '../../../src/wallet/backup/hand-over.ts';
+import {
+  parseBackupManifest,
+  getBackupPiecePath,
+  BACKUP_SHARES_FILE,
+  verifyBackupManifest,
+} from '../../../src/wallet/backup/manifest.ts';
+import { identifyBackupPiece, decryptBackup } from '../../../src/wallet/backup/pieces.ts';
 import { inspectRestore, restoreShare } from '../../../src/wallet/backup/restore.ts';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { withoutSalt } from '../../../src/wallet/shares/envelope.ts';
-import { committedEpoch } from '../../../src/wallet/shares/node-state.ts';
+import { stripShareSalt } from '../../../src/wallet/shares/envelope.ts';
+import { readCommittedEpoch } from '../../../src/wallet/shares/node-state.ts';
 import { copyOf, Crash, makeWorld, shareOf } from '../shares/world.ts';
 
 const NAMES = ['Ann', 'Bo Example', 'Çelik'];
@@ -30,15 +35,18 @@ async function setUp() {
   const config: BackupConfig = { threshold: 2, custodians, copies: [] };
   const readKey = (file: string) => Promise.resolve(keys[Number(file)]?.publicKey.write() ?? new Uint8Array());
   const backUp = async () => {
-    const { current } = await committedEpoch(wallet, north.over());
-    const { signed, files } = await createBackup(wallet, north.over(), current, config, { openpgp: openPgp, readKey });
+    const { current } = await readCommittedEpoch(wallet, north.over());
+    const { signed, files } = await createShareBackup(wallet, north.over(), current, config, {
+      openpgp: openPgp,
+      readKey,
+    });
     const file = (name: string): Uint8Array => files.get(name) ?? new Uint8Array();
     const pieces = await Promise.all(
       keys.map(({ privateKey }, at) =>
-        openPgp.decryptWithKeyFile(file(pieceFile(NAMES[at] ?? '')), privateKey.write()),
+        openPgp.decryptWithKeyFile(file(getBackupPiecePath(NAMES[at] ?? '')), privateKey.write()),
       ),
     );
-    const open = (given = pieces.slice(1)) => openBackup(openPgp, signed.manifest, file(SHARES_FILE), given);
+    const open = (given = pieces.slice(1)) => decryptBackup(openPgp, signed.manifest, file(BACKUP_SHARES_FILE), given);
     return { signed, manifest: signed.manifest, pieces, open };
   };
   const killAfter = (count: number): void => {
@@ -60,7 +68,7 @@ describe('a backup', () => {
   it('opens with every pair of its pieces', async () => {
     const { pieces, open } = world.first;
     for (const without of pieces) {
-      expect(withoutSalt(await open(pieces.filter((one) => one !== without)))).toEqual(shareOf('north', 1));
+      expect(stripShareSalt(await open(pieces.filter((one) => one !== without)))).toEqual(shareOf('north', 1));
     }
   });
 
@@ -70,12 +78,12 @@ describe('a backup', () => {
 
   it('is refused after any change to its manifest', () => {
     const { text, signature } = world.first.signed;
-    expect(verifyManifest(world.wallet, parseManifest(text, signature)).epoch).toBe(1);
+    expect(verifyBackupManifest(world.wallet, parseBackupManifest(text, signature)).epoch).toBe(1);
     fc.assert(
       fc.property(fc.nat(text.length - 1), fc.constantFrom('0', 'a', '"', ' ', ''), (at, character) => {
         fc.pre(text[at] !== character);
         const changed = `${text.slice(0, at)}${character}${text.slice(at + 1)}`;
-        throws(() => verifyManifest(world.wallet, parseManifest(changed, signature)), 'backup-invalid');
+        throws(() => verifyBackupManifest(world.wallet, parseBackupManifest(changed, signature)), 'backup-invalid');
       }),
       { numRuns: 200 },
     );
@@ -88,8 +96,8 @@ describe('a backup', () => {
       nodes: new Map(wallet.nodes).set('north', makeWorld(['north']).wallet.nodes.get('north') ?? ''),
       formerKeys: [{ node: 'north', key: wallet.nodes.get('north') ?? '', lastEpoch }],
     });
-    expect(verifyManifest(replaced(1), first.signed).epoch).toBe(1);
-    throws(() => verifyManifest(replaced(0), first.signed), 'backup-invalid');
+    expect(verifyBackupManifest(replaced(1), first.signed).epoch).toBe(1);
+    throws(() => verifyBackupManifest(replaced(0), first.signed), 'backup-invalid');
   });
 });
 
@@ -102,16 +110,16 @@ describe('a piece', () => {
       Buffer.from(`\ufeff${line}`, 'utf16le'),
     ];
     for (const form of forms)
-      expect(identifyPiece(world.first.manifest, new Secret(form)).custodian.name).toBe(NAMES[1]);
+      expect(identifyBackupPiece(world.first.manifest, new Secret(form)).custodian.name).toBe(NAMES[1]);
   });
 
   it('is named when it belongs to another custodian or another backup', () => {
     const { first, second } = world;
-    throws(() => identifyPiece(first.manifest, first.pieces[0] as Secret, NAMES[1]), 'share-owner');
-    throws(() => identifyPiece(first.manifest, second.pieces[0] as Secret), 'share-unknown');
+    throws(() => identifyBackupPiece(first.manifest, first.pieces[0] as Secret, NAMES[1]), 'share-owner');
+    throws(() => identifyBackupPiece(first.manifest, second.pieces[0] as Secret), 'share-unknown');
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
-        throws(() => identifyPiece(first.manifest, new Secret(bytes)), 'share-invalid');
+        throws(() => identifyBackupPiece(first.manifest, new Secret(bytes)), 'share-invalid');
       }),
     );
   });
@@ -119,20 +127,20 @@ describe('a piece', () => {
   it('reaches only the recipient that the node has signed for this backup', async () => {
     const { wallet, north, south, first, second } = world;
     const [own, other] = [
-      await createRecipient(north.over(), first.signed),
-      await createRecipient(south.over(), first.signed),
+      await createPieceRecipient(north.over(), first.signed),
+      await createPieceRecipient(south.over(), first.signed),
     ];
-    verifyRecipient(wallet, first.signed, own.request);
+    verifyPieceRequest(wallet, first.signed, own.request);
     for (const request of [other.request, { ...own.request, recipient: other.request.recipient }]) {
       throws(() => {
-        verifyRecipient(wallet, first.signed, request);
+        verifyPieceRequest(wallet, first.signed, request);
       }, 'invitation-invalid');
     }
     throws(() => {
-      verifyRecipient(wallet, second.signed, own.request);
+      verifyPieceRequest(wallet, second.signed, own.request);
     }, 'invitation-invalid');
     const piece = first.pieces[0] as Secret;
-    const encrypted = await encryptPiece(own.request, piece);
+    const encrypted = await encryptBackupPiece(own.request, piece);
     expect((await own.open(encrypted)).equals(piece)).toBe(true);
     await expect(other.open(encrypted)).rejects.toMatchObject({ code: 'share-undecryptable' });
   });

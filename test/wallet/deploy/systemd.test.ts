@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeDeployment } from '../../../src/wallet/deploy/node.ts';
-import { nodeUnit, renewalTimer, renewalUnit } from '../../../src/wallet/deploy/systemd.ts';
+import { renderNodeUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../../../src/wallet/deploy/systemd.ts';
 
 const deployment: NodeDeployment = {
   wallet: 'treasury',
@@ -17,7 +17,7 @@ const deployment: NodeDeployment = {
 };
 const login = 'approle,mount=approle,role-id=north,secret-id-file=%d/secret-id';
 const unit = (programNotifies = false): string =>
-  nodeUnit(deployment, { quorate: '/usr/bin/quorate', login, programNotifies });
+  renderNodeUnit(deployment, { quorate: '/usr/bin/quorate', login, programNotifies });
 const lines = (text: string): string[] => text.split('\n');
 
 describe('the unit of a node', () => {
@@ -64,8 +64,8 @@ describe('with TLS between the nodes', () => {
     ['south', 'MIIB'],
   ]);
   const withTls = { ...deployment, tlsRoots };
-  const node = lines(nodeUnit(withTls, { quorate: '/usr/bin/quorate', login, programNotifies: false }));
-  const renewal = lines(renewalUnit(withTls, '/usr/bin/quorate'));
+  const node = lines(renderNodeUnit(withTls, { quorate: '/usr/bin/quorate', login, programNotifies: false }));
+  const renewal = lines(renderTlsRenewalUnit(withTls, '/usr/bin/quorate'));
 
   it('has the certificate written before the program starts, and the timer started', () => {
     expect(node.find((line) => line.startsWith('ExecStart='))).toContain(' --tls /run/quorate-tls --ready --exec -- ');
@@ -75,8 +75,8 @@ describe('with TLS between the nodes', () => {
 
   it('tells the program by a signal, if it wants one', () => {
     const options = { quorate: '/usr/bin/quorate', login, programNotifies: false, reload: 'SIGHUP' } as const;
-    expect(lines(nodeUnit(withTls, options))).toContain('ExecReload=/bin/kill -s HUP $MAINPID');
-    expect(lines(renewalUnit(withTls, '/usr/bin/quorate', true))).toContain(
+    expect(lines(renderNodeUnit(withTls, options))).toContain('ExecReload=/bin/kill -s HUP $MAINPID');
+    expect(lines(renderTlsRenewalUnit(withTls, '/usr/bin/quorate', true))).toContain(
       'ExecStartPost=+/usr/bin/systemctl try-reload-or-restart quorate-node.service',
     );
     expect([...node, ...renewal].join()).not.toMatch(/reload/i);
@@ -89,6 +89,6 @@ describe('with TLS between the nodes', () => {
     expect(renewal.filter((line) => same.test(line))).toEqual(node.filter((line) => same.test(line)));
     expect(renewal).toContain('Environment="QUORATE_TLS_ROOTS=north=MIIA south=MIIB"');
     expect(renewal.join()).not.toContain('secret-id');
-    expect(lines(renewalTimer(withTls))).toContain('OnUnitActiveSec=6h');
+    expect(lines(renderTlsRenewalTimer(withTls))).toContain('OnUnitActiveSec=6h');
   });
 });

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
 import { renderYaml } from '../../../src/core/documents/document.ts';
 import type { WalletStatus } from '../../../src/wallet/shares/status.ts';
-import type { Survival } from '../../../src/wallet/shares/survival.ts';
+import type { LossTolerance } from '../../../src/wallet/shares/survival.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, quorate, type Running, startQuorate } from '../../support/quorate.ts';
 import { type SoftHsm, softHsm } from '../../support/softhsm.ts';
@@ -83,7 +83,7 @@ export class PlayedWallet {
   /** `quorate` saves most start-ups by running the CLI in this process. gpg and SoftHSM need a process's environment. */
   #run(verb: string, args: readonly string[], input?: string | Uint8Array): Promise<Ended> {
     const words = ['shares', verb, this.name, ...args];
-    const options = { ...this.#options(), ...defined({ input }) };
+    const options = { ...this.#options(), ...omitUndefined({ input }) };
     const needsProcess = verb === 'restore' || (this.hsm !== undefined && args.includes('north'));
     return needsProcess ? startQuorate(words, options).ended : quorate(words, options);
   }
@@ -103,9 +103,9 @@ export class PlayedWallet {
     return startQuorate(['node', 'boot', ...args, '--exec', '--', ...program], this.#options());
   }
 
-  async status(): Promise<WalletStatus & { readonly survival: readonly Survival[] }> {
+  async status(): Promise<WalletStatus & { readonly survival: readonly LossTolerance[] }> {
     const { stdout } = assertDone(await this.operator('status', '--format', 'json'));
-    return JSON.parse(stdout) as WalletStatus & { survival: Survival[] };
+    return JSON.parse(stdout) as WalletStatus & { survival: LossTolerance[] };
   }
 
   /** @returns the arguments with which `enroll` uses the new token. */

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { QuorateError } from '../../../src/core/errors.ts';
-import type { Opener } from '../../../src/wallet/shares/hpke.ts';
-import type { Signer } from '../../../src/wallet/shares/signing.ts';
+import type { HpkeDecryptor } from '../../../src/wallet/shares/hpke.ts';
+import type { NodeSigner } from '../../../src/wallet/shares/signing.ts';
 
 /*
  * Stand-ins for signatures and encryption, so that ten thousand histories fit into a test run. They keep the properties
@@ -14,7 +14,7 @@ const tag = (key: string, bytes: Uint8Array): Buffer => hash('md5', Buffer.conca
 let created = 0;
 export const newKey = (): string => `x25519:${(created += 1).toString().padStart(43, '0')}=`;
 
-export const signerFor = (key: string): Signer => ({ key, sign: (bytes) => Promise.resolve(tag(key, bytes)) });
+export const signerFor = (key: string): NodeSigner => ({ key, sign: (bytes) => Promise.resolve(tag(key, bytes)) });
 
 export const verifies = (key: string, bytes: Uint8Array, signature: Uint8Array): boolean =>
   tag(key, bytes).equals(signature);
@@ -22,7 +22,7 @@ export const verifies = (key: string, bytes: Uint8Array, signature: Uint8Array):
 export const sealTo = (key: string, plaintext: Uint8Array, _: Uint8Array, header: Uint8Array) =>
   Promise.resolve({ enc: tag(key, header), ciphertext: Uint8Array.from(plaintext) });
 
-export const openerFor = (key: string): Opener => ({
+export const openerFor = (key: string): HpkeDecryptor => ({
   key,
   open: ({ enc, ciphertext }, _, header) =>
     tag(key, header).equals(enc)

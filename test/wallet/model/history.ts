@@ -1,10 +1,10 @@
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
-import { SHARE } from '../../../src/wallet/shares/envelope.ts';
-import { isHopeless, viewOf } from '../../../src/wallet/shares/epochs.ts';
-import { republishRecord } from '../../../src/wallet/shares/node-state.ts';
-import { findLoss } from '../../../src/wallet/shares/own-share.ts';
-import { stageKept } from '../../../src/wallet/shares/stage.ts';
-import { readSigned } from '../../../src/wallet/shares/statement.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
+import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
+import { isEpochUncommittable, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
+import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
+import { findShareLossError } from '../../../src/wallet/shares/own-share.ts';
+import { stageRevertToEpoch } from '../../../src/wallet/shares/stage.ts';
+import { parseSignedStatement } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, type Disk } from '../shares/world.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
 
@@ -84,8 +84,8 @@ function nextFreeEpoch({ disks, wallet }: Platform): number {
   const used = [...disks.values()].flatMap(({ state, keys, envelopes, statements }) => [
     state?.decided?.epoch ?? 0,
     ...keys.keys(),
-    ...envelopes.map((one) => readSigned(SHARE, one).header.epoch),
-    ...viewOf(wallet, statements).epochs.keys(),
+    ...envelopes.map((one) => parseSignedStatement(SHARE_ENVELOPE_FORMAT, one).header.epoch),
+    ...computeWalletState(wallet, statements).epochs.keys(),
   ]);
   return Math.max(...used, ...(wallet.formerKeys ?? []).map(({ lastEpoch }) => lastEpoch)) + 1;
 }
@@ -113,7 +113,9 @@ class History {
         0.5,
         'abandon',
         (node) =>
-          attempt(() => abandon(platform.wallet, platform.node(node), platform.view().committed + this.#below(3))),
+          attempt(() =>
+            abandonEpochOrLostShare(platform.wallet, platform.node(node), platform.view().committed + this.#below(3)),
+          ),
       ],
       [0.5, 'revert', () => this.#revert()],
       [loss, 'delete old backups', platform.deleteOldBackups.bind(platform)],
@@ -177,7 +179,8 @@ class History {
   async #revert(): Promise<void> {
     const platform = this.#platform;
     const to = 1 + this.#below(platform.view().committed);
-    for (const name of platform.setup.nodes) await attempt(() => stageKept(platform.wallet, platform.node(name), to));
+    for (const name of platform.setup.nodes)
+      await attempt(() => stageRevertToEpoch(platform.wallet, platform.node(name), to));
   }
 
   async #restore(name: string): Promise<void> {
@@ -210,7 +213,7 @@ async function repairStores(platform: Platform): Promise<boolean> {
   const stale = platform.setup.nodes.filter(
     (name) => (platform.disk(name).state?.committed ?? 0) > platform.view().committed,
   );
-  for (const name of stale) await republishRecord(platform.wallet, platform.node(name));
+  for (const name of stale) await republishCommitRecord(platform.wallet, platform.node(name));
   platform.relay();
   return stale.length > 0;
 }
@@ -225,7 +228,8 @@ async function recover(platform: Platform): Promise<Recovery[]> {
       const backup = platform.findBackup(name, committed);
       if (
         backup === undefined ||
-        (await findLoss(platform.wallet, platform.node(name), epochs.get(committed) ?? committed)) === undefined
+        (await findShareLossError(platform.wallet, platform.node(name), epochs.get(committed) ?? committed)) ===
+          undefined
       )
         continue;
       await platform.restore(backup);
@@ -239,7 +243,7 @@ async function recover(platform: Platform): Promise<Recovery[]> {
   for (let epoch = platform.view().committed - 1; !(await platform.canSign()); epoch -= 1) {
     if (epoch < 1) return ['lost'];
     const kept = await Promise.all(
-      nodes.map(async (name) => (await findLoss(platform.wallet, platform.node(name), epoch)) === undefined),
+      nodes.map(async (name) => (await findShareLossError(platform.wallet, platform.node(name), epoch)) === undefined),
     );
     if (!nodes.every((name, at) => kept[at] === true || platform.findBackup(name, epoch) !== undefined)) continue;
     for (const [at, name] of nodes.entries()) {
@@ -247,7 +251,7 @@ async function recover(platform: Platform): Promise<Recovery[]> {
       platform.relay([name]);
       await (backup
         ? platform.restore(backup, { goBack: true })
-        : stageKept(platform.wallet, platform.node(name), epoch));
+        : stageRevertToEpoch(platform.wallet, platform.node(name), epoch));
       used.add(backup ? 'go back' : 'revert');
     }
     await platform.settle();
@@ -258,9 +262,10 @@ async function recover(platform: Platform): Promise<Recovery[]> {
 /** `shares refresh --abandon` for each epoch that `status` shows in progress, on a node that has not signed it. */
 async function abandonOpen(platform: Platform): Promise<void> {
   const { epochs, committed } = platform.view();
-  const open = [...epochs.values()].filter((one) => one.epoch > committed && !isHopeless(one));
+  const open = [...epochs.values()].filter((one) => one.epoch > committed && !isEpochUncommittable(one));
   for (const { epoch } of open.toSorted((a, b) => a.epoch - b.epoch)) {
-    for (const name of platform.setup.nodes) await attempt(() => abandon(platform.wallet, platform.node(name), epoch));
+    for (const name of platform.setup.nodes)
+      await attempt(() => abandonEpochOrLostShare(platform.wallet, platform.node(name), epoch));
     await platform.settle();
   }
 }

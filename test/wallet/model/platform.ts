@@ -1,16 +1,22 @@
 import { isQuorateError, QuorateError } from '../../../src/core/errors.ts';
-import type { Manifest } from '../../../src/wallet/backup/manifest.ts';
-import { restoreShare, stageBackup } from '../../../src/wallet/backup/restore.ts';
-import { bootNode, type BootedShare } from '../../../src/wallet/shares/boot.ts';
-import { hashOf } from '../../../src/wallet/shares/envelope.ts';
-import { type EpochView, epochOf, viewOf, type Wallet, type WalletView } from '../../../src/wallet/shares/epochs.ts';
-import { knownFrom, withStatements } from '../../../src/wallet/shares/merging.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { withOwnShare } from '../../../src/wallet/shares/own-share.ts';
-import type { Node } from '../../../src/wallet/shares/ports.ts';
-import { statementsFor } from '../../../src/wallet/shares/relay.ts';
-import { confirm } from '../../../src/wallet/shares/retire.ts';
-import { stage } from '../../../src/wallet/shares/stage.ts';
+import type { BackupManifest } from '../../../src/wallet/backup/manifest.ts';
+import { restoreShare, stageShareFromBackup } from '../../../src/wallet/backup/restore.ts';
+import { bootNode, type DecryptedBootShare } from '../../../src/wallet/shares/boot.ts';
+import { hashStatementText } from '../../../src/wallet/shares/envelope.ts';
+import {
+  type EpochState,
+  getVerifiedStatementEpoch,
+  computeWalletState,
+  type Wallet,
+  type WalletState,
+} from '../../../src/wallet/shares/epochs.ts';
+import { mergeVerifiedStatements, addStatementsToList } from '../../../src/wallet/shares/merging.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { withDecryptedShare } from '../../../src/wallet/shares/own-share.ts';
+import type { MpcNode } from '../../../src/wallet/shares/ports.ts';
+import { selectStatementsToRelay } from '../../../src/wallet/shares/relay.ts';
+import { confirmEpoch } from '../../../src/wallet/shares/retire.ts';
+import { stageShare } from '../../../src/wallet/shares/stage.ts';
 import { copyOf, Crash, type Disk, nodeOver } from '../shares/world.ts';
 import { newKey, openerFor, signChallenge, signerFor } from './fast-crypto.ts';
 
@@ -35,7 +41,7 @@ export interface Setup {
 interface ModelBackup {
   readonly node: string;
   readonly epoch: number;
-  readonly manifest: Manifest;
+  readonly manifest: BackupManifest;
   readonly salted: Uint8Array;
 }
 
@@ -90,12 +96,12 @@ export class Platform {
     return this.disks.get(name) as Disk;
   }
 
-  node(name: string, disk = this.disk(name)): Node {
+  node(name: string, disk = this.disk(name)): MpcNode {
     const base = nodeOver(name, disk, signerFor(this.wallet.nodes.get(name) ?? ''), () => this.kill(), {
       newKey,
       openerFor,
     });
-    const node: Node = {
+    const node: MpcNode = {
       ...base,
       keys: {
         ...base.keys,
@@ -105,14 +111,17 @@ export class Platform {
         },
       },
       ...(this.setup.hasVerifier && { verify: verifyShare }),
-      ...(this.setup.hasBackups && { backUp: (epoch: EpochView) => this.#backUp(node, epoch) }),
+      ...(this.setup.hasBackups && { backUp: (epoch: EpochState) => this.#backUp(node, epoch) }),
     };
     return node;
   }
 
   /** The wallet by the statements of all stores. */
-  view(): WalletView {
-    return viewOf(this.wallet, knownFrom(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)));
+  view(): WalletState {
+    return computeWalletState(
+      this.wallet,
+      mergeVerifiedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)),
+    );
   }
 
   /** Notes the epoch of each node, before a loss can hide it. */
@@ -121,11 +130,11 @@ export class Platform {
   }
 
   relay(targets: readonly string[] = this.setup.nodes): void {
-    const known = knownFrom(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
+    const known = mergeVerifiedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
     for (const name of targets) {
       const disk = this.disk(name);
-      const more = statementsFor(name, known).filter((one) => !disk.statements.includes(one));
-      if (more.length > 0) disk.statements = withStatements(this.wallet, disk.statements, more);
+      const more = selectStatementsToRelay(name, known).filter((one) => !disk.statements.includes(one));
+      if (more.length > 0) disk.statements = addStatementsToList(this.wallet, disk.statements, more);
     }
   }
 
@@ -134,7 +143,7 @@ export class Platform {
   }
 
   put(name: string, run: string, { garbage = false, epoch = undefined as number | undefined } = {}): Promise<unknown> {
-    return stage(this.wallet, this.node(name), {
+    return stageShare(this.wallet, this.node(name), {
       share: new TextEncoder().encode(garbage ? 'error: the peer did not answer' : `${name} ${run}`),
       scheme: 'model',
       index: this.setup.nodes.indexOf(name),
@@ -148,7 +157,7 @@ export class Platform {
   async refresh(name: string): Promise<boolean> {
     const before = this.disk(name).statements;
     await attempt(async () => {
-      for (let steps = 0; (await advance(this.wallet, this.node(name))).did !== 'nothing'; steps += 1) {
+      for (let steps = 0; (await runNextRefreshStep(this.wallet, this.node(name))).did !== 'nothing'; steps += 1) {
         this.observe();
         if (steps > 50) throw new Error(`${name} never comes to rest`);
       }
@@ -169,8 +178,11 @@ export class Platform {
   }
 
   /** Boots the nodes. @returns the nodes that start with a good share, by its epoch and run. */
-  async boot(names: readonly string[], { dryRun = false } = {}): Promise<{ share: BootedShare; names: string[] }[]> {
-    const groups = new Map<string, { share: BootedShare; names: string[] }>();
+  async boot(
+    names: readonly string[],
+    { dryRun = false } = {},
+  ): Promise<{ share: DecryptedBootShare; names: string[] }[]> {
+    const groups = new Map<string, { share: DecryptedBootShare; names: string[] }>();
     for (const name of names) {
       await attempt(async () => {
         const disk = dryRun ? copyOf(this.disk(name)) : this.disk(name);
@@ -196,7 +208,7 @@ export class Platform {
     for (const { share, names } of await this.boot(this.setup.nodes)) {
       const signature = signChallenge(share.challenge, PUBLIC_KEY);
       for (const name of names.length >= this.setup.threshold ? names : []) {
-        await attempt(() => confirm(this.wallet, this.node(name), { signature }));
+        await attempt(() => confirmEpoch(this.wallet, this.node(name), { signature }));
       }
     }
   }
@@ -206,7 +218,7 @@ export class Platform {
   }
 
   restore({ node, manifest, salted }: ModelBackup, { goBack = false } = {}): Promise<unknown> {
-    return (goBack ? stageBackup : restoreShare)(this.wallet, this.node(node), manifest, salted);
+    return (goBack ? stageShareFromBackup : restoreShare)(this.wallet, this.node(node), manifest, salted);
   }
 
   /** As the manual allows: the backups before an epoch go once all nodes have retired its predecessor. */
@@ -221,7 +233,7 @@ export class Platform {
   replaceDisk(name: string): void {
     const signed = [...this.disks.values()].flatMap((disk) => [...disk.statements, ...(disk.record ?? [])]);
     const lastEpoch = Math.max(
-      ...signed.filter(({ node }) => node === name).map((one) => epochOf(this.wallet, one) ?? 0),
+      ...signed.filter(({ node }) => node === name).map((one) => getVerifiedStatementEpoch(this.wallet, one) ?? 0),
       ...this.backups.map(({ epoch }) => epoch),
     );
     const former = { node: name, key: this.wallet.nodes.get(name) ?? '', lastEpoch };
@@ -263,21 +275,28 @@ export class Platform {
     }
   }
 
-  async #backUp(node: Node, { epoch, commit = '', record }: EpochView): ReturnType<NonNullable<Node['backUp']>> {
+  async #backUp(node: MpcNode, { epoch, commit = '', record }: EpochState): ReturnType<NonNullable<MpcNode['backUp']>> {
     if (this.findBackup(node.name, epoch) === undefined) {
-      const backup = await withOwnShare(this.wallet, node, epoch, ({ header, salted }) => ({
-        manifest: { header, statements: [...record] } as Manifest,
+      const backup = await withDecryptedShare(this.wallet, node, epoch, ({ header, salted }) => ({
+        manifest: { header, statements: [...record] } as BackupManifest,
         salted: Uint8Array.from(salted),
       }));
       if (this.kill()) throw new Crash();
       this.backups.push({ node: node.name, epoch, ...backup });
     }
     const copies = [{ offDisk: true }];
-    return { wallet: this.wallet.name, epoch, commit: hashOf(commit), manifest: HASH, custodians: HASH, copies };
+    return {
+      wallet: this.wallet.name,
+      epoch,
+      commit: hashStatementText(commit),
+      manifest: HASH,
+      custodians: HASH,
+      copies,
+    };
   }
 }
 
-const verifyShare: NonNullable<Node['verify']> = ([header], { node, share }) =>
+const verifyShare: NonNullable<MpcNode['verify']> = ([header], { node, share }) =>
   new TextDecoder().decode(share) === `${node} ${header?.run ?? ''}`
     ? Promise.resolve()
     : Promise.reject(new QuorateError('commitment-mismatch', 'not a share of this run'));

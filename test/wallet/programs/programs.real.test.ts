@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { verifyCommitment } from '../../../src/wallet/shares/commitment.ts';
+import { verifyShareCommitment } from '../../../src/wallet/shares/commitment.ts';
 import { type ProgramResult, runProgram } from '../library/run-program.ts';
 import {
   encodeMessage,
@@ -188,7 +188,7 @@ describe('FROST shares', () => {
     const generated = await keygen('frost', ['north', 'south', 'east'], 3);
     const refreshed = await refresh('frost', generated);
     for (const entry of [...Object.values(generated), ...Object.values(refreshed)]) {
-      expect(await verifyCommitment(entry, Buffer.from(entry.share, 'base64'))).toBe('checked');
+      expect(await verifyShareCommitment(entry, Buffer.from(entry.share, 'base64'))).toBe('checked');
     }
     const signature = await sign('frost', encodeMessage('frost', TEXT), refreshed);
     expect(verifySignature('frost', generated['north']!.commitment[0]!, TEXT, signature)).toBe(true);

@@ -1,11 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { type Access, findSmallestSet } from '../../../src/wallet/separation/custodians/smallest-set.ts';
-import type { Proof } from '../../../src/wallet/separation/prove/findings.ts';
-import { prove } from '../../../src/wallet/separation/prove/prove.ts';
-import type { Holder } from '../../../src/wallet/separation/topology.ts';
+import {
+  type ShareAccessGroup,
+  findSmallestColludingSet,
+} from '../../../src/wallet/separation/custodians/smallest-set.ts';
+import type { SeparationProof } from '../../../src/wallet/separation/prove/findings.ts';
+import { proveSeparation } from '../../../src/wallet/separation/prove/prove.ts';
+import type { TopologyCustodian } from '../../../src/wallet/separation/topology.ts';
 import { euAndUs, goldOn, random } from './made-up.ts';
 
-type Entry = string | Holder;
+type Entry = string | TopologyCustodian;
 
 interface Setup {
   /** The backup custodians of n0 and n1, with the threshold 2. */
@@ -18,10 +21,10 @@ interface Setup {
   readonly people?: readonly (readonly string[])[];
 }
 
-const toHolders = (entries: readonly Entry[]): Holder[] =>
+const toHolders = (entries: readonly Entry[]): TopologyCustodian[] =>
   entries.map((entry) => (typeof entry === 'string' ? { name: entry, keys: [] } : entry));
 
-function proveSetup({ backups = [], usSeal = [], euSeal = [], usReaders = [], people = [] }: Setup): Proof {
+function proveSetup({ backups = [], usSeal = [], euSeal = [], usReaders = [], people = [] }: Setup): SeparationProof {
   const [eu, us] = euAndUs();
   for (const name of usReaders) us.person(name, ['reader']);
   const wallet = goldOn([eu, us]);
@@ -33,10 +36,13 @@ function proveSetup({ backups = [], usSeal = [], euSeal = [], usReaders = [], pe
     ...{ cluster, namespace: '', threshold: 3 },
     holders: toHolders([...more, ...[1, 2, 3].map((number) => `${cluster} ${number}`)]),
   }));
-  return prove({ wallets: [{ ...wallet, nodes }], custodians, people }, [eu.export, us.export]);
+  return proveSeparation({ wallets: [{ ...wallet, nodes }], custodians, people }, [eu.export, us.export]);
 }
 
-const summarise = ({ breaches, smallestSets }: Proof) => [breaches.map(({ code }) => code), smallestSets[0]?.size];
+const summarise = ({ breaches, smallestSets }: SeparationProof) => [
+  breaches.map(({ code }) => code),
+  smallestSets[0]?.size,
+];
 
 describe('backup custodians', () => {
   it('are listed, and make the smallest set smaller than the seals do', () => {
@@ -57,7 +63,7 @@ describe('backup custodians', () => {
     });
   });
 
-  it.each<[string, Holder, Holder]>([
+  it.each<[string, TopologyCustodian, TopologyCustodian]>([
     ['name', { name: 'Ann Example', keys: [] }, { name: 'ann-example', keys: [] }],
     ['alias', { name: 'A. Smith', keys: [] }, { name: 'Alice', keys: [] }],
     ['key', { name: 'Ann', keys: ['A', 'SHA256:x'] }, { name: 'Zoe', keys: ['B', 'SHA256:x'] }],
@@ -111,7 +117,7 @@ it('finds a set as small as trying all subsets does', () => {
   const ids = [...'abcdefgh'];
   for (let seed = 0; seed < 200; seed += 1) {
     const next = random(seed);
-    const accesses = ['x', 'x', 'y', 'y', 'z'].map((node): Access => ({
+    const accesses = ['x', 'x', 'y', 'y', 'z'].map((node): ShareAccessGroup => ({
       node,
       kind: 'backup',
       threshold: 1 + Math.floor(next() * 3),
@@ -125,6 +131,6 @@ it('finds a set as small as trying all subsets does', () => {
         return new Set(open.map(({ node }) => node)).size >= 2;
       })
       .map((subset) => subset.length);
-    expect(findSmallestSet('gold', 2, accesses)?.size ?? Infinity, `seed ${seed}`).toBe(Math.min(...sizes));
+    expect(findSmallestColludingSet('gold', 2, accesses)?.size ?? Infinity, `seed ${seed}`).toBe(Math.min(...sizes));
   }
 });

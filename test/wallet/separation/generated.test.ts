@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { prove } from '../../../src/wallet/separation/prove/prove.ts';
+import { proveSeparation } from '../../../src/wallet/separation/prove/prove.ts';
 import { BREAKING, type Change, HARMLESS_CHANGES } from './changes.ts';
 import { madeUpWorld, random } from './made-up.ts';
 import { addNoise } from './noise.ts';
@@ -19,7 +19,7 @@ function changed(
   const [one, other] = next() < 0.5 ? places : places.reverse();
   const change = changes[seed % changes.length]!;
   change.make([one!, other!], 'mallory', next);
-  const { breaches, doubts } = prove(
+  const { breaches, doubts } = proveSeparation(
     world.topology,
     world.clusters.map((cluster) => cluster.export),
   );

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { prove } from '../../../src/wallet/separation/prove/prove.ts';
+import { proveSeparation } from '../../../src/wallet/separation/prove/prove.ts';
 import { euAndUs, goldOn, rule, SHARE } from './made-up.ts';
 
 /** How often policies are asked, where so many people, jobs and roles have something to do with shares. */
@@ -18,7 +18,7 @@ function questions(count: number): number {
   let asked = 0;
   const options = { onProbe: () => void (asked += 1) };
   const exports = clusters.map((one) => one.export);
-  expect(prove(topology, exports, options).breaches).toEqual([]);
+  expect(proveSeparation(topology, exports, options).breaches).toEqual([]);
   return asked;
 }
 

@@ -1,16 +1,16 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { atOnce } from '../../../src/core/at-once.ts';
-import { compareWithServer } from '../../../src/wallet/separation/compare.ts';
+import { mapConcurrent } from '../../../src/core/at-once.ts';
+import { compareCapabilitiesWithServer } from '../../../src/wallet/separation/compare.ts';
 import type { SeparationExport } from '../../../src/wallet/separation/model.ts';
-import { Acl, capabilitiesOf } from '../../../src/wallet/separation/policy/acl.ts';
-import { CAN } from '../../../src/wallet/separation/policy/parse.ts';
-import { Evaluator, filledRules } from '../../../src/wallet/separation/prove/evaluator.ts';
-import { roleLogins } from '../../../src/wallet/separation/prove/logins.ts';
-import { pathKind } from '../../../src/wallet/separation/prove/paths.ts';
-import { World } from '../../../src/wallet/separation/prove/world.ts';
-import { readCluster } from '../../../src/wallet/separation/read/cluster.ts';
-import type { Method, Session } from '../../../src/vault/peer.ts';
+import { Acl, listCapabilityNames } from '../../../src/wallet/separation/policy/acl.ts';
+import { CAPABILITY_BITS } from '../../../src/wallet/separation/policy/parse.ts';
+import { PolicyEvaluator, renderCredentialRules } from '../../../src/wallet/separation/prove/evaluator.ts';
+import { listRoleCredentials } from '../../../src/wallet/separation/prove/logins.ts';
+import { parseApiPathPattern } from '../../../src/wallet/separation/prove/paths.ts';
+import { ClusterAccessModel } from '../../../src/wallet/separation/prove/world.ts';
+import { exportClusterAccess } from '../../../src/wallet/separation/read/cluster.ts';
+import type { HttpMethod, PeerSession } from '../../../src/vault/peer.ts';
 import { sharedCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { itOn } from '../../support/only-on.ts';
@@ -22,9 +22,9 @@ import { ENTRY, MadeUpCluster, madeUpWorld, random, rule } from './made-up.ts';
 import { placesOf } from './seed.ts';
 
 const live = sharedCluster({ peers: 1 });
-let root: Session;
+let root: PeerSession;
 
-async function ask(method: Method, path: string, body?: unknown, session = root): Promise<unknown> {
+async function ask(method: HttpMethod, path: string, body?: unknown, session = root): Promise<unknown> {
   const reply = await session.request(method, path, body);
   if (reply.status >= 300) throw new Error(`${method} ${path}: ${reply.errors.join('; ')}`);
   return reply.body;
@@ -36,15 +36,21 @@ beforeAll(() => {
 
 /** What a login by each role or user may do at each path, by the export alone: none has logged in when it was made. */
 function foretold(exported: SeparationExport, start: string, paths: readonly string[]): Map<string, readonly string[]> {
-  const world = new World(exported);
-  const all = Object.values(CAN).reduce((sum, bit) => sum | bit, 0);
-  const evaluator = new Evaluator(world, [{ path: pathKind(`${start}/{...}`), bits: all, effect: () => undefined }]);
+  const world = new ClusterAccessModel(exported);
+  const all = Object.values(CAPABILITY_BITS).reduce((sum, bit) => sum | bit, 0);
+  const evaluator = new PolicyEvaluator(world, [
+    { path: parseApiPathPattern(`${start}/{...}`), bits: all, effect: () => undefined },
+  ]);
   return new Map(
     world.roles.map((role) => {
-      const [credential] = roleLogins(world, evaluator, role).own;
-      const rules = credential === undefined ? [] : filledRules(world, credential).flatMap((one) => one.rules);
+      const [credential] = listRoleCredentials(world, evaluator, role).own;
+      const rules =
+        credential === undefined ? [] : renderCredentialRules(world, credential).flatMap((one) => one.rules);
       const acl = new Acl(rules.filter((rule) => rule !== undefined));
-      return [`${role.mount}${role.name}`, paths.map((path) => String(capabilitiesOf(acl.forListing(path, FLAVOUR))))];
+      return [
+        `${role.mount}${role.name}`,
+        paths.map((path) => String(listCapabilityNames(acl.forListing(path, FLAVOUR)))),
+      ];
     }),
   );
 }
@@ -74,7 +80,7 @@ describe('what a login may do', () => {
     const path = (parts: readonly string[]): string =>
       ['kv', ...Array.from({ length: 1 + Math.floor(next() * 2) }, () => pick(parts))].join('/');
     const policies = Array.from({ length: 40 }, (_, index) => `p${index}`);
-    await atOnce(policies, 8, async (name) => {
+    await mapConcurrent(policies, 8, async (name) => {
       const text = Array.from({ length: 4 }, () => {
         const words = next() < 0.2 ? ['deny'] : some(['read', 'update', 'delete', 'list'], 0.5);
         return `path "${path([...templates, ...templates, 'a', '+'])}${pick(['', '', '/*'])}" { capabilities = ${JSON.stringify(words)} }`;
@@ -101,9 +107,9 @@ describe('what a login may do', () => {
 
     const values = ['a', 'b', 'c', ...names.slice(0, 12), ...names.slice(0, 6).map((name) => `e-${name}`), ...groups];
     const paths = [...new Set(Array.from({ length: 150 }, () => path(values)))];
-    const exported = await readCluster(root, { cluster: 'c', scope: '', progress: () => undefined });
+    const exported = await exportClusterAccess(root, { cluster: 'c', scope: '', progress: () => undefined });
     const ours = foretold(exported, 'kv', paths);
-    const said = await atOnce(names, 8, async (name) => {
+    const said = await mapConcurrent(names, 8, async (name) => {
       const id = at(await ask('GET', `auth/approle/role/${name}/role-id`), 'data', 'role_id');
       const secret = at(await ask('POST', `auth/approle/role/${name}/secret-id`, {}), 'data', 'secret_id');
       const logins = {
@@ -170,7 +176,7 @@ it('is read from a server whose tokens and certificates let in', async () => {
   };
   await ask('POST', 'auth/kubernetes/config', { ...api, disable_local_ca_jwt: true });
   await ask('POST', 'auth/cert/certs/node', { certificate: at(made, 'data', 'certificate') });
-  const { namespaces } = await readCluster(root, { cluster: 'c', scope: '', progress: () => undefined });
+  const { namespaces } = await exportClusterAccess(root, { cluster: 'c', scope: '', progress: () => undefined });
   const { auth, mounts, roles } = namespaces[0]!;
   const trusts = (type: string): unknown => auth.find((one) => one.type === type)?.trusts;
   expect(trusts('jwt')).toEqual(['issuer:ci.example.com/org', expect.stringMatching(/^key:[0-9a-f]{64}$/)]);
@@ -184,14 +190,17 @@ it('is asked of a free server without what only HashiCorp Vault Enterprise knows
   const made = new MadeUpCluster('enterprise', '84980d23-701a-421c-8e95-1936219b6c20');
   const text = rule('kv/a', 'read', 'recover') + rule('kv/*', 'read') + rule('kv/b', 'subscribe');
   made.policy('events', text);
-  const world = new World(made.export);
+  const world = new ClusterAccessModel(made.export);
   const credential = { namespace: '', token: ['|events'], identity: [] };
   const paths = new Set(['kv/a', 'kv/b', 'kv/c', 'other']);
-  expect(await compareWithServer(root, [{ world, credential, paths }])).toEqual({ asked: 4, disagreements: [] });
+  expect(await compareCapabilitiesWithServer(root, [{ world, credential, paths }])).toEqual({
+    asked: 4,
+    disagreements: [],
+  });
 });
 
 /** A namespace with what an export says of policies, users, entities and groups, and with a share. */
-async function furnished({ namespaces: [own] }: SeparationExport, name: string): Promise<Session> {
+async function furnished({ namespaces: [own] }: SeparationExport, name: string): Promise<PeerSession> {
   await ask('POST', `sys/namespaces/${name}`, {});
   const home = root.inNamespace(name);
   const must = (path: string, body: unknown): Promise<unknown> => ask('POST', path, body, home);

@@ -1,11 +1,11 @@
-import { defined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
 import type {
   ExportedEntity,
   ExportedNamespace,
   ExportedRole,
   SeparationExport,
 } from '../../../src/wallet/separation/model.ts';
-import type { Topology, TopologyNode, TopologyWallet } from '../../../src/wallet/separation/topology.ts';
+import type { WalletTopology, TopologyNode, TopologyWallet } from '../../../src/wallet/separation/topology.ts';
 import { Chance } from '../../watch/baseline/chance.ts';
 
 /** The same numbers for the same seed. */
@@ -184,7 +184,7 @@ export class MadeUpCluster {
       policies: [...policies],
       identityPolicies: [],
       externalPolicies: {},
-      ...defined({ entity }),
+      ...omitUndefined({ entity }),
       type: 'service',
       ttl: 3600,
       uses: 0,
@@ -225,7 +225,7 @@ export function goldOn(clusters: readonly MadeUpCluster[], more: Partial<Topolog
 /** Clusters, and the wallet whose shares are on them. */
 export interface MadeUpWorld {
   readonly clusters: readonly MadeUpCluster[];
-  readonly topology: Topology;
+  readonly topology: WalletTopology;
   readonly threshold: number;
   readonly nodes: readonly TopologyNode[];
 }

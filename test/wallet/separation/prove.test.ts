@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { prove } from '../../../src/wallet/separation/prove/prove.ts';
+import { proveSeparation } from '../../../src/wallet/separation/prove/prove.ts';
 import { SEEDS } from './breaches.ts';
 import { type MadeUpWorld, madeUpWorld, random } from './made-up.ts';
 import { addNoise } from './noise.ts';
@@ -16,7 +16,7 @@ function shuffled<T>(items: readonly T[], next: () => number): T[] {
 }
 
 const proveWorld = ({ topology, clusters }: MadeUpWorld) =>
-  prove(
+  proveSeparation(
     topology,
     clusters.map((one) => one.export),
   );

@@ -1,7 +1,7 @@
-import type { Method } from '../../../src/vault/peer.ts';
+import type { HttpMethod } from '../../../src/vault/peer.ts';
 
 /** A request. `{user}`, `{entity}`, `{fenced}` and the like stand for the names and ids of the case's objects. */
-export type CaseRequest = readonly [method: Method, path: string, body?: Readonly<Record<string, unknown>>];
+export type CaseRequest = readonly [method: HttpMethod, path: string, body?: Readonly<Record<string, unknown>>];
 
 /** The object that carries a policy. `parent` contains the user's group `team`; `fenced` contains the user. */
 export type Carrier = 'role' | 'entity' | 'fenced' | 'parent' | 'external' | 'ldap-group' | 'default';

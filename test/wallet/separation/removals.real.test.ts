@@ -1,9 +1,9 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Session } from '../../../src/vault/peer.ts';
-import { prove } from '../../../src/wallet/separation/prove/prove.ts';
-import { readCluster } from '../../../src/wallet/separation/read/cluster.ts';
+import type { PeerSession } from '../../../src/vault/peer.ts';
+import { proveSeparation } from '../../../src/wallet/separation/prove/prove.ts';
+import { exportClusterAccess } from '../../../src/wallet/separation/read/cluster.ts';
 import { sharedCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { PASSWORD, passwordFor } from '../../support/password.ts';
@@ -23,7 +23,7 @@ type Names = Record<string, string>;
 const fill = (text: string, names: Names): string =>
   text.replaceAll(/\{(\w+)\}/g, (whole, name: string) => names[name] ?? whole);
 
-async function send(session: Session, path: string, body?: unknown): Promise<unknown> {
+async function send(session: PeerSession, path: string, body?: unknown): Promise<unknown> {
   const reply = await session.request(body === undefined ? 'GET' : 'POST', path, body);
   if (reply.status >= 300) throw new Error(`${path}: ${reply.errors.join('; ')}`);
   return at(reply.body ?? {}, 'data');
@@ -40,7 +40,7 @@ function createJwt(user: string): string {
 }
 
 /** Creates the user's role on a dedicated auth method, and returns the login request. */
-async function createRole(admin: Session, user: string, auth: string, policiesOn: (carrier: Carrier) => string[]) {
+async function createRole(admin: PeerSession, user: string, auth: string, policiesOn: (carrier: Carrier) => string[]) {
   const policies = [...policiesOn('role'), `edit-${user}`];
   const mount = `auth/${user}`;
   if (auth === 'approle') {
@@ -68,7 +68,7 @@ async function createRole(admin: Session, user: string, auth: string, policiesOn
 
 /** Creates the user's entity, alias and groups, and returns their ids. */
 async function createIdentity(
-  admin: Session,
+  admin: PeerSession,
   user: string,
   policiesOn: (carrier: Carrier) => string[],
 ): Promise<Names> {
@@ -105,8 +105,8 @@ function renderRules({ request: [method, path, body = {}], rules }: RemovalCase)
 
 // Vault's free edition has no namespaces.
 describe.each(FLAVOUR === 'openbao' ? ['', 'team'] : [''])('a deny in the namespace "%s"', (namespace) => {
-  let root: Session;
-  let admin: Session;
+  let root: PeerSession;
+  let admin: PeerSession;
   let defaultPolicy: string;
 
   beforeAll(async () => {
@@ -120,10 +120,10 @@ describe.each(FLAVOUR === 'openbao' ? ['', 'team'] : [''])('a deny in the namesp
   });
 
   async function isReaderByProof(user: string): Promise<boolean> {
-    const exported = await readCluster(root, { cluster: 'c', scope: '', progress: () => undefined });
+    const exported = await exportClusterAccess(root, { cluster: 'c', scope: '', progress: () => undefined });
     const node = { name: 'n', cluster: 'c', namespace: namespace === '' ? '' : `${namespace}/`, mount: 'mpc' };
     const wallets = [{ name: 'gold', threshold: 2, acceptSharedRoot: false, nodes: [node] }];
-    return prove({ wallets, custodians: [] }, [exported]).rows.some(
+    return proveSeparation({ wallets, custodians: [] }, [exported]).rows.some(
       ({ who, reach }) => who.includes(user) && reach.some(({ powers }) => powers.includes('read')),
     );
   }

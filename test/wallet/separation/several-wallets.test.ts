@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { proofLines } from '../../../src/wallet/commands/separation/show.ts';
-import { prove } from '../../../src/wallet/separation/prove/prove.ts';
-import type { Topology, TopologyWallet } from '../../../src/wallet/separation/topology.ts';
+import { formatSeparationProof } from '../../../src/wallet/commands/separation/show.ts';
+import { proveSeparation } from '../../../src/wallet/separation/prove/prove.ts';
+import type { WalletTopology, TopologyWallet } from '../../../src/wallet/separation/topology.ts';
 import { NO_PAINT } from '../../support/paint.ts';
 import { euAndUs, goldOn } from './made-up.ts';
 
@@ -10,9 +10,9 @@ eu.token(['root']);
 for (const cluster of [eu, us]) cluster.person('alice', ['reader']);
 
 const proved = (...wallets: readonly TopologyWallet[]) => {
-  const topology: Topology = { wallets, custodians: [] };
-  const proof = prove(topology, [eu.export, us.export]);
-  return { ...proof, text: proofLines(proof, topology, NO_PAINT).join('\n') };
+  const topology: WalletTopology = { wallets, custodians: [] };
+  const proof = proveSeparation(topology, [eu.export, us.export]);
+  return { ...proof, text: formatSeparationProof(proof, topology, NO_PAINT).join('\n') };
 };
 
 it('marks somebody at the wallets that they break, and at no other', () => {

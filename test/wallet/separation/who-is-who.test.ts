@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../../src/core/defined.ts';
-import { prove } from '../../../src/wallet/separation/prove/prove.ts';
+import { omitUndefined } from '../../../src/core/defined.ts';
+import { proveSeparation } from '../../../src/wallet/separation/prove/prove.ts';
 import type { TopologyNode } from '../../../src/wallet/separation/topology.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule, SHARE } from './made-up.ts';
 
@@ -14,8 +14,8 @@ function proved(change: (pair: Pair) => void, login?: TopologyNode['login']) {
   const [eu, us] = euAndUs();
   change({ eu, us });
   const gold = goldOn([eu, us]);
-  const wallets = [{ ...gold, nodes: gold.nodes.map((node) => ({ ...node, ...defined({ login }) })) }];
-  const { breaches, doubts } = prove({ wallets, custodians: [] }, [eu.export, us.export]);
+  const wallets = [{ ...gold, nodes: gold.nodes.map((node) => ({ ...node, ...omitUndefined({ login }) })) }];
+  const { breaches, doubts } = proveSeparation({ wallets, custodians: [] }, [eu.export, us.export]);
   return {
     who: breaches.map(({ who }) => who),
     fixes: breaches.map(({ mend }) => mend),

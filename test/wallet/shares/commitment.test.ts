@@ -2,7 +2,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { verifyCommitment } from '../../../src/wallet/shares/commitment.ts';
+import { verifyShareCommitment } from '../../../src/wallet/shares/commitment.ts';
 
 const curves = {
   'feldman-secp256k1': { point: secp256k1.Point, order: 'big' },
@@ -31,12 +31,12 @@ describe.each(['feldman-secp256k1', 'feldman-ed25519'] as const)('a %s commitmen
           const { share, value, commitment } = deal(scheme, coefficients, index);
           fc.pre(value !== 0n);
           const header = { scheme, threshold: coefficients.length, index, commitment };
-          expect(await verifyCommitment(header, share)).toBe('checked');
+          expect(await verifyShareCommitment(header, share)).toBe('checked');
           const wrong = share.map((byte, at) => (at === 16 ? byte ^ 1 : byte));
-          await expect(verifyCommitment(header, wrong)).rejects.toMatchObject({ code: 'commitment-mismatch' });
+          await expect(verifyShareCommitment(header, wrong)).rejects.toMatchObject({ code: 'commitment-mismatch' });
           if (coefficients.length === 1) return; // the same share at every index
           const elsewhere = { ...header, index: (index % 65_535) + 1 };
-          await expect(verifyCommitment(elsewhere, share)).rejects.toMatchObject({ code: 'commitment-mismatch' });
+          await expect(verifyShareCommitment(elsewhere, share)).rejects.toMatchObject({ code: 'commitment-mismatch' });
         },
       ),
       { numRuns: 15 },
@@ -46,7 +46,7 @@ describe.each(['feldman-secp256k1', 'feldman-ed25519'] as const)('a %s commitmen
   it('leaves the share as it was, in whatever it is given', async () => {
     const { share, commitment } = deal(scheme, [5n, 7n], 3);
     const given = Buffer.from(share);
-    await verifyCommitment({ scheme, threshold: 2, index: 3, commitment }, given);
+    await verifyShareCommitment({ scheme, threshold: 2, index: 3, commitment }, given);
     expect(new Uint8Array(given)).toEqual(share);
   });
 
@@ -54,19 +54,19 @@ describe.each(['feldman-secp256k1', 'feldman-ed25519'] as const)('a %s commitmen
     const { share, commitment } = deal(scheme, [5n, 7n], 3);
     const header = { scheme, threshold: 2, index: 3, commitment };
     for (const wrong of [share.slice(1), new Uint8Array(32), new Uint8Array(32).fill(255)]) {
-      await expect(verifyCommitment(header, wrong)).rejects.toMatchObject({ code: 'share-invalid' });
+      await expect(verifyShareCommitment(header, wrong)).rejects.toMatchObject({ code: 'share-invalid' });
     }
     for (const other of [
       { ...header, threshold: 3 },
       { ...header, commitment: [commitment[0] ?? '', 'ff'.repeat(33)] },
       { ...header, commitment: [] },
     ]) {
-      await expect(verifyCommitment(other, share)).rejects.toMatchObject({ code: 'commitment-mismatch' });
+      await expect(verifyShareCommitment(other, share)).rejects.toMatchObject({ code: 'commitment-mismatch' });
     }
   });
 });
 
 it('is not looked into where the scheme is not known', async () => {
   const header = { scheme: 'cggmp21', threshold: 2, index: 1, commitment: ['00'] };
-  expect(await verifyCommitment(header, new Uint8Array([1]))).toBe('unchecked');
+  expect(await verifyShareCommitment(header, new Uint8Array([1]))).toBe('unchecked');
 });

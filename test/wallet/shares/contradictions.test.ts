@@ -1,13 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { verifyPublic } from '../../../src/wallet/shares/commitment.ts';
-import { ABANDONED, COMMIT, STAGED, type Kind, viewOf } from '../../../src/wallet/shares/epochs.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { statusOf } from '../../../src/wallet/shares/status.ts';
-import { readStatement, signStatement, statementText } from '../../../src/wallet/shares/statement.ts';
+import { verifyPublicCommitment } from '../../../src/wallet/shares/commitment.ts';
+import {
+  ABANDONED_STATEMENT,
+  COMMIT_STATEMENT,
+  STAGED_STATEMENT,
+  type StatementType,
+  computeWalletState,
+} from '../../../src/wallet/shares/epochs.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
+import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { copyOf, Crash, makeWorld, relay, type WorldNode } from './world.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 
 const NAMES = ['east', 'north', 'south'] as const;
 
@@ -20,7 +26,7 @@ function setUp(crash?: () => boolean) {
     return epochs;
   };
   /** What a node's own key signs, whatever an honest node would do. */
-  const state = async (node: WorldNode, kind: Kind, format: string, text: string): Promise<void> => {
+  const state = async (node: WorldNode, kind: StatementType, format: string, text: string): Promise<void> => {
     const { name, keys } = node.over();
     const signed = await signStatement(format, text, name, keys.signer);
     node.disk.statements = [...node.disk.statements, { kind, ...signed }];
@@ -28,7 +34,7 @@ function setUp(crash?: () => boolean) {
   const wrong = async (): Promise<string[]> => {
     const stores = all.map((node) => ({ node: node.over().name, ...node.disk }));
     const findings = await verifyWallet(wallet, stores, async ([first]) => {
-      if (first !== undefined) await verifyPublic(first);
+      if (first !== undefined) await verifyPublicCommitment(first);
       return { by: 'nobody' };
     });
     return findings
@@ -42,39 +48,41 @@ type World = ReturnType<typeof setUp>;
 
 /** A commit record of epoch 2 that names what all staged, or nonsense in the place of it. */
 function recordOf({ wallet, east }: World, epoch: number, change: object = {}): string {
-  const { staged } = viewOf(wallet, east.disk.statements).epochs.get(epoch) ?? { staged: new Map<string, never>() };
+  const { staged } = computeWalletState(wallet, east.disk.statements).epochs.get(epoch) ?? {
+    staged: new Map<string, never>(),
+  };
   const named = NAMES.map((node) => ({ node, envelope: (staged.get(node) as { envelope: string }).envelope }));
-  return statementText(COMMIT, { wallet: wallet.name, epoch, previous: 1, staged: named, ...change });
+  return serialiseStatement(COMMIT_STATEMENT, { wallet: wallet.name, epoch, previous: 1, staged: named, ...change });
 }
 
 describe('a node that contradicts itself', { timeout: 60_000 }, () => {
-  const abandonment = (epoch: number): string => statementText(ABANDONED, { wallet: 'treasury', epoch });
+  const abandonment = (epoch: number): string => serialiseStatement(ABANDONED_STATEMENT, { wallet: 'treasury', epoch });
   const lies: [string, (world: World) => Promise<void>][] = [
     [
       'stages twice',
       async ({ south, state }) => {
         const { text } = south.disk.statements.find((s) => s.kind === 'staged' && s.node === 'south') ?? { text: '' };
-        const { header, envelope } = readStatement(STAGED, text);
+        const { header, envelope } = parseStatement(STAGED_STATEMENT, text);
         const other = { header: { ...header, epoch: 2, previous: 1 }, envelope: envelope.replaceAll(/./gu, 'a') };
-        await state(south, 'staged', STAGED.format, statementText(STAGED, other));
+        await state(south, 'staged', STAGED_STATEMENT.format, serialiseStatement(STAGED_STATEMENT, other));
       },
     ],
     [
       'signs and abandons',
       async (world) => {
-        await world.state(world.south, 'commit', COMMIT.format, recordOf(world, 2));
-        await world.state(world.south, 'abandoned', ABANDONED.format, abandonment(2));
+        await world.state(world.south, 'commit', COMMIT_STATEMENT.format, recordOf(world, 2));
+        await world.state(world.south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
       },
     ],
     [
       'signs two commit records',
       async (world) => {
         for (const previous of [0, 1]) {
-          await world.state(world.south, 'commit', COMMIT.format, recordOf(world, 2, { previous }));
+          await world.state(world.south, 'commit', COMMIT_STATEMENT.format, recordOf(world, 2, { previous }));
         }
       },
     ],
-    ['signs nonsense', ({ south, state }) => state(south, 'staged', STAGED.format, '{"header":1}')],
+    ['signs nonsense', ({ south, state }) => state(south, 'staged', STAGED_STATEMENT.format, '{"header":1}')],
   ];
 
   it.each(lies)('and %s stops nobody from starting, and spoils that epoch at most', async (what, lie) => {
@@ -92,7 +100,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     }
     expect(await world.booted()).toEqual([[1], [1], [1]]);
     expect(await world.wrong()).toEqual(['south 2']);
-    const { nodes } = statusOf(world.wallet, viewOf(world.wallet, world.east.disk.statements));
+    const { nodes } = computeWalletStatus(world.wallet, computeWalletState(world.wallet, world.east.disk.statements));
     expect(nodes.map(({ contradicted }) => contradicted)).toEqual([[], [], [2]]);
     await world.move(3);
     expect(await world.booted()).toEqual([[3], [3], [3]]);
@@ -104,7 +112,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     await world.move(1);
     await world.stageAll(2);
     await world.settle(2);
-    await world.state(world.south, 'abandoned', ABANDONED.format, abandonment(2));
+    await world.state(world.south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
     world.carry();
     for (const epochs of await world.booted()) expect(epochs).toContain(2);
     await world.settle();
@@ -118,20 +126,20 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     await world.move(1);
     await world.stageAll(2);
     world.carry();
-    for (const node of [east, north]) await advance(wallet, node.over()); // both signed epoch 2
+    for (const node of [east, north]) await runNextRefreshStep(wallet, node.over()); // both signed epoch 2
     const record = recordOf(world, 2);
-    await world.state(south, 'abandoned', ABANDONED.format, abandonment(2));
+    await world.state(south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
     world.carry();
     await world.stageAll(3);
     world.carry();
-    for (const node of [east, north]) await advance(wallet, node.over()); // and epoch 3, in the place of it
-    await world.state(south, 'commit', COMMIT.format, record);
+    for (const node of [east, north]) await runNextRefreshStep(wallet, node.over()); // and epoch 3, in the place of it
+    await world.state(south, 'commit', COMMIT_STATEMENT.format, record);
     world.carry();
     for (const node of [east, north]) {
-      expect(await advance(wallet, node.over())).toEqual({ did: 'nothing', waitsFor: 'signatures' });
+      expect(await runNextRefreshStep(wallet, node.over())).toEqual({ did: 'nothing', waitsFor: 'signatures' });
     }
     expect(await world.booted()).toEqual([[1], [1], [2, 1]]);
-    await world.state(south, 'commit', COMMIT.format, recordOf(world, 3));
+    await world.state(south, 'commit', COMMIT_STATEMENT.format, recordOf(world, 3));
     world.carry();
     expect(await world.booted()).toEqual([
       [3, 1],
@@ -149,14 +157,14 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     await world.move(1);
     await world.stageAll(2);
     world.carry();
-    for (const node of [east, north]) await advance(wallet, node.over());
+    for (const node of [east, north]) await runNextRefreshStep(wallet, node.over());
     const record = recordOf(world, 2);
-    await world.state(south, 'abandoned', ABANDONED.format, abandonment(2));
+    await world.state(south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
     world.carry();
     await world.stageAll(3);
     world.carry();
-    await advance(wallet, east.over()); // east alone has signed epoch 3
-    await world.state(south, 'commit', COMMIT.format, record);
+    await runNextRefreshStep(wallet, east.over()); // east alone has signed epoch 3
+    await world.state(south, 'commit', COMMIT_STATEMENT.format, record);
     await world.settle();
     expect(await world.booted()).toEqual([[2], [2], [2]]);
     await world.move(4);
@@ -170,7 +178,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
       await world.state(
         node,
         'commit',
-        COMMIT.format,
+        COMMIT_STATEMENT.format,
         recordOf(world, 1, { previous: 0 }).replace(/[0-9a-f]{64}/, 'a'.repeat(64)),
       );
     }
@@ -188,7 +196,7 @@ describe('a node whose store was brought back from before it staged', { timeout:
     world.carry();
     world.south.disk.envelopes = before.envelopes;
     await expect(world.stageOne(world.south, 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
-    await abandon(world.wallet, world.south.over(), 2);
+    await abandonEpochOrLostShare(world.wallet, world.south.over(), 2);
     await world.move(3);
     expect(await world.booted()).toEqual([[3], [3], [3]]);
   });
@@ -219,6 +227,8 @@ describe('a node whose store was brought back from before it staged', { timeout:
     await expect(world.stageOne(world.south, 2)).rejects.toBeInstanceOf(Crash);
     writes = Infinity;
     world.carry();
-    await expect(advance(world.wallet, world.south.over())).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(runNextRefreshStep(world.wallet, world.south.over())).rejects.toMatchObject({
+      code: 'epoch-conflict',
+    });
   });
 });

@@ -5,23 +5,28 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import * as v from 'valibot';
 import {
-  type Header,
-  hashOf,
-  MAX_SHARE_BYTES,
-  openSalted,
-  sealShare,
-  SHARE,
-  withoutSalt,
+  type ShareHeader,
+  hashStatementText,
+  MAX_MPC_SHARE_BYTES,
+  decryptSaltedShare,
+  encryptShareEnvelope,
+  SHARE_ENVELOPE_FORMAT,
+  stripShareSalt,
 } from '../../../src/wallet/shares/envelope.ts';
-import { type Opener, openerFromPem } from '../../../src/wallet/shares/hpke.ts';
-import { isPinnedKey, signerFromPem } from '../../../src/wallet/shares/signing.ts';
-import { isSignedWith, readStatement, signedSchema, signStatement } from '../../../src/wallet/shares/statement.ts';
+import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
+import { isValidSigningKey, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
+import {
+  isSignedWith,
+  parseStatement,
+  signedStatementSchema,
+  signStatement,
+} from '../../../src/wallet/shares/statement.ts';
 
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
-const opener = openerFromPem(generateKeyPairSync('x25519').privateKey.export(PKCS8).toString());
-const openShare = async (text: string, key: Opener): Promise<Uint8Array> =>
-  withoutSalt(await openSalted({ node: 'north', text, signature: '' }, key));
-const header: Omit<Header, 'hash'> = {
+const opener = createDecryptorFromPem(generateKeyPairSync('x25519').privateKey.export(PKCS8).toString());
+const openShare = async (text: string, key: HpkeDecryptor): Promise<Uint8Array> =>
+  stripShareSalt(await decryptSaltedShare({ node: 'north', text, signature: '' }, key));
+const header: Omit<ShareHeader, 'hash'> = {
   wallet: 'treasury',
   node: 'north',
   epoch: 2,
@@ -36,7 +41,7 @@ const vectorSchema = v.strictObject({
   signingKey: v.string(),
   pinned: v.string(),
   share: v.string(),
-  signed: signedSchema,
+  signed: signedStatementSchema,
   hash: v.string(),
 });
 
@@ -44,18 +49,20 @@ describe('an envelope', () => {
   it('of the first format stays readable', async () => {
     const file = join(import.meta.dirname, 'vector-1.json');
     const vector = v.parse(vectorSchema, JSON.parse(await readFile(file, 'utf8')));
-    const share = await openShare(vector.signed.text, openerFromPem(vector.encryptionKey));
+    const share = await openShare(vector.signed.text, createDecryptorFromPem(vector.encryptionKey));
     expect(new TextDecoder().decode(share)).toBe(vector.share);
-    expect(hashOf(vector.signed.text)).toBe(vector.hash);
-    expect(isSignedWith(SHARE.format, vector.signed, vector.pinned)).toBe(true);
-    const signer = signerFromPem(vector.signingKey);
-    expect(await signStatement(SHARE.format, vector.signed.text, 'north', signer)).toEqual(vector.signed);
+    expect(hashStatementText(vector.signed.text)).toBe(vector.hash);
+    expect(isSignedWith(SHARE_ENVELOPE_FORMAT.format, vector.signed, vector.pinned)).toBe(true);
+    const signer = createSignerFromPem(vector.signingKey);
+    expect(await signStatement(SHARE_ENVELOPE_FORMAT.format, vector.signed.text, 'north', signer)).toEqual(
+      vector.signed,
+    );
   });
 
   it('gives back any share', async () => {
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 4096 }), async (share) => {
-        const text = await sealShare(share, header, opener.key);
+        const text = await encryptShareEnvelope(share, header, opener.key);
         expect(await openShare(text, opener)).toEqual(new Uint8Array(share));
       }),
       { numRuns: 30 },
@@ -63,28 +70,37 @@ describe('an envelope', () => {
   });
 
   it('gives back the largest share, with the largest index', async () => {
-    const share = randomBytes(MAX_SHARE_BYTES);
-    const text = await sealShare(share, { ...header, index: (2n ** 256n - 1n).toString(), run: 'r-1' }, opener.key);
+    const share = randomBytes(MAX_MPC_SHARE_BYTES);
+    const text = await encryptShareEnvelope(
+      share,
+      { ...header, index: (2n ** 256n - 1n).toString(), run: 'r-1' },
+      opener.key,
+    );
     expect(share.equals(await openShare(text, opener))).toBe(true);
   });
 
   it('is never the same twice, nor is the hash in it', async () => {
-    const seal = async () => sealShare(new Uint8Array([1]), header, opener.key);
-    const [a, b] = [readStatement(SHARE, await seal()), readStatement(SHARE, await seal())];
+    const seal = async () => encryptShareEnvelope(new Uint8Array([1]), header, opener.key);
+    const [a, b] = [
+      parseStatement(SHARE_ENVELOPE_FORMAT, await seal()),
+      parseStatement(SHARE_ENVELOPE_FORMAT, await seal()),
+    ];
     expect(a.header.hash).not.toBe(b.header.hash);
     expect(a.ciphertext).not.toBe(b.ciphertext);
   });
 
   it('refuses shares that are empty or too large', async () => {
     const { key } = opener;
-    for (const length of [0, MAX_SHARE_BYTES + 1]) {
-      await expect(sealShare(new Uint8Array(length), header, key)).rejects.toMatchObject({ code: 'share-invalid' });
+    for (const length of [0, MAX_MPC_SHARE_BYTES + 1]) {
+      await expect(encryptShareEnvelope(new Uint8Array(length), header, key)).rejects.toMatchObject({
+        code: 'share-invalid',
+      });
     }
   });
 
   it('is bound to every part of its header', async () => {
-    const text = await sealShare(new Uint8Array(40).fill(7), header, opener.key);
-    const envelope = readStatement(SHARE, text);
+    const text = await encryptShareEnvelope(new Uint8Array(40).fill(7), header, opener.key);
+    const envelope = parseStatement(SHARE_ENVELOPE_FORMAT, text);
     for (const change of [
       { wallet: 'other' },
       { node: 'south' },
@@ -99,13 +115,13 @@ describe('an envelope', () => {
       const forged = JSON.stringify({ ...envelope, header: { ...envelope.header, ...change } });
       await expect(openShare(forged, opener)).rejects.toMatchObject({ code: 'share-undecryptable' });
     }
-    const other = openerFromPem(generateKeyPairSync('x25519').privateKey.export(PKCS8).toString());
+    const other = createDecryptorFromPem(generateKeyPairSync('x25519').privateKey.export(PKCS8).toString());
     await expect(openShare(text, other)).rejects.toMatchObject({ code: 'share-undecryptable' });
   });
 
   it('has one spelling only', async () => {
-    const text = await sealShare(new Uint8Array([1]), header, opener.key);
-    const { header: inner, ...rest } = readStatement(SHARE, text);
+    const text = await encryptShareEnvelope(new Uint8Array([1]), header, opener.key);
+    const { header: inner, ...rest } = parseStatement(SHARE_ENVELOPE_FORMAT, text);
     for (const other of [
       ` ${text}`,
       JSON.stringify({ ...rest, header: inner }),
@@ -115,14 +131,18 @@ describe('an envelope', () => {
       text.slice(0, -1),
       '',
     ]) {
-      expect(() => readStatement(SHARE, other)).toThrow(expect.objectContaining({ code: 'statement-invalid' }));
+      expect(() => parseStatement(SHARE_ENVELOPE_FORMAT, other)).toThrow(
+        expect.objectContaining({ code: 'statement-invalid' }),
+      );
     }
   });
 });
 
 describe('a signature', () => {
-  const ed25519 = signerFromPem(generateKeyPairSync('ed25519').privateKey.export(PKCS8).toString());
-  const p256 = signerFromPem(generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export(PKCS8).toString());
+  const ed25519 = createSignerFromPem(generateKeyPairSync('ed25519').privateKey.export(PKCS8).toString());
+  const p256 = createSignerFromPem(
+    generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export(PKCS8).toString(),
+  );
 
   it.each([ed25519, p256])('is good for its text, its kind and its key', async (signer) => {
     const { key } = signer;
@@ -136,7 +156,7 @@ describe('a signature', () => {
   });
 
   it('is made and checked with keys of two schemes', () => {
-    for (const { key } of [ed25519, p256]) expect(isPinnedKey(key)).toBe(true);
+    for (const { key } of [ed25519, p256]) expect(isValidSigningKey(key)).toBe(true);
     for (const wrong of [
       '',
       'ed25519:',
@@ -144,7 +164,7 @@ describe('a signature', () => {
       `${p256.key}=`,
       `p256:${Buffer.alloc(65, 4).toString('base64')}`,
     ]) {
-      expect(isPinnedKey(wrong)).toBe(false);
+      expect(isValidSigningKey(wrong)).toBe(false);
     }
   });
 });

@@ -2,23 +2,23 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { hashOf, SHARE } from '../../../src/wallet/shares/envelope.ts';
+import { hashStatementText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import {
-  ABANDONED,
-  ACKNOWLEDGED,
-  COMMIT,
-  emptyEpoch,
-  epochOf,
-  type EpochView,
-  isHopeless,
-  viewOf,
+  ABANDONED_STATEMENT,
+  ACKNOWLEDGED_STATEMENT,
+  COMMIT_STATEMENT,
+  createEmptyEpochState,
+  getVerifiedStatementEpoch,
+  type EpochState,
+  isEpochUncommittable,
+  computeWalletState,
   type Wallet,
 } from '../../../src/wallet/shares/epochs.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { readStatement, signStatement, statementText } from '../../../src/wallet/shares/statement.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './world.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
-import { stage } from '../../../src/wallet/shares/stage.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
+import { stageShare } from '../../../src/wallet/shares/stage.ts';
 
 const NAMES = ['north', 'south', 'west'];
 /** With so many epochs committed each world begins: the next move drops what was said of the first. */
@@ -48,9 +48,9 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 );
 
 function nextEpoch(wallet: Wallet, { disk }: WorldNode): number {
-  const view = viewOf(wallet, disk.statements);
+  const view = computeWalletState(wallet, disk.statements);
   let epoch = view.committed + 1;
-  while (isHopeless(view.epochs.get(epoch) ?? emptyEpoch(epoch))) epoch += 1;
+  while (isEpochUncommittable(view.epochs.get(epoch) ?? createEmptyEpochState(epoch))) epoch += 1;
   return epoch;
 }
 
@@ -76,29 +76,31 @@ async function perform(wallet: Wallet, worlds: readonly WorldNode[], action: Act
 
 async function act(wallet: Wallet, world: WorldNode, index: number, action: Exclude<Action, { do: 'relay' }>) {
   const node = world.over();
-  if (action.do === 'advance') return advance(wallet, node);
+  if (action.do === 'advance') return runNextRefreshStep(wallet, node);
   if (action.do === 'boot') return bootNode(wallet, node);
   if (action.do === 'restore') {
     restore(wallet, world);
     return;
   }
   const epoch = nextEpoch(wallet, world) + action.ahead;
-  if (action.do === 'abandon') return abandon(wallet, node, epoch);
+  if (action.do === 'abandon') return abandonEpochOrLostShare(wallet, node, epoch);
   const share = shareOf(node.name, epoch);
-  return stage(wallet, node, { epoch, scheme: 'opaque', index: index + 1, commitment: [], share });
+  return stageShare(wallet, node, { epoch, scheme: 'opaque', index: index + 1, commitment: [], share });
 }
 
 function restore(wallet: Wallet, world: WorldNode): void {
   const { disk } = world;
-  const { committed, epochs } = viewOf(wallet, disk.statements);
+  const { committed, epochs } = computeWalletState(wallet, disk.statements);
   const { name } = world.over();
   if (
     disk.state?.decided !== undefined ||
     [...epochs.values()].some(({ epoch, votes }) => epoch > committed && votes.has(name))
   )
     return;
-  disk.envelopes = disk.envelopes.filter(({ text }) => readStatement(SHARE, text).header.epoch <= committed);
-  disk.statements = disk.statements.filter((one) => (epochOf(wallet, one) ?? 0) <= committed);
+  disk.envelopes = disk.envelopes.filter(
+    ({ text }) => parseStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch <= committed,
+  );
+  disk.statements = disk.statements.filter((one) => (getVerifiedStatementEpoch(wallet, one) ?? 0) <= committed);
 }
 
 /** What each node would start with now, if it did: epochs by name. Nothing is changed by looking. */
@@ -116,7 +118,7 @@ async function bootedEpochs(
         name,
         shares.map((one) => one.epoch),
       );
-      const view = viewOf(wallet, disk.statements);
+      const view = computeWalletState(wallet, disk.statements);
       for (const one of shares) {
         expect(view.epochs.get(one.epoch)?.commit, 'a commit record for what is started').toBeDefined();
         expect(one.share).toEqual(shareOf(name, one.epoch));
@@ -154,11 +156,11 @@ describe('a wallet whose nodes crash and whose operators carry what they like', 
             expect(common, `common to ${JSON.stringify(booted)}`).not.toEqual([]);
           }
           await settleAll(world.wallet, nodes);
-          const views = nodes.map(({ disk }) => viewOf(world.wallet, disk.statements));
+          const views = nodes.map(({ disk }) => computeWalletState(world.wallet, disk.statements));
           const [committed = 0, ...others] = new Set(views.map((view) => view.committed));
           expect(others, 'all at the same epoch').toEqual([]);
           for (const { epochs } of views) {
-            const { previous } = readStatement(COMMIT, epochs.get(committed)?.commit ?? '');
+            const { previous } = parseStatement(COMMIT_STATEMENT, epochs.get(committed)?.commit ?? '');
             // A node's last retirement is kept, however old.
             const described = [...epochs.values()].filter(({ record }) => record.length > 0).map(({ epoch }) => epoch);
             expect(Math.min(...described), 'what all have left behind is dropped').toBe(previous);
@@ -176,7 +178,7 @@ describe('a wallet whose nodes crash and whose operators carry what they like', 
     const world = makeWorld(NAMES);
     for (const epoch of [1, 2]) await world.move(epoch);
     for (const { disk } of world.all) {
-      const view = viewOf(world.wallet, disk.statements);
+      const view = computeWalletState(world.wallet, disk.statements);
       expect(view.committed).toBe(2);
       expect(view.epochs.get(1)?.retired.size).toBe(3);
       expect([...disk.keys.keys()]).toEqual([2]);
@@ -202,7 +204,7 @@ const late: fc.Arbitrary<Late> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('relay' as const), from: node, to: node }) },
 );
 
-const firstVote = ({ votes }: EpochView = emptyEpoch(0)): string =>
+const firstVote = ({ votes }: EpochState = createEmptyEpochState(0)): string =>
   [...votes.values()].flatMap((texts) => [...texts])[0] ?? '';
 
 describe('a wallet one of whose signing keys is stolen', () => {
@@ -227,10 +229,14 @@ describe('a wallet one of whose signing keys is stolen', () => {
             await perform(wallet, nodes, { do: 'stage', nodes: all, ahead: 0 });
             carry();
             await perform(wallet, nodes, { do: 'advance', nodes: some });
-            await forge('abandoned', statementText(ABANDONED, { wallet: wallet.name, epoch: 2 + at }), 2);
+            await forge(
+              'abandoned',
+              serialiseStatement(ABANDONED_STATEMENT, { wallet: wallet.name, epoch: 2 + at }),
+              2,
+            );
             carry();
           }
-          const { epochs } = viewOf(wallet, nodes[0]?.disk.statements ?? []);
+          const { epochs } = computeWalletState(wallet, nodes[0]?.disk.statements ?? []);
           const records = [2, 3].map((epoch) => ({ epoch, text: firstVote(epochs.get(epoch)) }));
           const after = new Map<number, number>();
           for (const one of lates) {
@@ -243,10 +249,10 @@ describe('a wallet one of whose signing keys is stolen', () => {
                 await forge('commit', text, one.to);
                 await perform(wallet, nodes, { do: 'advance', nodes: [one.to] });
               } else {
-                const commit = hashOf(text);
+                const commit = hashStatementText(text);
                 await forge(
                   'acknowledged',
-                  statementText(ACKNOWLEDGED, { wallet: wallet.name, epoch, commit }),
+                  serialiseStatement(ACKNOWLEDGED_STATEMENT, { wallet: wallet.name, epoch, commit }),
                   one.to,
                 );
               }
@@ -254,8 +260,8 @@ describe('a wallet one of whose signing keys is stolen', () => {
             for (const { disk } of honest) {
               const at = disk.state?.committed ?? 0;
               if ([...after.values()].includes(at)) continue;
-              const { commit = '' } = viewOf(wallet, disk.statements).epochs.get(at) ?? {};
-              const { previous } = readStatement(COMMIT, commit);
+              const { commit = '' } = computeWalletState(wallet, disk.statements).epochs.get(at) ?? {};
+              const { previous } = parseStatement(COMMIT_STATEMENT, commit);
               expect(after.get(previous) ?? at, `what follows ${previous}`).toBe(at);
               after.set(previous, at);
             }

@@ -1,18 +1,18 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { SHARE } from '../../../src/wallet/shares/envelope.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { readStatement } from '../../../src/wallet/shares/statement.ts';
+import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { parseStatement } from '../../../src/wallet/shares/statement.ts';
 import { Crash, makeWorld, type WorldNode } from './world.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 
 /** The epochs of which a node has a key, and those of which its store has an envelope. */
 const held = ({ disk }: WorldNode): number[][] => [
   [...disk.keys.keys()],
-  disk.envelopes.map(({ text }) => readStatement(SHARE, text).header.epoch),
+  disk.envelopes.map(({ text }) => parseStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch),
 ];
 
 describe('an epoch that is given up', { timeout: 60_000 }, () => {
@@ -22,10 +22,10 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await settle();
     for (let epoch = 2; epoch < 10; epoch += 1) {
       await stageAll(epoch);
-      await abandon(wallet, south.over(), epoch);
+      await abandonEpochOrLostShare(wallet, south.over(), epoch);
       expect(held(south)).toEqual([[1], [1]]);
       carry();
-      await advance(wallet, north.over());
+      await runNextRefreshStep(wallet, north.over());
       expect(held(north)).toEqual([[1], [1]]);
     }
     await stageAll(10);
@@ -42,8 +42,8 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await settle();
     await stageAll(2);
     carry();
-    await advance(wallet, north.over());
-    await abandon(wallet, south.over(), 2);
+    await runNextRefreshStep(wallet, north.over());
+    await abandonEpochOrLostShare(wallet, south.over(), 2);
     await settle();
     expect([held(north), held(south)]).toEqual([
       [
@@ -80,11 +80,11 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     const { wallet, north, south, carry, stageAll } = setUp();
     await stageAll(1);
     carry();
-    await advance(wallet, north.over());
-    await expect(abandon(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
-    await abandon(wallet, south.over(), 1);
+    await runNextRefreshStep(wallet, north.over());
+    await expect(abandonEpochOrLostShare(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await abandonEpochOrLostShare(wallet, south.over(), 1);
     carry();
-    await abandon(wallet, north.over(), 2);
+    await abandonEpochOrLostShare(wallet, north.over(), 2);
     expect(north.disk.state?.decided).toEqual({ epoch: 2, decision: 'abandoned' });
   });
 
@@ -98,9 +98,9 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
         for (const [at, death] of deaths.entries()) {
           for (const work of [
             () => stageAll(2 + at),
-            () => abandon(wallet, south.over(), 2 + at),
-            () => advance(wallet, south.over()),
-            () => advance(wallet, north.over()),
+            () => abandonEpochOrLostShare(wallet, south.over(), 2 + at),
+            () => runNextRefreshStep(wallet, south.over()),
+            () => runNextRefreshStep(wallet, north.over()),
           ]) {
             left = death;
             await work().catch((error: unknown) => {
@@ -109,7 +109,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
             left = Infinity;
             await work().catch(() => undefined);
           }
-          await abandon(wallet, south.over(), 2 + at);
+          await abandonEpochOrLostShare(wallet, south.over(), 2 + at);
         }
         await settle();
         for (const node of [north, south]) {

@@ -2,7 +2,7 @@ import { Aes256Gcm, CipherSuite, DhkemP256HkdfSha256, DhkemX25519HkdfSha256, Hkd
 import { createECDH, createPrivateKey, createPublicKey, generateKeyPairSync, type webcrypto } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { openerFromPem, openerOfToken, sealTo } from '../../../src/wallet/shares/hpke.ts';
+import { createDecryptorFromPem, createHsmDecryptor, hpkeEncrypt } from '../../../src/wallet/shares/hpke.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const INFO = bytes('what for');
@@ -39,7 +39,7 @@ const rawOf = (key: string): Uint8Array => new Uint8Array(Buffer.from(key.split(
 
 describe.each(['x25519', 'p256'] as const)('encryption to a %s key', (scheme) => {
   it('opens what another implementation sealed, and the other way round', async () => {
-    const opener = openerFromPem(pems[scheme]);
+    const opener = createDecryptorFromPem(pems[scheme]);
     // Its types want a browser's CryptoKey.
     const suite = suites[scheme] as unknown as OtherSuite;
     const recipientPublicKey = await suite.kem.deserializePublicKey(buffer(rawOf(opener.key)));
@@ -47,7 +47,7 @@ describe.each(['x25519', 'p256'] as const)('encryption to a %s key', (scheme) =>
     const sealed = { enc: new Uint8Array(theirs.enc), ciphertext: new Uint8Array(theirs.ct) };
     expect(await opener.open(sealed, INFO, AAD)).toEqual(bytes('a share'));
 
-    const ours = await sealTo(opener.key, bytes('a share'), INFO, AAD);
+    const ours = await hpkeEncrypt(opener.key, bytes('a share'), INFO, AAD);
     const jwk = createPrivateKey(pems[scheme]).export({ format: 'jwk' });
     const recipientKey = await suite.kem.importKey('jwk', jwk, false);
     const recipient = { recipientKey, enc: buffer(ours.enc), info: buffer(INFO) };
@@ -56,8 +56,8 @@ describe.each(['x25519', 'p256'] as const)('encryption to a %s key', (scheme) =>
   });
 
   it('opens nothing that was changed, or was bound to something else', async () => {
-    const opener = openerFromPem(pems[scheme]);
-    const sealed = await sealTo(opener.key, bytes('a share'), INFO, AAD);
+    const opener = createDecryptorFromPem(pems[scheme]);
+    const sealed = await hpkeEncrypt(opener.key, bytes('a share'), INFO, AAD);
     const changed = { ...sealed, ciphertext: sealed.ciphertext.map((byte, at) => (at === 0 ? byte ^ 1 : byte)) };
     for (const [what, info, aad] of [
       [changed, INFO, AAD],
@@ -71,13 +71,13 @@ describe.each(['x25519', 'p256'] as const)('encryption to a %s key', (scheme) =>
   });
 
   it('refuses keys that are none', async () => {
-    const { key } = openerFromPem(pems[scheme]);
+    const { key } = createDecryptorFromPem(pems[scheme]);
     for (const wrong of [key.slice(0, -4), key.replace(scheme, 'rsa'), `${key}:`, `${scheme}:!`, '']) {
-      await expect(sealTo(wrong, bytes('x'), INFO, AAD)).rejects.toMatchObject({ code: 'key-unusable' });
+      await expect(hpkeEncrypt(wrong, bytes('x'), INFO, AAD)).rejects.toMatchObject({ code: 'key-unusable' });
     }
-    expect(() => openerFromPem('no key')).toThrow(expect.objectContaining({ code: 'key-unusable' }));
+    expect(() => createDecryptorFromPem('no key')).toThrow(expect.objectContaining({ code: 'key-unusable' }));
     const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export(PKCS8).toString();
-    expect(() => openerFromPem(rsa)).toThrow(expect.objectContaining({ code: 'key-unusable' }));
+    expect(() => createDecryptorFromPem(rsa)).toThrow(expect.objectContaining({ code: 'key-unusable' }));
   });
 });
 
@@ -86,11 +86,11 @@ describe('a key that does no more than its ECDH', () => {
     const ecdh = createECDH('prime256v1');
     const publicKey = ecdh.generateKeys();
     const secrets: Uint8Array[] = [];
-    const opener = openerOfToken(publicKey, (point) => {
+    const opener = createHsmDecryptor(publicKey, (point) => {
       secrets.push(new Uint8Array(ecdh.computeSecret(point)));
       return Promise.resolve(secrets.at(-1) ?? new Uint8Array());
     });
-    const sealed = await sealTo(opener.key, bytes('a share'), INFO, AAD);
+    const sealed = await hpkeEncrypt(opener.key, bytes('a share'), INFO, AAD);
     expect(await opener.open(sealed, INFO, AAD)).toEqual(bytes('a share'));
     await expect(opener.open(sealed, AAD, AAD)).rejects.toMatchObject({ code: 'share-undecryptable' });
     expect(secrets).toEqual([new Uint8Array(32), new Uint8Array(32)]); // wiped
@@ -99,14 +99,14 @@ describe('a key that does no more than its ECDH', () => {
   it('says why the key did nothing', async () => {
     const refused = new QuorateError('hsm-session-lost', 'the token is gone');
     const publicKey = createECDH('prime256v1').generateKeys();
-    const opener = openerOfToken(publicKey, () => Promise.reject(refused));
-    const sealed = await sealTo(opener.key, bytes('a share'), INFO, AAD);
+    const opener = createHsmDecryptor(publicKey, () => Promise.reject(refused));
+    const sealed = await hpkeEncrypt(opener.key, bytes('a share'), INFO, AAD);
     await expect(opener.open(sealed, INFO, AAD)).rejects.toBe(refused);
   });
 
   it('has the public key that its point says', () => {
     const spki = createPublicKey(pems.p256).export({ type: 'spki', format: 'der' });
-    const opener = openerOfToken(spki.subarray(-65), () => Promise.reject(new Error('not asked')));
-    expect(opener.key).toBe(openerFromPem(pems.p256).key);
+    const opener = createHsmDecryptor(spki.subarray(-65), () => Promise.reject(new Error('not asked')));
+    expect(opener.key).toBe(createDecryptorFromPem(pems.p256).key);
   });
 });

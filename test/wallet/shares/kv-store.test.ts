@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { type Published, viewOf } from '../../../src/wallet/shares/epochs.ts';
-import { kvStore, statementsEntry } from '../../../src/wallet/shares/kv-store.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import type { Session } from '../../../src/vault/peer.ts';
+import { type PublishedStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
+import { createKvNodeStore, serialiseStatementsEntry } from '../../../src/wallet/shares/kv-store.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import type { PeerSession } from '../../../src/vault/peer.ts';
 import { committedDisk, makeWorld } from './world.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 import { MAX_STORED_EPOCHS } from '../../../src/wallet/shares/stage.ts';
 
 it('a store that has no room for another share refuses it before it is written, and its node goes on', async () => {
@@ -14,30 +14,30 @@ it('a store that has no room for another share refuses it before it is written, 
   const north = world.north.over();
   const put = (epoch: number): Promise<void> => world.stageOne(world.north, epoch);
   await put(1);
-  for (const did of ['signed', 'acknowledged']) expect((await advance(wallet, north)).did).toBe(did);
+  for (const did of ['signed', 'acknowledged']) expect((await runNextRefreshStep(wallet, north)).did).toBe(did);
   for (let epoch = 2; epoch <= MAX_STORED_EPOCHS; epoch += 1) await put(epoch);
   await expect(put(MAX_STORED_EPOCHS + 1)).rejects.toMatchObject({
     code: 'epoch-conflict',
     hint: expect.stringContaining('--abandon') as string,
   });
   expect((await bootNode(wallet, north)).shares[0].epoch).toBe(1);
-  await abandon(wallet, north, 2);
+  await abandonEpochOrLostShare(wallet, north, 2);
   await put(MAX_STORED_EPOCHS + 1);
 });
 
-const sessionOver = (held: { entry: object }): Session =>
+const sessionOver = (held: { entry: object }): PeerSession =>
   ({
     request: () => {
       const body = structuredClone({ data: { data: held.entry, metadata: { version: 1 } } });
       return Promise.resolve({ status: 200, errors: [], body });
     },
-  }) as unknown as Session;
+  }) as unknown as PeerSession;
 
 describe('what is read from stores again and again', () => {
   it('is the same statement in every store, so that its signature is checked once', async () => {
     const { wallet, statements } = await committedDisk();
-    const held = { entry: statementsEntry(statements) };
-    const [north, south] = [1, 2].map(() => kvStore(sessionOver(held), 'mpc', wallet));
+    const held = { entry: serialiseStatementsEntry(statements) };
+    const [north, south] = [1, 2].map(() => createKvNodeStore(sessionOver(held), 'mpc', wallet));
     const first = await north?.statements();
     expect(first).toEqual(statements);
     expect(await north?.statements()).toBe(first);
@@ -47,14 +47,17 @@ describe('what is read from stores again and again', () => {
 
   it('is checked again when anything but its signature has changed', async () => {
     const { wallet, statements } = await committedDisk();
-    const held = { entry: statementsEntry(statements) };
-    const store = kvStore(sessionOver(held), 'mpc', wallet);
-    expect(viewOf(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
+    const held = { entry: serialiseStatementsEntry(statements) };
+    const store = createKvNodeStore(sessionOver(held), 'mpc', wallet);
+    expect(computeWalletState(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
     const forged = statements.map((one) => ({ ...one, text: one.text.replaceAll('"epoch":1', '"epoch":2') }));
-    held.entry = statementsEntry(forged);
-    expect(viewOf(wallet, await store.statements())).toMatchObject({ committed: 0, rejected: forged.length });
-    held.entry = statementsEntry(statements);
-    expect(viewOf(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
+    held.entry = serialiseStatementsEntry(forged);
+    expect(computeWalletState(wallet, await store.statements())).toMatchObject({
+      committed: 0,
+      rejected: forged.length,
+    });
+    held.entry = serialiseStatementsEntry(statements);
+    expect(computeWalletState(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
   });
 });
 
@@ -62,9 +65,14 @@ it('the stored list has only the kinds that earlier versions know, so that they 
   const { wallet, north, move } = makeWorld(['north', 'south']);
   for (const epoch of [1, 2]) await move(epoch);
   const { statements } = north.disk;
-  const entry = statementsEntry(statements);
-  const kinds = (list: readonly Published[]): string[] => [...new Set(list.map(({ kind }) => kind))].sort();
+  const entry = serialiseStatementsEntry(statements);
+  const kinds = (list: readonly PublishedStatement[]): string[] => [...new Set(list.map(({ kind }) => kind))].sort();
   expect(kinds(statements)).toContain('confirmed');
-  expect(kinds(JSON.parse(entry.statements) as Published[])).toEqual(['acknowledged', 'commit', 'retired', 'staged']);
-  expect(await kvStore(sessionOver({ entry }), 'mpc', wallet).statements()).toEqual(statements);
+  expect(kinds(JSON.parse(entry.statements) as PublishedStatement[])).toEqual([
+    'acknowledged',
+    'commit',
+    'retired',
+    'staged',
+  ]);
+  expect(await createKvNodeStore(sessionOver({ entry }), 'mpc', wallet).statements()).toEqual(statements);
 });

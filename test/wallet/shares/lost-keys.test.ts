@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { viewOf, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { copyOf, makeWorld, type WorldNode } from './world.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 
 function setUp(names: readonly ('east' | 'north' | 'south')[] = ['east', 'north', 'south']) {
   const world = makeWorld(names);
@@ -52,14 +52,14 @@ describe('a node that has lost its key of an epoch before it acknowledged that',
     expect(north.disk.state?.committed).toBe(1);
     for (const node of others) expect(await epochsOf(wallet, node)).toEqual([2, 1]);
     // Its share of epoch 1 is still needed.
-    await expect(abandon(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(abandonEpochOrLostShare(wallet, north.over(), 2)).rejects.toMatchObject({ code: 'epoch-conflict' });
   });
 
   it('can give its share up beside a threshold of others, and takes part in the next', async () => {
     const { wallet, all, north, others, settle, move, lose } = setUp();
     await move(1);
     await lose(2);
-    expect(await abandon(wallet, north.over(), 2)).toBe('share');
+    expect(await abandonEpochOrLostShare(wallet, north.over(), 2)).toBe('share');
     await settle();
     for (const node of others) expect(await epochsOf(wallet, node)).toEqual([2]);
     await expect(bootNode(wallet, north.over())).rejects.toMatchObject({ code: 'share-undecryptable' });
@@ -70,9 +70,9 @@ describe('a node that has lost its key of an epoch before it acknowledged that',
   it('keeps a share that it can read', async () => {
     const { wallet, all, north, move, settle } = setUp();
     await move(1);
-    await expect(abandon(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(abandonEpochOrLostShare(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
     await settle();
-    expect(viewOf(wallet, north.disk.statements).epochs.get(1)?.abandoned.size).toBe(0);
+    expect(computeWalletState(wallet, north.disk.statements).epochs.get(1)?.abandoned.size).toBe(0);
     for (const node of all) expect(await epochsOf(wallet, node)).toEqual([1]);
   });
 });

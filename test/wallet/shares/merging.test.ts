@@ -1,16 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { type Published, viewOf } from '../../../src/wallet/shares/epochs.ts';
-import { knownFrom, lacking, withStatements } from '../../../src/wallet/shares/merging.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { gather } from '../../../src/wallet/shares/relay.ts';
+import { type PublishedStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
+import {
+  mergeVerifiedStatements,
+  countMissingStatements,
+  addStatementsToList,
+} from '../../../src/wallet/shares/merging.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { collectStatements } from '../../../src/wallet/shares/relay.ts';
 import { makeWorld } from './world.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 
 const setUp = () => makeWorld(['north', 'south']);
 
-const epochsIn = (wallet: ReturnType<typeof setUp>['wallet'], list: readonly Published[]): number[] => [
-  ...viewOf(wallet, list).epochs.keys(),
+const epochsIn = (wallet: ReturnType<typeof setUp>['wallet'], list: readonly PublishedStatement[]): number[] => [
+  ...computeWalletState(wallet, list).epochs.keys(),
 ];
 
 describe('what nobody pinned signed', () => {
@@ -18,7 +22,7 @@ describe('what nobody pinned signed', () => {
     const { wallet, north, south, stageOne, carry, settle } = setUp();
     for (const node of [north, south]) await stageOne(node, 1);
     carry();
-    await advance(wallet, north.over());
+    await runNextRefreshStep(wallet, north.over());
     const vote = north.disk.statements.find(({ kind }) => kind === 'commit');
     if (vote === undefined) throw new Error('north has signed');
     const forged = { ...vote, node: 'south', signature: '' };
@@ -26,8 +30,8 @@ describe('what nobody pinned signed', () => {
     carry();
     expect(south.disk.statements).not.toContainEqual(forged);
     expect(north.disk.statements).toContainEqual(forged);
-    expect(await advance(wallet, south.over())).toEqual({ did: 'signed', epoch: 1 });
-    const seen = await gather(
+    expect(await runNextRefreshStep(wallet, south.over())).toEqual({ did: 'signed', epoch: 1 });
+    const seen = await collectStatements(
       wallet,
       [north, south].map((node) => ({ node: node.over().name, store: node.over().store })),
     );
@@ -46,7 +50,7 @@ describe('what nobody pinned signed', () => {
     const [one] = north.disk.statements;
     if (one === undefined) throw new Error('there are some');
     const forged = { ...one, text: one.text.replace('"threshold":2', '"threshold":1') };
-    expect(() => withStatements(wallet, north.disk.statements, [forged])).toThrow(
+    expect(() => addStatementsToList(wallet, north.disk.statements, [forged])).toThrow(
       expect.objectContaining({ code: 'statement-invalid' }),
     );
   });
@@ -56,9 +60,9 @@ describe('what nobody pinned signed', () => {
     await move(1);
     const { disk } = north;
     const nodes = new Map([...wallet.nodes, ['south', makeWorld(['south'], 1).wallet.nodes.get('south') ?? '']]);
-    const merged = withStatements({ ...wallet, nodes }, disk.statements, []);
+    const merged = addStatementsToList({ ...wallet, nodes }, disk.statements, []);
     expect(merged).toHaveLength(disk.statements.length);
-    expect(lacking(wallet, merged, south.disk.statements)).toBe(0);
+    expect(countMissingStatements(wallet, merged, south.disk.statements)).toBe(0);
   });
 });
 
@@ -69,7 +73,7 @@ describe('what was said of epochs that all nodes have left behind', () => {
     const old = north.disk.statements;
     await move(2);
     await stageOne(north, 3);
-    await abandon(wallet, north.over(), 3);
+    await abandonEpochOrLostShare(wallet, north.over(), 3);
     for (const epoch of [4, 5]) await move(epoch);
     const { length } = north.disk.statements;
     await move(6);
@@ -77,7 +81,7 @@ describe('what was said of epochs that all nodes have left behind', () => {
       expect(epochsIn(wallet, disk.statements)).toEqual([5, 6]);
       expect(disk.statements).toHaveLength(length);
     }
-    south.disk.statements = withStatements(wallet, south.disk.statements, old);
+    south.disk.statements = addStatementsToList(wallet, south.disk.statements, old);
     expect(epochsIn(wallet, south.disk.statements)).toEqual([5, 6]);
     // A store that was brought back gets all that its node needs.
     north.disk.statements = old;
@@ -92,12 +96,12 @@ describe('what was said of epochs that all nodes have left behind', () => {
     for (const epoch of [1, 2]) await move(epoch);
     for (const node of [north, south]) await stageOne(node, 3);
     carry();
-    for (const node of [north, south]) await advance(wallet, node.over());
+    for (const node of [north, south]) await runNextRefreshStep(wallet, node.over());
     carry();
-    await advance(wallet, north.over());
+    await runNextRefreshStep(wallet, north.over());
     carry();
-    expect(epochsIn(wallet, knownFrom(wallet, north.disk.statements))).toEqual([1, 2, 3]);
-    await advance(wallet, south.over());
+    expect(epochsIn(wallet, mergeVerifiedStatements(wallet, north.disk.statements))).toEqual([1, 2, 3]);
+    await runNextRefreshStep(wallet, south.over());
     carry();
     // The last retirement stays until there is a later one.
     const rest = north.disk.statements.filter(({ kind }) => kind !== 'retired');

@@ -1,12 +1,12 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { hashOf, sealShare, SHARE } from '../../../src/wallet/shares/envelope.ts';
-import { STAGED } from '../../../src/wallet/shares/epochs.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { readStatement, signStatement, statementText } from '../../../src/wallet/shares/statement.ts';
+import { hashStatementText, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
+import { STAGED_STATEMENT } from '../../../src/wallet/shares/epochs.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, Crash, makeWorld, relay } from './world.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 const text = (share: string): Uint8Array => new TextEncoder().encode(share);
@@ -29,19 +29,19 @@ describe('a node', () => {
     await stageOne(south, 1);
     relay(south.disk, north.disk);
     writes = 3; // the state before and after, and the publication before; dead after it
-    await expect(advance(wallet, north.over())).rejects.toBeInstanceOf(Crash);
+    await expect(runNextRefreshStep(wallet, north.over())).rejects.toBeInstanceOf(Crash);
     writes = Infinity;
     expect(north.disk.statements.some(({ kind, node }) => kind === 'commit' && node === 'north')).toBe(true);
-    await expect(abandon(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(abandonEpochOrLostShare(wallet, north.over(), 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
   });
 
   it('never signs an epoch that it abandoned, and the next number is free', async () => {
     const { wallet, north, south, stageOne, move } = setUp();
     await stageOne(north, 1);
     await stageOne(south, 1);
-    await abandon(wallet, south.over(), 1);
+    await abandonEpochOrLostShare(wallet, south.over(), 1);
     relay(north.disk, south.disk);
-    expect(await advance(wallet, south.over())).toEqual({ did: 'nothing', waitsFor: undefined });
+    expect(await runNextRefreshStep(wallet, south.over())).toEqual({ did: 'nothing', waitsFor: undefined });
     await expect(stageOne(south, 1)).rejects.toMatchObject({ code: 'epoch-conflict' });
     await move(2);
     expect((await bootNode(wallet, north.over())).shares.map(({ epoch }) => epoch)).toEqual([2]);
@@ -52,7 +52,7 @@ describe('a node', () => {
     await stageOne(north, 1, { commitment: ['02'] });
     await stageOne(south, 1, { commitment: ['03'] });
     relay(south.disk, north.disk);
-    await expect(advance(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-conflict' });
+    await expect(runNextRefreshStep(wallet, north.over())).rejects.toMatchObject({ code: 'epoch-conflict' });
   });
 
   describe('keeps the key of the wallet', { timeout: 60_000 }, () => {
@@ -108,11 +108,13 @@ describe('a node', () => {
         const { name, keys, store } = node.over();
         const { scheme, commitment } = kind;
         const about = { wallet: 'treasury', node: name, epoch: 2, previous: 1, scheme, threshold: 2, commitment };
-        const text = await sealShare(kind.shareAt(at + 1), { ...about, index: at + 1 }, await keys.make(2));
-        await store.addEnvelope(2, await signStatement(SHARE.format, text, name, keys.signer));
-        const { header } = readStatement(SHARE, text);
-        const staged = statementText(STAGED, { header, envelope: hashOf(text) });
-        await store.publish([{ kind: 'staged', ...(await signStatement(STAGED.format, staged, name, keys.signer)) }]);
+        const text = await encryptShareEnvelope(kind.shareAt(at + 1), { ...about, index: at + 1 }, await keys.make(2));
+        await store.addEnvelope(2, await signStatement(SHARE_ENVELOPE_FORMAT.format, text, name, keys.signer));
+        const { header } = parseStatement(SHARE_ENVELOPE_FORMAT, text);
+        const staged = serialiseStatement(STAGED_STATEMENT, { header, envelope: hashStatementText(text) });
+        await store.publish([
+          { kind: 'staged', ...(await signStatement(STAGED_STATEMENT.format, staged, name, keys.signer)) },
+        ]);
       }
       await expect(world.settle()).rejects.toMatchObject({ code: 'commitment-mismatch' });
       expect((await bootNode(world.wallet, world.north.over())).shares.map(({ epoch }) => epoch)).toEqual([1]);
@@ -132,7 +134,7 @@ describe('a node', () => {
     await move(2);
     const rolledBack = { ...copyOf(old), state: north.disk.state };
     await expect(bootNode(wallet, north.over(rolledBack))).rejects.toMatchObject({ code: 'epoch-stale' });
-    await expect(advance(wallet, north.over(rolledBack))).rejects.toMatchObject({ code: 'epoch-stale' });
+    await expect(runNextRefreshStep(wallet, north.over(rolledBack))).rejects.toMatchObject({ code: 'epoch-stale' });
   });
 
   it('does not believe its own store when its state is gone', async () => {

@@ -2,15 +2,15 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { bytesToHex, hexToBytes } from '@noble/curves/utils.js';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { hashOf } from '../../../src/wallet/shares/envelope.ts';
-import { type EpochView, viewOf, type Wallet } from '../../../src/wallet/shares/epochs.ts';
-import { republishRecord } from '../../../src/wallet/shares/node-state.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { confirm, publishBackup } from '../../../src/wallet/shares/retire.ts';
-import { stageKept } from '../../../src/wallet/shares/stage.ts';
-import { statusOf } from '../../../src/wallet/shares/status.ts';
+import { hashStatementText } from '../../../src/wallet/shares/envelope.ts';
+import { type EpochState, computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { confirmEpoch, publishBackupReport } from '../../../src/wallet/shares/retire.ts';
+import { stageRevertToEpoch } from '../../../src/wallet/shares/stage.ts';
+import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
 import { copyOf, makeWorld, relay, shareOf, type WorldNode } from './world.ts';
 
 const { secretKey, publicKey } = ed25519.keygen();
@@ -32,7 +32,7 @@ function setUp(more: Partial<Wallet> = {}, names: readonly ('east' | 'north' | '
     return { signature: bytesToHex(ed25519.sign(hexToBytes(challenge), key)) };
   };
   const held = (): number[][] => all.map(({ disk }) => [...disk.keys.keys()]);
-  const status = () => statusOf(wallet, viewOf(wallet, north.disk.statements));
+  const status = () => computeWalletStatus(wallet, computeWalletState(wallet, north.disk.statements));
   return { ...world, move, testSign, held, status };
 }
 
@@ -57,7 +57,7 @@ describe('epochs without evidence', () => {
   it('are reported from the last retirement on', async () => {
     const { wallet, all, move, settle, status } = setUp();
     for (const epoch of [1, 2]) await move(epoch);
-    for (const node of all) await confirm(wallet, node.over(), DECISION);
+    for (const node of all) await confirmEpoch(wallet, node.over(), DECISION);
     await settle();
     for (const epoch of [3, 4, 5]) await move(epoch);
     expect(status().kept).toEqual({ first: 2, last: 4 });
@@ -75,7 +75,7 @@ describe('epochs without evidence', () => {
   it("stay while only one node's people have decided", async () => {
     const { wallet, north, move, settle, held } = setUp();
     for (const epoch of [1, 2]) await move(epoch);
-    await confirm(wallet, north.over(), DECISION);
+    await confirmEpoch(wallet, north.over(), DECISION);
     await settle();
     expect(held()).toEqual([
       [1, 2],
@@ -88,13 +88,13 @@ describe('a test signature', () => {
   it('retires the earlier epochs once every node has been given it', async () => {
     const { wallet, north, south, move, settle, testSign, held } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
-    await confirm(wallet, north.over(), await testSign(north));
+    await confirmEpoch(wallet, north.over(), await testSign(north));
     await settle();
     expect(held()).toEqual([
       [1, 2, 3],
       [1, 2, 3],
     ]);
-    await confirm(wallet, south.over(), await testSign(south));
+    await confirmEpoch(wallet, south.over(), await testSign(south));
     await settle();
     expect(held()).toEqual([[3], [3]]);
   });
@@ -103,10 +103,10 @@ describe('a test signature', () => {
     const { wallet, all, east, north, south, move, settle, testSign, held } = setUp({}, ['east', 'north', 'south']);
     for (const epoch of [1, 2]) await move(epoch);
     await bootNode(wallet, east.over());
-    for (const node of [north, south]) await confirm(wallet, node.over(), await testSign(node));
+    for (const node of [north, south]) await confirmEpoch(wallet, node.over(), await testSign(node));
     await settle();
     expect(held()).toEqual(all.map(() => [1, 2]));
-    await confirm(wallet, east.over(), await testSign(east));
+    await confirmEpoch(wallet, east.over(), await testSign(east));
     await settle();
     expect(held()).toEqual(all.map(() => [2]));
   });
@@ -116,27 +116,30 @@ describe('a test signature', () => {
     await move(1);
     const old = await testSign(north);
     await move(2);
-    await fails(confirm(wallet, north.over(), await testSign(north, ed25519.keygen().secretKey)), 'signature-invalid');
-    await fails(confirm(wallet, north.over(), old), 'signature-invalid');
-    await expect(confirm(wallet, north.over(), await testSign(north))).resolves.toMatchObject({ epoch: 2 });
+    await fails(
+      confirmEpoch(wallet, north.over(), await testSign(north, ed25519.keygen().secretKey)),
+      'signature-invalid',
+    );
+    await fails(confirmEpoch(wallet, north.over(), old), 'signature-invalid');
+    await expect(confirmEpoch(wallet, north.over(), await testSign(north))).resolves.toMatchObject({ epoch: 2 });
   });
 
   it('that was made before a boot stays refused after it', async () => {
     const { wallet, north, south, move, testSign } = setUp();
     for (const epoch of [1, 2]) await move(epoch);
     const early = await testSign(south);
-    await fails(confirm(wallet, north.over(), early), 'signature-invalid');
+    await fails(confirmEpoch(wallet, north.over(), early), 'signature-invalid');
     await bootNode(wallet, north.over());
-    await fails(confirm(wallet, north.over(), early), 'signature-invalid');
+    await fails(confirmEpoch(wallet, north.over(), early), 'signature-invalid');
   });
 
   it('does not count under a key that an earlier epoch does not name, unless that key is pinned', async () => {
     const { wallet, north, move, testSign } = setUp();
     await move(1, []);
     for (const epoch of [2, 3]) await move(epoch);
-    await fails(confirm(wallet, north.over(), await testSign(north)), 'commitment-mismatch');
+    await fails(confirmEpoch(wallet, north.over(), await testSign(north)), 'commitment-mismatch');
     const pinned = { ...wallet, publicKey: KEY };
-    await expect(confirm(pinned, north.over(), await testSign(north))).resolves.toMatchObject({ epoch: 3 });
+    await expect(confirmEpoch(pinned, north.over(), await testSign(north))).resolves.toMatchObject({ epoch: 3 });
   });
 });
 
@@ -146,23 +149,23 @@ describe('retirement', () => {
   it('waits for a backup of every node, made for its present custodians', async () => {
     const { wallet, north, south, move, settle, held } = setUp({ ...VERIFIER, backups: new Map([['south', HASH]]) });
     for (const epoch of [1, 2]) await move(epoch);
-    expect(await advance(wallet, north.over())).toEqual({ did: 'nothing', waitsFor: 'backups' });
-    await fails(confirm(wallet, north.over(), DECISION), 'backup-missing');
-    const { commit = '' } = viewOf(wallet, south.disk.statements).epochs.get(2) as EpochView;
+    expect(await runNextRefreshStep(wallet, north.over())).toEqual({ did: 'nothing', waitsFor: 'backups' });
+    await fails(confirmEpoch(wallet, north.over(), DECISION), 'backup-missing');
+    const { commit = '' } = computeWalletState(wallet, south.disk.statements).epochs.get(2) as EpochState;
     const report = {
       wallet: wallet.name,
       epoch: 2,
-      commit: hashOf(commit),
+      commit: hashStatementText(commit),
       manifest: HASH,
       copies: [{ offDisk: true }],
     };
-    await publishBackup(south.over(), { ...report, custodians: '1'.repeat(64) });
+    await publishBackupReport(south.over(), { ...report, custodians: '1'.repeat(64) });
     await settle();
     expect(held()).toEqual([
       [1, 2],
       [1, 2],
     ]);
-    await publishBackup(south.over(), { ...report, custodians: HASH });
+    await publishBackupReport(south.over(), { ...report, custodians: HASH });
     await settle();
     expect(held()).toEqual([[2], [2]]);
   });
@@ -178,14 +181,14 @@ describe('retirement', () => {
   it('does not happen on a node whose backup cannot be read again', async () => {
     const { wallet, north, held } = await allConfirmed();
     const backUp = () => Promise.reject(new QuorateError('file-missing', 'not mounted'));
-    await fails(advance(wallet, { ...north.over(), backUp }), 'file-missing');
+    await fails(runNextRefreshStep(wallet, { ...north.over(), backUp }), 'file-missing');
     expect(held()[0]).toEqual([1, 2]);
   });
 
   it('stops on all nodes when one has lost its share since it confirmed', async () => {
     const { wallet, north, settle, held, status } = await allConfirmed();
     north.disk.envelopes = north.disk.envelopes.slice(0, 1);
-    expect(await advance(wallet, north.over())).toEqual({ did: 'lost', epoch: 2 });
+    expect(await runNextRefreshStep(wallet, north.over())).toEqual({ did: 'lost', epoch: 2 });
     await settle();
     expect(held()).toEqual([
       [1, 2],
@@ -196,7 +199,7 @@ describe('retirement', () => {
 
   it('stops once a node is going back', async () => {
     const { wallet, north, settle, held } = await allConfirmed();
-    await stageKept(wallet, north.over(), 1);
+    await stageRevertToEpoch(wallet, north.over(), 1);
     await settle();
     expect(held()).toEqual([
       [1, 2, 3],
@@ -210,8 +213,8 @@ describe('retirement', () => {
     for (const node of all) await stageOne(node, 2, { commitment: [KEY] });
     carry();
     const verify = () => Promise.reject(new QuorateError('commitment-mismatch', 'refused'));
-    await fails(advance(wallet, { ...north.over(), verify }), 'commitment-mismatch');
-    expect(viewOf(wallet, north.disk.statements).epochs.get(2)?.votes.size).toBe(0);
+    await fails(runNextRefreshStep(wallet, { ...north.over(), verify }), 'commitment-mismatch');
+    expect(computeWalletState(wallet, north.disk.statements).epochs.get(2)?.votes.size).toBe(0);
   });
 });
 
@@ -219,20 +222,20 @@ describe('going back', () => {
   it('takes all nodes, and gives them the earlier shares as a new epoch', async () => {
     const { wallet, north, south, move, settle } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
-    await stageKept(wallet, north.over(), 1);
+    await stageRevertToEpoch(wallet, north.over(), 1);
     await settle();
     expect((await bootNode(wallet, north.over())).shares).toMatchObject([{ epoch: 3 }]);
-    await stageKept(wallet, south.over(), 1);
+    await stageRevertToEpoch(wallet, south.over(), 1);
     await settle();
     expect((await bootNode(wallet, north.over())).shares).toMatchObject([{ epoch: 4, share: shareOf('north', 1) }]);
-    expect(await stageKept(wallet, north.over(), 1)).toMatchObject({ epoch: 4 });
+    expect(await stageRevertToEpoch(wallet, north.over(), 1)).toMatchObject({ epoch: 4 });
   });
 
   it('is not committed when the nodes go to different epochs', async () => {
     const { wallet, north, south, move, settle } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
-    await stageKept(wallet, north.over(), 1);
-    await stageKept(wallet, south.over(), 2);
+    await stageRevertToEpoch(wallet, north.over(), 1);
+    await stageRevertToEpoch(wallet, south.over(), 2);
     await fails(settle(), 'epoch-conflict');
   });
 
@@ -251,15 +254,16 @@ describe('going back', () => {
     const { envelopes, statements } = copyOf(north.disk);
     for (const node of all) await stageOne(node, 2, { commitment: [KEY] });
     carry();
-    await advance(wallet, south.over());
+    await runNextRefreshStep(wallet, south.over());
     relay(south.disk, north.disk);
-    for (const did of ['signed', 'acknowledged']) expect(await advance(wallet, north.over())).toMatchObject({ did });
+    for (const did of ['signed', 'acknowledged'])
+      expect(await runNextRefreshStep(wallet, north.over())).toMatchObject({ did });
     Object.assign(north.disk, { envelopes, statements });
     carry();
-    await fails(stageKept(wallet, north.over(), 1), 'epoch-stale');
-    expect(await republishRecord(wallet, north.over())).toBe(2);
+    await fails(stageRevertToEpoch(wallet, north.over(), 1), 'epoch-stale');
+    expect(await republishCommitRecord(wallet, north.over())).toBe(2);
     await settle();
-    for (const node of all) await stageKept(wallet, node.over(), 1);
+    for (const node of all) await stageRevertToEpoch(wallet, node.over(), 1);
     await settle();
     expect((await bootNode(wallet, north.over())).shares).toMatchObject([{ epoch: 3, share: shareOf('north', 1) }]);
   });
@@ -306,7 +310,7 @@ describe('a retried refresh', () => {
     const { wallet, all, north, move, stageOne, settle, held } = setUp();
     await move(1);
     for (const node of all) await stageOne(node, 2, { commitment: [KEY] });
-    await abandon(wallet, north.over(), 3);
+    await abandonEpochOrLostShare(wallet, north.over(), 3);
     await settle();
     await move(4);
     expect(held()).toEqual([

@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { headerSchema, MAX_INDEX } from '../../../src/wallet/shares/envelope.ts';
-import { parseIndex, parseShareDocument } from '../../../src/wallet/shares/share-input.ts';
+import { shareHeaderSchema, MAX_SHARE_INDEX } from '../../../src/wallet/shares/envelope.ts';
+import { parseShareIndex, parseShareDocument } from '../../../src/wallet/shares/share-input.ts';
 
 const parse = (fields: object) => parseShareDocument(JSON.stringify(fields));
 
@@ -69,17 +69,17 @@ describe('a share document', () => {
 
 describe('an index', () => {
   it('has one spelling, which a header takes', () => {
-    const any = fc.oneof(fc.bigInt(0n, 70_000n), fc.bigInt(0n, MAX_INDEX));
+    const any = fc.oneof(fc.bigInt(0n, 70_000n), fc.bigInt(0n, MAX_SHARE_INDEX));
     fc.assert(
       fc.property(any, (index) => {
-        const parsed = parseIndex(index.toString());
-        expect(parseIndex(`0x00${index.toString(16).toUpperCase()}`)).toBe(parsed);
-        expect(BigInt(v.parse(headerSchema.entries.index, parsed))).toBe(index);
+        const parsed = parseShareIndex(index.toString());
+        expect(parseShareIndex(`0x00${index.toString(16).toUpperCase()}`)).toBe(parsed);
+        expect(BigInt(v.parse(shareHeaderSchema.entries.index, parsed))).toBe(index);
       }),
     );
   });
 
-  it.each([(MAX_INDEX + 1n).toString(), '1.5', '', '0x', 'ab'])('is not %j', (text) => {
-    expect(() => parseIndex(text)).toThrow(expect.objectContaining({ code: 'usage' }));
+  it.each([(MAX_SHARE_INDEX + 1n).toString(), '1.5', '', '0x', 'ab'])('is not %j', (text) => {
+    expect(() => parseShareIndex(text)).toThrow(expect.objectContaining({ code: 'usage' }));
   });
 });

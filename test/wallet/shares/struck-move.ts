@@ -2,10 +2,10 @@ import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { unconfirmedNodes } from '../../../src/wallet/shares/confirmation.ts';
-import { viewOf, type Wallet } from '../../../src/wallet/shares/epochs.ts';
-import { fileKeys, stateFile } from '../../../src/wallet/shares/home.ts';
-import { kvStore } from '../../../src/wallet/shares/kv-store.ts';
+import { listUnconfirmedNodes } from '../../../src/wallet/shares/confirmation.ts';
+import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { openFileNodeKeys, openNodeStateFile } from '../../../src/wallet/shares/home.ts';
+import { createKvNodeStore } from '../../../src/wallet/shares/kv-store.ts';
 import { type CuttingProxy, type Fault, startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, quorateHere, startQuorate } from '../../support/quorate.ts';
@@ -133,7 +133,7 @@ export async function strikable(wallet: TestWallet): Promise<StruckWallet> {
       const settled = await wallet.json(['shares', 'refresh', 'treasury']);
       if (settled.status !== 0) throw new Error(`the move is not settled: ${settled.stderr}`);
       for (const name of NODES) {
-        const kept = await (await fileKeys(join(wallet.folder, name), 'treasury')).epochs();
+        const kept = await (await openFileNodeKeys(join(wallet.folder, name), 'treasury')).epochs();
         if (kept.join() !== epoch.toString()) throw new Error(`${name} keeps the keys of epochs ${kept.join()}`);
       }
       const held = await judge(wallet);
@@ -291,19 +291,19 @@ async function judge(wallet: TestWallet): Promise<readonly number[]> {
     const home = join(wallet.folder, name);
     const nothing = (): Promise<void> => Promise.resolve();
     const store = {
-      ...kvStore(wallet.root[name], 'mpc', pinned),
+      ...createKvNodeStore(wallet.root[name], 'mpc', pinned),
       publish: nothing,
       addEnvelope: nothing,
       dropEnvelope: nothing,
     };
-    const state = { ...stateFile(home, 'treasury'), write: nothing };
-    const keys = await fileKeys(home, 'treasury');
+    const state = { ...openNodeStateFile(home, 'treasury'), write: nothing };
+    const keys = await openFileNodeKeys(home, 'treasury');
     const statements = await store.statements();
     const node = { name, store: { ...store, statements: () => Promise.resolve(statements) }, state, keys };
     const { shares } = await bootNode(pinned, node);
-    const view = viewOf(pinned, statements);
+    const view = computeWalletState(pinned, statements);
     const current = view.epochs.get(view.committed);
-    if (current !== undefined && unconfirmedNodes(pinned, view, current).length > 0) {
+    if (current !== undefined && listUnconfirmedNodes(pinned, view, current).length > 0) {
       const { previous } = current;
       if (!(await keys.epochs()).includes(previous)) throw new Error(`${name} retired epoch ${previous} too early`);
     }

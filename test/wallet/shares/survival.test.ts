@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type BackupReport, emptyEpoch, type Wallet } from '../../../src/wallet/shares/epochs.ts';
-import { assessSurvival, singleLossWarning } from '../../../src/wallet/shares/survival.ts';
+import { type BackupReport, createEmptyEpochState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { assessLossTolerance, getNoRedundancyWarning } from '../../../src/wallet/shares/survival.ts';
 
 interface Described {
   readonly cluster?: string;
@@ -15,14 +15,14 @@ function assess(described: Readonly<Record<string, Described>>): string {
   const nodes = Object.entries(described);
   const keys = new Map(nodes.map(([name, { inHsm = false }]) => [name, inHsm ? 'p256:' : 'ed25519:']));
   const epoch = {
-    ...emptyEpoch(1),
+    ...createEmptyEpochState(1),
     backups: new Map(
       nodes.map(([name, { copies }]) => [name, copies === undefined ? [] : [{ copies } as BackupReport]]),
     ),
     readable: new Map(nodes.map(([name, { isLost = false }]) => [name, { sequence: 1, readable: !isLost }])),
   };
   const sites = nodes.map(([node, { cluster = node, region = cluster }]) => ({ node, cluster, region }));
-  const survival = assessSurvival({ name: 'treasury', threshold: 2, nodes: keys }, epoch, sites);
+  const survival = assessLossTolerance({ name: 'treasury', threshold: 2, nodes: keys }, epoch, sites);
   return survival.map(({ survives }) => (survives === 'not applicable' ? '-' : survives)).join(' ');
 }
 
@@ -69,7 +69,7 @@ it('a wallet is warned about until it has a spare node, or a backup of every nod
     nodes: new Map(nodes.map((name) => [name, ''])),
     backups: new Map(backedUp.map((name) => [name, undefined])),
   });
-  expect(singleLossWarning(wallet(['north', 'south'], ['north']))).toContain('south');
-  expect(singleLossWarning(wallet(['north', 'south'], ['north', 'south']))).toBeUndefined();
-  expect(singleLossWarning(wallet(['east', 'north', 'south'], []))).toBeUndefined();
+  expect(getNoRedundancyWarning(wallet(['north', 'south'], ['north']))).toContain('south');
+  expect(getNoRedundancyWarning(wallet(['north', 'south'], ['north', 'south']))).toBeUndefined();
+  expect(getNoRedundancyWarning(wallet(['east', 'north', 'south'], []))).toBeUndefined();
 });

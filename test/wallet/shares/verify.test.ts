@@ -1,10 +1,15 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { verifyPublic } from '../../../src/wallet/shares/commitment.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import { relay } from '../../../src/wallet/shares/relay.ts';
-import { type CheckPublic, type Finding, type SeenStore, verifyWallet } from '../../../src/wallet/shares/verify.ts';
+import { verifyPublicCommitment } from '../../../src/wallet/shares/commitment.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { relayStatements } from '../../../src/wallet/shares/relay.ts';
+import {
+  type CommitmentChecker,
+  type WalletFinding,
+  type NodeStoreContents,
+  verifyWallet,
+} from '../../../src/wallet/shares/verify.ts';
 import { makeWorld } from './world.ts';
 
 const { BASE, Fn } = secp256k1.Point;
@@ -23,19 +28,19 @@ function setUp() {
       });
     }
   };
-  const check: CheckPublic = async ([first]) => {
+  const check: CommitmentChecker = async ([first]) => {
     if (first === undefined) throw new Error('no header');
-    const publicKey = await verifyPublic(first);
+    const publicKey = await verifyPublicCommitment(first);
     return publicKey === undefined ? { by: 'nobody' } : { publicKey, by: 'quorate' };
   };
-  const stores = (): SeenStore[] =>
+  const stores = (): NodeStoreContents[] =>
     all.map(({ disk, over }) => ({ node: over().name, statements: disk.statements, envelopes: disk.envelopes }));
-  const verify = (seen: readonly SeenStore[] = stores()) => verifyWallet(wallet, seen, check);
+  const verify = (seen: readonly NodeStoreContents[] = stores()) => verifyWallet(wallet, seen, check);
   return { ...world, stageAll, stores, verify };
 }
 
-const verdicts = (findings: readonly Finding[]): string[] => [...new Set(findings.map(({ verdict }) => verdict))];
-const wrong = (findings: readonly Finding[]): string[] =>
+const verdicts = (findings: readonly WalletFinding[]): string[] => [...new Set(findings.map(({ verdict }) => verdict))];
+const wrong = (findings: readonly WalletFinding[]): string[] =>
   findings.filter(({ verdict }) => verdict === 'wrong').map(({ text, node }) => `${node ?? ''}: ${text}`);
 
 describe('verifying a wallet', () => {
@@ -45,7 +50,7 @@ describe('verifying a wallet', () => {
     for (const epoch of [1, 2]) {
       await stageAll(epoch);
       expect(wrong(await verify())).toEqual([]);
-      await advance(wallet, north.over());
+      await runNextRefreshStep(wallet, north.over());
       expect(wrong(await verify())).toEqual([]);
       await settle();
       expect(verdicts(await verify())).toEqual(['good']);
@@ -63,7 +68,7 @@ describe('verifying a wallet', () => {
       1,
     ]);
     await settle();
-    const [first, second] = stores() as [SeenStore, SeenStore];
+    const [first, second] = stores() as [NodeStoreContents, NodeStoreContents];
     const away = new QuorateError('server-unreachable', 'south refused the connection');
     const unreachable = await verify([first, { ...second, statements: away, envelopes: away }]);
     expect(unreachable).toContainEqual(expect.objectContaining({ verdict: 'unreachable', node: 'south' }));
@@ -79,12 +84,12 @@ describe('verifying a wallet', () => {
     await settle();
     const asOperator = () => stores().map((one) => ({ ...one, envelopes: new QuorateError('denied', 'no') }));
     south.disk.statements = [];
-    await relay(
+    await relayStatements(
       wallet,
       all.map(({ over }) => ({ node: over().name, store: over().store })),
     );
     expect(wrong(await verify(asOperator()))).toEqual([expect.stringContaining('south')]);
-    expect(await advance(wallet, south.over())).toEqual({ did: 'acknowledged', epoch: 1 });
+    expect(await runNextRefreshStep(wallet, south.over())).toEqual({ did: 'acknowledged', epoch: 1 });
     expect(wrong(await verify(asOperator()))).toEqual([]);
   });
 
@@ -123,11 +128,13 @@ describe('a public commitment', () => {
   const header = { scheme: 'feldman-secp256k1', threshold: 2, index: 1, commitment: good };
 
   it('gives the public key, and is refused where it is none', async () => {
-    expect(await verifyPublic(header)).toBe(good[0]);
-    expect(await verifyPublic({ ...header, scheme: 'cggmp21' })).toBeUndefined();
+    expect(await verifyPublicCommitment(header)).toBe(good[0]);
+    expect(await verifyPublicCommitment({ ...header, scheme: 'cggmp21' })).toBeUndefined();
     const opposite = BASE.multiply(5n).negate().toHex();
     for (const commitment of [good.slice(1), [good[0] ?? '', '00'], [BASE.multiply(5n).toHex(), opposite]]) {
-      await expect(verifyPublic({ ...header, commitment })).rejects.toMatchObject({ code: 'commitment-mismatch' });
+      await expect(verifyPublicCommitment({ ...header, commitment })).rejects.toMatchObject({
+        code: 'commitment-mismatch',
+      });
     }
   });
 });

@@ -1,30 +1,30 @@
 import { generateKeyPairSync } from 'node:crypto';
-import type { Published, Wallet } from '../../../src/wallet/shares/epochs.ts';
-import { SHARE } from '../../../src/wallet/shares/envelope.ts';
-import { type Opener, openerFromPem } from '../../../src/wallet/shares/hpke.ts';
-import { withEnvelope } from '../../../src/wallet/shares/kv-store.ts';
-import { knownFrom, withStatements } from '../../../src/wallet/shares/merging.ts';
-import { advance } from '../../../src/wallet/shares/node.ts';
-import type { Node, NodeState } from '../../../src/wallet/shares/ports.ts';
-import { type Signer, signerFromPem } from '../../../src/wallet/shares/signing.ts';
-import { stage } from '../../../src/wallet/shares/stage.ts';
-import { readSigned, type Signed } from '../../../src/wallet/shares/statement.ts';
+import type { PublishedStatement, Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
+import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
+import { addEnvelopeToList } from '../../../src/wallet/shares/kv-store.ts';
+import { mergeVerifiedStatements, addStatementsToList } from '../../../src/wallet/shares/merging.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import type { MpcNode, NodeState } from '../../../src/wallet/shares/ports.ts';
+import { type NodeSigner, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
+import { stageShare } from '../../../src/wallet/shares/stage.ts';
+import { parseSignedStatement, type SignedStatement } from '../../../src/wallet/shares/statement.ts';
 
 /** What survives a crash of one node. */
 export interface Disk {
   /** As quorate.yaml describes it there. */
   wallet: Wallet;
   state: NodeState | undefined;
-  record?: readonly Published[];
-  envelopes: readonly Signed[];
-  statements: readonly Published[];
+  record?: readonly PublishedStatement[];
+  envelopes: readonly SignedStatement[];
+  statements: readonly PublishedStatement[];
   keys: Map<number, string>;
 }
 
 export interface WorldNode {
   readonly disk: Disk;
   /** The node, over a disk; the same one unless another is given. */
-  readonly over: (disk?: Disk) => Node;
+  readonly over: (disk?: Disk) => MpcNode;
 }
 
 /** Thrown by a port where the world says that the process dies. */
@@ -34,14 +34,14 @@ const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 const signingPem = (): string => generateKeyPairSync('ed25519').privateKey.export(PKCS8).toString();
 const encryptionPem = (): string => generateKeyPairSync('x25519').privateKey.export(PKCS8).toString();
 
-const openers = new Map<string, Opener>();
+const openers = new Map<string, HpkeDecryptor>();
 /** The real opener, which opens the same ciphertext only once: a property asks for it thousands of times. */
-const openerOf = (pem: string): Opener => {
+const openerOf = (pem: string): HpkeDecryptor => {
   const known = openers.get(pem);
   if (known !== undefined) return known;
-  const real = openerFromPem(pem);
+  const real = createDecryptorFromPem(pem);
   const opened = new Map<string, Promise<Uint8Array>>();
-  const opener: Opener = {
+  const opener: HpkeDecryptor = {
     key: real.key,
     open: async (sealed, info, aad) => {
       const id = Buffer.concat([sealed.enc, sealed.ciphertext, info, aad]).toString('base64');
@@ -60,7 +60,11 @@ interface World {
   /** In the order of their indices. */
   readonly all: readonly WorldNode[];
   /** Stages a node's share of an epoch: its name and the epoch, unless `more` has another one. */
-  readonly stageOne: (node: WorldNode, epoch: number, more?: Partial<Parameters<typeof stage>[2]>) => Promise<void>;
+  readonly stageOne: (
+    node: WorldNode,
+    epoch: number,
+    more?: Partial<Parameters<typeof stageShare>[2]>,
+  ) => Promise<void>;
   readonly stageAll: (epoch: number) => Promise<void>;
   /** Carries what each store knows to all others, as an operator does. */
   readonly carry: () => void;
@@ -81,7 +85,7 @@ export function makeWorld<N extends string>(
   crash: () => boolean = () => false,
   more: Partial<Wallet> = { verifier: { program: '/bin/true', readsShare: true } },
 ): World & Readonly<Record<N, WorldNode>> {
-  const signers = names.map((name) => [name, signerFromPem(signingPem())] as const);
+  const signers = names.map((name) => [name, createSignerFromPem(signingPem())] as const);
   const pinned = new Map(signers.map(([name, signer]) => [name, signer.key]));
   const wallet: Wallet = { name: 'treasury', threshold, nodes: pinned, ...more };
   const all = signers.map(([name, signer]): WorldNode => {
@@ -90,7 +94,7 @@ export function makeWorld<N extends string>(
   });
   const stageOne: World['stageOne'] = async (node, epoch, given) => {
     const share = shareOf(node.over().name, epoch);
-    await stage(wallet, node.over(), {
+    await stageShare(wallet, node.over(), {
       epoch,
       scheme: 'opaque',
       index: all.indexOf(node) + 1,
@@ -108,7 +112,7 @@ export function makeWorld<N extends string>(
   const settle: World['settle'] = async (rounds = 4, some = all) => {
     for (let round = 0; round < rounds; round += 1) {
       carry();
-      for (const node of some) await advance(wallet, node.over());
+      for (const node of some) await runNextRefreshStep(wallet, node.over());
     }
     carry();
   };
@@ -136,16 +140,16 @@ export async function committedDisk(): Promise<Disk> {
 
 /** Carries what one store knows to another, as an operator does. */
 export function relay(from: Disk, to: Disk): void {
-  to.statements = withStatements(to.wallet, to.statements, knownFrom(to.wallet, from.statements));
+  to.statements = addStatementsToList(to.wallet, to.statements, mergeVerifiedStatements(to.wallet, from.statements));
 }
 
 export function nodeOver(
   name: string,
   disk: Disk,
-  signer: Signer,
+  signer: NodeSigner,
   crash: () => boolean,
   { newKey, openerFor } = { newKey: encryptionPem, openerFor: openerOf },
-): Node {
+): MpcNode {
   const lasting = <T>(effect: () => T): Promise<T> => {
     if (crash()) return Promise.reject(new Crash());
     const result = effect();
@@ -155,16 +159,17 @@ export function nodeOver(
     name,
     ...(disk.wallet.verifier && { verify: () => Promise.resolve() }),
     store: {
-      headers: () => Promise.resolve(disk.envelopes.map((one) => readSigned(SHARE, one).header)),
+      headers: () =>
+        Promise.resolve(disk.envelopes.map((one) => parseSignedStatement(SHARE_ENVELOPE_FORMAT, one).header)),
       envelopes: (epochs) => Promise.resolve(disk.envelopes.filter((one) => epochs?.includes(epochOf(one)) ?? true)),
       replaceEnvelope: (epoch, envelope) =>
         lasting(() => {
           const others = disk.envelopes.filter((one) => epochOf(one) !== epoch);
-          disk.envelopes = withEnvelope(disk.wallet.name, others, epoch, envelope);
+          disk.envelopes = addEnvelopeToList(disk.wallet.name, others, epoch, envelope);
         }),
       addEnvelope: (epoch, envelope) =>
         lasting(() => {
-          disk.envelopes = withEnvelope(disk.wallet.name, disk.envelopes, epoch, envelope);
+          disk.envelopes = addEnvelopeToList(disk.wallet.name, disk.envelopes, epoch, envelope);
         }),
       dropEnvelope: (epoch) =>
         lasting(() => {
@@ -173,7 +178,7 @@ export function nodeOver(
       statements: () => Promise.resolve(disk.statements),
       publish: (statements) =>
         lasting(() => {
-          disk.statements = withStatements(disk.wallet, disk.statements, statements);
+          disk.statements = addStatementsToList(disk.wallet, disk.statements, statements);
         }),
     },
     state: {
@@ -219,6 +224,6 @@ function alone<T>(disk: Disk, work: () => Promise<T>): Promise<T> {
   return done;
 }
 
-function epochOf(envelope: Signed): number {
-  return readSigned(SHARE, envelope).header.epoch;
+function epochOf(envelope: SignedStatement): number {
+  return parseSignedStatement(SHARE_ENVELOPE_FORMAT, envelope).header.epoch;
 }

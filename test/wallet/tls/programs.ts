@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { connect, createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
 import { atEnd } from '../../support/at-end.ts';
 import { buildGo } from '../../support/go.ts';
-import { FILES } from '../../../src/wallet/tls/identity.ts';
+import { NODE_TLS_FILES } from '../../../src/wallet/tls/identity.ts';
 
 /** Programs of nodes that speak mutual TLS, each by another library. `folder` is what `quorate node tls --output` wrote. */
 export interface Program {
@@ -22,7 +22,10 @@ atEnd(() => {
   for (const one of open.splice(0)) one.close();
 });
 
-const at = (folder: string): readonly [string, string] => [join(folder, FILES.node), join(folder, FILES.peers)];
+const at = (folder: string): readonly [string, string] => [
+  join(folder, NODE_TLS_FILES.node),
+  join(folder, NODE_TLS_FILES.peers),
+];
 
 /** As the manual shows it. */
 function contextOf(folder: string): SecureContextOptions {

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { Baseline } from '../../../src/watch/baseline/baseline.ts';
-import type { Spike } from '../../../src/watch/baseline/norm.ts';
+import { UsageBaseline } from '../../../src/watch/baseline/baseline.ts';
+import type { RequestSpike } from '../../../src/watch/baseline/norm.ts';
 import { type Call, DAY, HOUR, START, traffic, type TrafficOptions } from './traffic.ts';
 
 const SITE = { nodes: 100, roles: 30 };
@@ -8,8 +8,8 @@ const LEARNT = 56;
 /** After that, a Tuesday at noon. */
 const NOW = START + LEARNT * DAY + DAY + 12 * HOUR;
 
-function watch(baseline: Baseline, calls: Iterable<Call>): Spike[] {
-  const spikes: Spike[] = [];
+function watch(baseline: UsageBaseline, calls: Iterable<Call>): RequestSpike[] {
+  const spikes: RequestSpike[] = [];
   for (const { kind, who, item, time } of calls) {
     const spike = baseline.see(kind, who, who, item, time);
     if (spike !== undefined) spikes.push(spike);
@@ -32,13 +32,13 @@ const later = (days: number, options: Partial<TrafficOptions> = {}): Iterable<Ca
 
 describe('what is normal', () => {
   let saved = '';
-  const learnt = (): Baseline => {
-    const baseline = new Baseline();
+  const learnt = (): UsageBaseline => {
+    const baseline = new UsageBaseline();
     expect(baseline.restore(JSON.parse(saved))).toBe(true);
     return baseline;
   };
   beforeAll(() => {
-    const baseline = new Baseline();
+    const baseline = new UsageBaseline();
     expect(watch(baseline, traffic({ ...SITE, days: LEARNT }))).toEqual([]);
     saved = JSON.stringify(baseline.save());
   });
@@ -180,9 +180,9 @@ describe('what is normal', () => {
     watch(one, later(3));
     watch(other, later(3));
     expect(JSON.stringify(one.save())).toBe(JSON.stringify(other.save()));
-    const whole = new Baseline();
+    const whole = new UsageBaseline();
     watch(whole, traffic({ ...SITE, days: LEARNT }));
-    const limits = (baseline: Baseline): number[] =>
+    const limits = (baseline: UsageBaseline): number[] =>
       ['node-7', 'ci-3', 'ci-8'].map((who) => baseline.at('secrets', who, NOW).limit);
     for (const [index, limit] of limits(learnt()).entries())
       expect(Math.abs(limit - limits(whole)[index]!)).toBeLessThan(3);
@@ -192,7 +192,7 @@ describe('what is normal', () => {
   it('is not read from a damaged file', () => {
     const whole = JSON.parse(saved) as Record<string, unknown>;
     for (const damaged of [undefined, null, [], {}, { ...whole, version: 2 }, { ...whole, secrets: { habits: [1] } }]) {
-      const baseline = new Baseline();
+      const baseline = new UsageBaseline();
       expect(baseline.restore(damaged)).toBe(false);
       expect(watch(baseline, dump('node-1', 250, NOW))).toHaveLength(1);
     }
@@ -202,7 +202,7 @@ describe('what is normal', () => {
 describe('the first day', () => {
   it('is quiet, and gross dumps are seen all the same', () => {
     const planted = dump('node-1', 250, START + 12 * HOUR);
-    const spikes = watch(new Baseline(), traffic({ days: 3, planted }));
+    const spikes = watch(new UsageBaseline(), traffic({ days: 3, planted }));
     expect(spikes.map(({ id, usual }) => ({ id, usual }))).toEqual([{ id: 'node-1', usual: undefined }]);
   });
 });
@@ -210,7 +210,7 @@ describe('the first day', () => {
 describe('the budget of false alarms', () => {
   it('decides how much is normal', () => {
     const limitsWith = (budget: number): number => {
-      const baseline = new Baseline(budget);
+      const baseline = new UsageBaseline(budget);
       watch(baseline, traffic({ ...SITE, days: LEARNT }));
       return baseline.normal().reduce((sum, { limits: [first = 0] }) => sum + first, 0);
     };

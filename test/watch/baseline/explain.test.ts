@@ -1,11 +1,23 @@
 import { describe, expect, it } from 'vitest';
-import type { Normal } from '../../../src/watch/baseline/baseline.ts';
-import { byId, matching, overviewLines, weekLines } from '../../../src/watch/baseline/explain.ts';
+import type { IdentityBaselineSummary } from '../../../src/watch/baseline/baseline.ts';
+import {
+  groupBaselinesByIdentity,
+  filterBaselinesByIdentity,
+  formatBaselineOverview,
+  formatWeeklyBaseline,
+} from '../../../src/watch/baseline/explain.ts';
 
 /** Busy from 8 to 16 on working days. */
 const limits = Array.from({ length: 168 }, (_, hour) => (hour < 120 && hour % 24 >= 8 && hour % 24 < 16 ? 40 : 12));
-const deploy: Normal = { kind: 'logins', id: 'e-1', name: 'approle (ci-deploy)', days: 42, usual: 9, limits };
-const all: Normal[] = [
+const deploy: IdentityBaselineSummary = {
+  kind: 'logins',
+  id: 'e-1',
+  name: 'approle (ci-deploy)',
+  days: 42,
+  usual: 9,
+  limits,
+};
+const all: IdentityBaselineSummary[] = [
   deploy,
   { ...deploy, kind: 'secrets', usual: 1, limits: limits.map(() => 10) },
   { ...deploy, id: 'e-2', name: `userpass-eve\u001b[2J${'x'.repeat(100)}`, usual: 3 },
@@ -13,22 +25,22 @@ const all: Normal[] = [
 
 describe('what is normal, for people', () => {
   it('is a table, the busiest first, that no name can break', () => {
-    expect(overviewLines(all)).toEqual([
+    expect(formatBaselineOverview(all)).toEqual([
       'Requests per ten minutes: typical peak / alert threshold',
       '',
       'who                              secrets   credentials   logins   refusals',
       'approle (ci-deploy)              1 / 10    -             9 / 40   -',
       'userpass-eve\\u001b[2Jxxxxxxxx…   -         -             3 / 40   -',
     ]);
-    expect(overviewLines([])).toEqual([expect.stringContaining('No baseline yet')]);
+    expect(formatBaselineOverview([])).toEqual([expect.stringContaining('No baseline yet')]);
     const many = Array.from({ length: 30 }, (_, index) => ({ ...deploy, id: `e-${index}` }));
-    expect(overviewLines(many).at(-1)).toBe('and 10 others: run quorate watch --explain NAME to see one');
+    expect(formatBaselineOverview(many).at(-1)).toBe('and 10 others: run quorate watch --explain NAME to see one');
   });
 
   it('is a week for one of them, in 80 columns', () => {
-    const [one = [], ...others] = byId(matching(all, ['CI-deploy'])).values();
+    const [one = [], ...others] = groupBaselinesByIdentity(filterBaselinesByIdentity(all, ['CI-deploy'])).values();
     expect(others).toEqual([]);
-    const lines = weekLines(one);
+    const lines = formatWeeklyBaseline(one);
     expect(lines.filter((line) => line.length > 80)).toEqual([]);
     expect(lines).toEqual([
       'approle (ci-deploy)',
@@ -48,6 +60,8 @@ describe('what is normal, for people', () => {
   });
 
   it('is found by a part of the name, or by the entity', () => {
-    expect([['eve'], ['e-2'], ['e-'], ['nobody']].map((who) => matching(all, who).length)).toEqual([1, 1, 0, 0]);
+    expect([['eve'], ['e-2'], ['e-'], ['nobody']].map((who) => filterBaselinesByIdentity(all, who).length)).toEqual([
+      1, 1, 0, 0,
+    ]);
   });
 });

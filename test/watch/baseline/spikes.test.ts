@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
-import { kindOf, Spikes } from '../../../src/watch/baseline/spikes.ts';
-import type { Finding } from '../../../src/watch/finding.ts';
+import { getRequestKind, SpikeRule } from '../../../src/watch/baseline/spikes.ts';
+import type { WatchFinding } from '../../../src/watch/finding.ts';
 import { sampled } from '../samples.ts';
 
 const AT = Date.UTC(2026, 11, 20, 12);
@@ -16,8 +16,8 @@ const reads = (count: number): AuditEntry[] => {
   }));
 };
 
-function judge(rule: Spikes, entries: readonly AuditEntry[]): Finding[] {
-  const found: Finding[] = [];
+function judge(rule: SpikeRule, entries: readonly AuditEntry[]): WatchFinding[] {
+  const found: WatchFinding[] = [];
   for (const [index, entry] of entries.entries()) rule.see(entry, AT + index * 100, (finding) => found.push(finding));
   return found;
 }
@@ -25,7 +25,7 @@ function judge(rule: Spikes, entries: readonly AuditEntry[]): Finding[] {
 describe('what a call counts as', () => {
   it('is told by the entries of a server', () => {
     const kinds = ['a read that a standby answers', 'login', 'wrong secret id', 'denied', 'made-up', 'policy written'];
-    expect(kinds.map((what) => kindOf(answerTo(what)))).toEqual([
+    expect(kinds.map((what) => getRequestKind(answerTo(what)))).toEqual([
       ...['secrets', 'logins', 'refusals', 'refusals', 'refusals'],
       undefined,
     ]);
@@ -34,8 +34,10 @@ describe('what a call counts as', () => {
   it('is no secret that is read where a server only says when it was written', () => {
     const entry = answerTo('a read that a standby answers');
     const request = { ...entry.request, path: `${entry.request.mount_point!}metadata/app` };
-    expect(kindOf({ ...entry, request, response: { data: { current_version: 1, versions: {} } } })).toBeUndefined();
-    expect(kindOf({ ...entry, request, response: { data: { value: 'hmac-sha256:1' } } })).toBe('secrets');
+    expect(
+      getRequestKind({ ...entry, request, response: { data: { current_version: 1, versions: {} } } }),
+    ).toBeUndefined();
+    expect(getRequestKind({ ...entry, request, response: { data: { value: 'hmac-sha256:1' } } })).toBe('secrets');
   });
 
   it.each([
@@ -49,13 +51,13 @@ describe('what a call counts as', () => {
     ['kv', 'update', 'secret/data/creds/app', undefined],
   ])('of %s, %s %s', (type, operation, path, kind) => {
     const entry = answerTo('policy written');
-    expect(kindOf({ ...entry, request: { ...entry.request, mount_type: type, operation, path } })).toBe(kind);
+    expect(getRequestKind({ ...entry, request: { ...entry.request, mount_type: type, operation, path } })).toBe(kind);
   });
 });
 
 describe('spikes', () => {
   it('are told in full sentences, once', () => {
-    const [finding, ...more] = judge(new Spikes(), reads(300));
+    const [finding, ...more] = judge(new SpikeRule(), reads(300));
     expect(more).toEqual([]);
     expect(finding).toMatchObject({
       rule: 'spike',
@@ -72,11 +74,11 @@ describe('spikes', () => {
       entry,
       { ...entry, request: { ...entry.request, path: entry.request.path.replace('/data/', '/metadata/') } },
     ]);
-    expect(judge(new Spikes(), twice)).toEqual([]);
+    expect(judge(new SpikeRule(), twice)).toEqual([]);
   });
 
   it('go on from what was saved, and say when that is damaged', () => {
-    const [first, second, third] = [new Spikes(), new Spikes(), new Spikes()];
+    const [first, second, third] = [new SpikeRule(), new SpikeRule(), new SpikeRule()];
     judge(first, reads(20));
     second.restore(JSON.parse(JSON.stringify(first.save())));
     third.restore({ version: 1 });

@@ -1,4 +1,4 @@
-import type { Kind } from '../../../src/watch/baseline/kinds.ts';
+import type { RequestKind } from '../../../src/watch/baseline/kinds.ts';
 import { Chance } from './chance.ts';
 
 /** One request as the baseline counts it. */
@@ -6,7 +6,7 @@ export interface Call {
   /** Milliseconds since 1970. */
   readonly time: number;
   readonly who: string;
-  readonly kind: Kind;
+  readonly kind: RequestKind;
   /** The secret that is read, or what this call alone has. */
   readonly item: string;
 }
@@ -68,7 +68,7 @@ export function* traffic(options: TrafficOptions): Generator<Call> {
     const day = Math.floor(window / A_DAY);
     const now = trouble.get(window) ?? [];
     const calls: Call[] = [];
-    const add = (who: string, kind: Kind, time: number, item = String((serial += 1))): void => {
+    const add = (who: string, kind: RequestKind, time: number, item = String((serial += 1))): void => {
       calls.push({ time: Math.floor(time), who, kind, item });
     };
     const boot = (node: number, time: number, tries = 1): void => {

@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { startQuorate } from '../../support/quorate.ts';
@@ -38,7 +38,7 @@ describe('quorate watch and an Alertmanager', () => {
   it('tells it of what goes on, however late it comes, and of what is over', async () => {
     if (!existsSync(PROGRAM)) throw new Error(`there is no ${PROGRAM}: sh bin/setup --extended installs it`);
     const folder = await temporaryFolder();
-    const [port = 0] = await freePorts(1);
+    const [port = 0] = await reserveFreePorts(1);
     const log = join(folder, 'audit.log');
     writeFileSync(log, '');
     writeFileSync(

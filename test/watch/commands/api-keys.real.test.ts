@@ -3,11 +3,11 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { Secret } from '../../../src/core/secret.ts';
-import { clusterSession } from '../../../src/vault/cluster-session.ts';
+import { openClusterSession } from '../../../src/vault/cluster-session.ts';
 import { connectPeer } from '../../../src/vault/connect.ts';
-import { lookAtKeys } from '../../../src/watch/commands/api-keys.ts';
-import type { WatchedKey } from '../../../src/watch/expiring-keys.ts';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
+import { listWatchedApiKeys } from '../../../src/watch/commands/api-keys.ts';
+import type { WatchedApiKey } from '../../../src/watch/expiring-keys.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
 import { BUILD, sharedBench } from '../../support/access.ts';
 import { at } from '../../support/http.ts';
 import { startQuorate } from '../../support/quorate.ts';
@@ -49,7 +49,7 @@ describe(`API keys that expire, on ${SERVER}`, () => {
       await well('key', 'issue', 'ci', '--holder', 'a-test', '--output', 'test.key', '--ttl', '1h');
       const roleId = String(at((await asRoot('GET', 'auth/approle/role/watch/role-id')).body, 'data', 'role_id'));
 
-      const [port = 0] = await freePorts(1);
+      const [port = 0] = await reserveFreePorts(1);
       await writeFile(join(folder, 'audit.log'), '');
       // Beside the other one, which names files from its folder on.
       const config = join(dirname(live.cluster.configFile), 'watching.yaml');
@@ -78,9 +78,9 @@ describe(`API keys that expire, on ${SERVER}`, () => {
       const login = await asRoot('POST', 'auth/approle/login', { role_id: roleId, secret_id: secretId });
       const peer = connectPeer({ name: 'one', address: live.cluster.peers[0]!.address, ca: live.cluster.caFile });
       const token = Secret.fromText(String(at(login.body, 'auth', 'client_token')));
-      const session = clusterSession(peer.session(token), [peer]);
-      const due = async (days: number): Promise<readonly WatchedKey[]> => {
-        const keys = await lookAtKeys(session, Date.now() + days * DAY);
+      const session = openClusterSession(peer.session(token), [peer]);
+      const due = async (days: number): Promise<readonly WatchedApiKey[]> => {
+        const keys = await listWatchedApiKeys(session, Date.now() + days * DAY);
         return keys.filter(({ isDue }) => isDue);
       };
       try {

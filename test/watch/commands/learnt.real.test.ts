@@ -3,7 +3,7 @@ import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { linesOf } from '../../bench/audit-log.ts';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
@@ -16,7 +16,7 @@ it('learns from the log what is normal, tells of a dump, and shows both', async 
   const folder = await temporaryFolder();
   const log = join(folder, 'audit.log');
   await writeFile(log, '');
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await reserveFreePorts(1);
   const args = ['watch', 'audit.log', '--state', 'state.json', '--metrics', `127.0.0.1:${port}`];
   const watch = startQuorate(args, { cwd: folder });
   const told = toldBy(watch);

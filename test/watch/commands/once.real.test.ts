@@ -9,7 +9,7 @@ import { PASSWORD } from '../../support/password.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
 import { PATHS, SERVER } from '../../support/server.ts';
 import { addUser, auditedServer, briefly, foundIn } from '../support.ts';
-import { dataOf } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses.ts';
 
 describe(`quorate watch --once, with the log of ${SERVER}`, () => {
   describe('of a real server', () => {
@@ -70,7 +70,10 @@ describe(`quorate watch --once, with the log of ${SERVER}`, () => {
           body: { secret_shares: 3, secret_threshold: 2 },
           token,
         });
-        await call('DELETE', `${PATHS.rotateRoot}/init`, { token, body: { nonce: at(dataOf(started), 'nonce') } });
+        await call('DELETE', `${PATHS.rotateRoot}/init`, {
+          token,
+          body: { nonce: at(unwrapResponseData(started), 'nonce') },
+        });
       });
       expect(briefly(found)).toEqual([
         `quorum-operation: generation of a root token: delete ${path}`,

@@ -18,14 +18,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { LogFile, type LogMemory } from '../../../src/watch/follow/log-file.ts';
+import { LogFileFollower, type LogCheckpoint } from '../../../src/watch/follow/log-file.ts';
 
 const NOW = Date.UTC(2026, 11, 24);
 
 let folder: string;
 let path: string;
 let written: number;
-let log: LogFile;
+let log: LogFileFollower;
 let seen: string[];
 
 beforeEach(() => {
@@ -41,7 +41,7 @@ function begin(): void {
   written = 0;
   seen = [];
   writeFileSync(path, '');
-  log = new LogFile(path, undefined, NOW);
+  log = new LogFileFollower(path, undefined, NOW);
 }
 
 function end(): void {
@@ -65,9 +65,9 @@ async function read(): Promise<void> {
 
 /** As after a crash, or a restart: nothing is left but what was saved. */
 function restart(): void {
-  const memory = JSON.parse(JSON.stringify(log.save())) as LogMemory;
+  const memory = JSON.parse(JSON.stringify(log.save())) as LogCheckpoint;
   log.close();
-  log = new LogFile(path, memory, NOW + 1_000_000);
+  log = new LogFileFollower(path, memory, NOW + 1_000_000);
 }
 
 const all = (): string[] => Array.from({ length: written }, (_, index) => (index + 1).toString());
@@ -76,7 +76,7 @@ describe('a followed log', () => {
   it('begins at its end', async () => {
     write();
     log.close();
-    log = new LogFile(path, undefined, NOW);
+    log = new LogFileFollower(path, undefined, NOW);
     write();
     await read();
     expect(seen).toEqual(['2']);
@@ -101,7 +101,7 @@ describe('a followed log', () => {
     renameSync(path, `${path}.1`);
     writeFileSync(path, '');
     log.close();
-    log = new LogFile(path, undefined, NOW);
+    log = new LogFileFollower(path, undefined, NOW);
     write(`${path}.1`);
     await read();
     expect(seen).toEqual(['2']);
@@ -151,7 +151,7 @@ describe('a followed log', () => {
     write(`${path}.1`);
     write();
     log.close();
-    log = new LogFile(path, memory, NOW);
+    log = new LogFileFollower(path, memory, NOW);
     await read();
     restart();
     await read();
@@ -179,7 +179,7 @@ describe('a followed log', () => {
     truncateSync(path);
     write();
     write();
-    log = new LogFile(path, memory, NOW);
+    log = new LogFileFollower(path, memory, NOW);
     await read();
     expect([seen, log.takeLost()]).toEqual([all(), true]);
   });

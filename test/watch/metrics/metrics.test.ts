@@ -1,12 +1,12 @@
 import { request } from 'node:http';
 import { afterEach, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { Baseline } from '../../../src/watch/baseline/baseline.ts';
+import { UsageBaseline } from '../../../src/watch/baseline/baseline.ts';
 import type { Alert } from '../../../src/watch/finding.ts';
-import { exposition } from '../../../src/watch/metrics/exposition.ts';
-import { Metrics } from '../../../src/watch/metrics/metrics.ts';
-import { type MetricsServer, parseEndpoint, serveMetrics } from '../../../src/watch/metrics/serve.ts';
-import { CANARY, Watcher } from '../../../src/watch/watcher.ts';
+import { formatPrometheusMetrics } from '../../../src/watch/metrics/exposition.ts';
+import { WatchMetrics } from '../../../src/watch/metrics/metrics.ts';
+import { type MetricsServer, parseMetricsAddress, serveMetrics } from '../../../src/watch/metrics/serve.ts';
+import { CANARY_PATH_PREFIX, AuditLogWatcher } from '../../../src/watch/watcher.ts';
 import { readTracked } from '../../structure/source-tree.ts';
 import { sampled } from '../samples.ts';
 
@@ -17,10 +17,10 @@ const alert: Alert = {
   ...{ first: NOW, last: NOW, count: 1 },
 };
 
-function counted(): Metrics {
-  const baseline = new Baseline();
+function counted(): WatchMetrics {
+  const baseline = new UsageBaseline();
   for (let day = 0; day < 3; day += 1) baseline.see('logins', 'ci', 'ci', 'one', NOW + day * 86_400_000);
-  const metrics = new Metrics({ baseline }, () => NOW + 1500);
+  const metrics = new WatchMetrics({ baseline }, () => NOW + 1500);
   void metrics.beside({ open: [alert] });
   for (const entry of sampled('login')) metrics.see(entry, NOW, () => undefined);
   metrics.tell(alert);
@@ -46,13 +46,13 @@ describe('the metrics', () => {
 
   it('tell that the log is written: since the start, and by the requests that quorate makes itself', () => {
     let now = NOW;
-    const metrics = new Metrics({ baseline: new Baseline() }, () => now);
+    const metrics = new WatchMetrics({ baseline: new UsageBaseline() }, () => now);
     now += 60_000;
     const last = 'quorate_watch_last_entry_timestamp_seconds';
     expect(metrics.text).toContain(`\n${last} ${NOW / 1000}\n`);
     const [entry] = sampled('login');
-    const request = { ...entry!.request, path: `${CANARY}1` };
-    const watcher = new Watcher({ rules: { metrics }, tell: () => undefined });
+    const request = { ...entry!.request, path: `${CANARY_PATH_PREFIX}1` };
+    const watcher = new AuditLogWatcher({ rules: { metrics }, tell: () => undefined });
     watcher.see({ entry: { ...entry!, type: 'response', request }, at: now }, { log: 'audit.log' });
     expect(metrics.text).toContain(`\n${last} ${now / 1000}\n`);
     expect(metrics.text).toContain('\nquorate_watch_entries_total 0\n');
@@ -60,7 +60,7 @@ describe('the metrics', () => {
 
   it('stay whole whatever a label holds', () => {
     const samples = [{ labels: { rule: 'a"b\\c\nd' }, value: 1 }];
-    expect(exposition([{ name: 'x', type: 'gauge', help: 'y.', samples }])).toBe(
+    expect(formatPrometheusMetrics([{ name: 'x', type: 'gauge', help: 'y.', samples }])).toBe(
       '# HELP x y.\n# TYPE x gauge\nx{rule="a\\"b\\\\c\\nd"} 1\n',
     );
   });
@@ -93,10 +93,10 @@ describe('the address of the metrics', () => {
   });
 
   it('is a host and a port', () => {
-    expect(parseEndpoint('127.0.0.1:9105')).toEqual({ host: '127.0.0.1', port: 9105 });
-    expect(parseEndpoint('[::1]:9105')).toEqual({ host: '::1', port: 9105 });
+    expect(parseMetricsAddress('127.0.0.1:9105')).toEqual({ host: '127.0.0.1', port: 9105 });
+    expect(parseMetricsAddress('[::1]:9105')).toEqual({ host: '::1', port: 9105 });
     for (const wrong of ['', '9105', ':9105', '::1:9105', '127.0.0.1:99999', 'http://localhost:1']) {
-      expect(() => parseEndpoint(wrong)).toThrow('--metrics must be');
+      expect(() => parseMetricsAddress(wrong)).toThrow('--metrics must be');
     }
   });
 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { freePorts } from '../../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
 import { examples } from '../../structure/manual.ts';
 import { readTracked, ROOT } from '../../structure/source-tree.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
@@ -54,7 +54,7 @@ describe('quorate watch and Prometheus', () => {
 
   it('Prometheus takes the configuration of the manual, and has data for the dashboard and the alerts', async () => {
     const folder = await temporaryFolder();
-    const [metrics = 0, port = 0] = await freePorts(2);
+    const [metrics = 0, port = 0] = await reserveFreePorts(2);
     const log = join(folder, 'audit.log');
     writeFileSync(log, '');
     const watch = startQuorate(['watch', '--state', 'state.json', '--metrics', `127.0.0.1:${metrics}`, log], {

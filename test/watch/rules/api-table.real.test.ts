@@ -1,8 +1,8 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
-import { makeRules } from '../../../src/watch/rules.ts';
-import { classify, lookUpAction } from '../../../src/watch/rules/classify.ts';
-import { Watcher } from '../../../src/watch/watcher.ts';
+import { createWatchRules } from '../../../src/watch/rules.ts';
+import { classifyRequest, lookUpApiAction } from '../../../src/watch/rules/classify.ts';
+import { AuditLogWatcher } from '../../../src/watch/watcher.ts';
 import { sharedCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { mountKv } from '../../support/kv.ts';
@@ -51,14 +51,14 @@ describe(`the table of API paths, against the OpenAPI document of ${SERVER}`, ()
 
   it('classifies every path that writes or exports', () => {
     expect(requests.length).toBeGreaterThan(400);
-    expect(describeEach(requests.filter((entry) => lookUpAction(entry) === undefined))).toEqual([]);
+    expect(describeEach(requests.filter((entry) => lookUpApiAction(entry) === undefined))).toEqual([]);
   });
 
   it('leads to exactly one alert for each administrative path, and to none for ordinary use', () => {
     const wrong = requests.filter((entry) => {
-      const watcher = new Watcher({ rules: makeRules(), tell: () => undefined });
+      const watcher = new AuditLogWatcher({ rules: createWatchRules(), tell: () => undefined });
       watcher.see({ entry, at: Date.now() }, { log: 'audit.log' });
-      return watcher.open.length !== (classify(entry) === 'use' ? 0 : 1);
+      return watcher.open.length !== (classifyRequest(entry) === 'use' ? 0 : 1);
     });
     expect(describeEach(wrong)).toEqual([]);
   });

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
-import { classify } from '../../../src/watch/rules/classify.ts';
-import { makeRules } from '../../../src/watch/rules.ts';
-import { Watcher } from '../../../src/watch/watcher.ts';
+import { classifyRequest } from '../../../src/watch/rules/classify.ts';
+import { createWatchRules } from '../../../src/watch/rules.ts';
+import { AuditLogWatcher } from '../../../src/watch/watcher.ts';
 
 const TIME = '2026-12-24T08:00:00Z';
 
@@ -37,18 +37,18 @@ describe('a request', () => {
     [`delete cert auth/cert/|crls/keys-${SERIAL}-1700000000`, 'use'],
     [`delete cert auth/cert/|crls/keys-${SERIAL}-1900000000`, 'login'],
   ])('%s is classified as %s', (request, action) => {
-    expect(classify(entry(request))).toBe(action);
-    expect(classify(entry(request, { namespace: { path: 'team/' } }))).toBe(action);
+    expect(classifyRequest(entry(request))).toBe(action);
+    expect(classifyRequest(entry(request, { namespace: { path: 'team/' } }))).toBe(action);
   });
 
   it('for config is a secret in a KV engine of version 1', () => {
-    expect(classify(entry('update kv kv/|config', { data: { password: 'hmac' } }))).toBe('use');
-    expect(classify(entry('update kv kv/|config', { data: { max_versions: 1 } }))).toBe('engine');
+    expect(classifyRequest(entry('update kv kv/|config', { data: { password: 'hmac' } }))).toBe('use');
+    expect(classifyRequest(entry('update kv kv/|config', { data: { max_versions: 1 } }))).toBe('engine');
   });
 });
 
 function alertsFor(...entries: readonly AuditEntry[]): string[] {
-  const watcher = new Watcher({ rules: makeRules(), tell: () => undefined });
+  const watcher = new AuditLogWatcher({ rules: createWatchRules(), tell: () => undefined });
   for (const one of entries) watcher.see({ entry: one, at: Date.parse(TIME) }, { log: 'audit.log' });
   return watcher.open.map(({ finding }) => `${finding.rule}: ${finding.what}`);
 }

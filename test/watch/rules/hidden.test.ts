@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import type { Alert } from '../../../src/watch/finding.ts';
-import { makeRules } from '../../../src/watch/rules.ts';
-import { type Memory, Watcher } from '../../../src/watch/watcher.ts';
+import { createWatchRules } from '../../../src/watch/rules.ts';
+import { type WatcherState, AuditLogWatcher } from '../../../src/watch/watcher.ts';
 
 const NOON = Date.UTC(2026, 11, 24, 12);
 
@@ -14,13 +14,16 @@ interface Call {
 }
 
 /** What is told of calls that follow each other by a minute. */
-function toldOf(calls: readonly Call[], memory?: Memory): { readonly told: string[]; readonly memory: Memory } {
+function toldOf(
+  calls: readonly Call[],
+  memory?: WatcherState,
+): { readonly told: string[]; readonly memory: WatcherState } {
   const told: string[] = [];
   const tell = ({ finding: { who = 'nobody', what } }: Alert): void => {
     told.push(`${who}: ${what}`);
   };
-  const { spike: _, ...rules } = makeRules();
-  const watcher = new Watcher({ rules, tell }, memory);
+  const { spike: _, ...rules } = createWatchRules();
+  const watcher = new AuditLogWatcher({ rules, tell }, memory);
   for (const [index, { path, who, operation = 'update', refused }] of calls.entries()) {
     const at = NOON + index * 60_000;
     const entry: AuditEntry = {

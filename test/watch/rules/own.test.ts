@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { OwnRule, WatchException } from '../../../src/config/watch.ts';
+import type { CustomAlertRule, WatchException } from '../../../src/config/watch.ts';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
-import { expectedBy } from '../../../src/watch/exceptions.ts';
-import type { Finding } from '../../../src/watch/finding.ts';
-import { ownRule } from '../../../src/watch/rules/own.ts';
+import { createExceptionMatcher } from '../../../src/watch/exceptions.ts';
+import type { WatchFinding } from '../../../src/watch/finding.ts';
+import { createCustomRule } from '../../../src/watch/rules/own.ts';
 
 const NOON = Date.UTC(2026, 11, 24, 12);
 
@@ -14,9 +14,9 @@ const entry = (operation: string, path: string, namespace = ''): AuditEntry => (
   request: { id: '1', operation, path, remote_address: '10.1.2.3', namespace: { path: namespace } },
 });
 
-function foundBy(rule: Partial<OwnRule>, ...entries: readonly AuditEntry[]): string[] {
+function foundBy(rule: Partial<CustomAlertRule>, ...entries: readonly AuditEntry[]): string[] {
   const found: string[] = [];
-  const own = ownRule({ name: 'payroll', severity: 'info', paths: [], why: 'w', next: 'n', ...rule });
+  const own = createCustomRule({ name: 'payroll', severity: 'info', paths: [], why: 'w', next: 'n', ...rule });
   for (const one of entries) own.see(one, NOON, ({ what }) => found.push(what), { log: '' });
   return found;
 }
@@ -46,7 +46,7 @@ describe('a rule of quorate.yaml', () => {
 });
 
 describe('an exception', () => {
-  const finding: Finding = {
+  const finding: WatchFinding = {
     rule: 'privileged-path',
     severity: 'critical',
     subject: '',
@@ -75,6 +75,6 @@ describe('an exception', () => {
     ['a time that is over', { until: '2026-12-24' }, false],
     ['a time to come', { since: '2026-12-25' }, false],
   ])('covers %s', (_what, change, covers) => {
-    expect(expectedBy([{ ...exception, ...change }])(finding)).toBe(covers);
+    expect(createExceptionMatcher([{ ...exception, ...change }])(finding)).toBe(covers);
   });
 });

@@ -1,22 +1,22 @@
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { logIn } from '../../../cli/log-in.ts';
-import { showDuration } from '../../../core/duration.ts';
+import { logInToCluster } from '../../../cli/log-in.ts';
+import { formatDuration } from '../../../core/duration.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { fittedTable, minuteOf } from '../../../core/layout.ts';
+import { formatTableToWidth, formatUtcMinute } from '../../../core/layout.ts';
 import {
   describeLogsWithoutEntries,
-  type LogSummary,
-  openNamedLogs,
+  type AuditLogSummary,
+  openAuditLogArguments,
   UNREADABLE_LOG_HINT,
 } from '../../../vault/audit/read.ts';
-import { type AccessKey, expiringKeys, replacedKeys, type RoleAt } from '../../keys.ts';
-import { openAllKeys, openKeys } from '../../open-keys.ts';
-import type { RoleKeys } from '../../role-keys.ts';
-import { isAbsentFromLogs, readKeyLogins, type Use } from '../../last-use.ts';
-import { described, mountOption, roleAt } from './options.ts';
+import { type AccessKey, filterExpiringKeys, filterKeysPastOverlap, type AuthRoleRef } from '../../keys.ts';
+import { openAllRoleKeys, openRoleKeys } from '../../open-keys.ts';
+import type { RoleKeyManager } from '../../role-keys.ts';
+import { isKeyAbsentFromLogs, readAccessKeyUsage, type AccessKeyUse } from '../../last-use.ts';
+import { accessKeyToJson, authMountOption, parseAuthRole } from './options.ts';
 
-const DAYS = 14;
+const DEFAULT_EXPIRY_WARNING_DAYS = 14;
 
 /** `quorate access key list`: who has which key; 5 when one is about to expire. */
 export const command = defineCommand({
@@ -24,13 +24,16 @@ export const command = defineCommand({
     { name: 'ROLE', optional: true, variadic: true, description: 'list only the keys of these roles (default: all)' },
   ],
   options: {
-    'days': { value: 'N', description: `exit 5 if a key expires within N days (default: ${DAYS})` },
+    'days': {
+      value: 'N',
+      description: `exit 5 if a key expires within N days (default: ${DEFAULT_EXPIRY_WARNING_DAYS})`,
+    },
     'audit-log': {
       value: 'FILE',
       repeat: true,
       description: "a peer's audit log, to show when each key was last used; repeatable",
     },
-    ...mountOption,
+    ...authMountOption,
     ...clusterOptions,
     ...loginOption,
   },
@@ -42,31 +45,35 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, names) {
-    const days = values.days === undefined ? DAYS : Number(values.days);
+    const days = values.days === undefined ? DEFAULT_EXPIRY_WARNING_DAYS : Number(values.days);
     if (!/^[0-9]{1,4}$/.test(values.days ?? '0')) throw new QuorateError('usage', '--days takes a number of days');
-    for (const name of names) roleAt(name, values.mount);
-    const files = openNamedLogs(values['audit-log'] ?? [], context);
-    const logins = await context.output.progress('reading the audit logs', () => readKeyLogins(files, context.signal), {
-      terminalOnly: true,
-    });
-    const { session } = await logIn(context, values, { unchecked: true });
-    const roles: RoleKeys[] = [];
-    for (const name of names) roles.push(await openKeys(session, name, values.mount));
+    for (const name of names) parseAuthRole(name, values.mount);
+    const files = openAuditLogArguments(values['audit-log'] ?? [], context);
+    const logins = await context.output.progress(
+      'reading the audit logs',
+      () => readAccessKeyUsage(files, context.signal),
+      {
+        terminalOnly: true,
+      },
+    );
+    const { session } = await logInToCluster(context, values, { unchecked: true });
+    const roles: RoleKeyManager[] = [];
+    for (const name of names) roles.push(await openRoleKeys(session, name, values.mount));
     if (names.length === 0) {
       const { warn } = context.output;
-      roles.push(...(await openAllKeys(session, values.mount, warn)));
+      roles.push(...(await openAllRoleKeys(session, values.mount, warn)));
     }
     const rows: {
-      readonly at: RoleAt;
+      readonly at: AuthRoleRef;
       readonly key: AccessKey;
       readonly state: State;
-      readonly use: Use | null;
+      readonly use: AccessKeyUse | null;
     }[] = [];
     for (const one of roles) {
       const { at } = one;
       const { networks } = one.role;
       const keys = (await one.list()).map((key) => (key.networks.length > 0 ? key : { ...key, networks }));
-      const [expiring, over] = [expiringKeys(keys, days), replacedKeys(keys)];
+      const [expiring, over] = [filterExpiringKeys(keys, days), filterKeysPastOverlap(keys)];
       const successors = new Set(keys.map(({ replaces }) => replaces));
       for (const key of keys) {
         const isReplaced = successors.has(key.accessor);
@@ -83,13 +90,14 @@ export const command = defineCommand({
     }
     const { paint } = context.output;
     const now = Date.now();
-    const since = (time: number): string => `${showDuration((now - time) / 1000)} ago`;
-    const describeUnused = (key: AccessKey): string => (isAbsentFromLogs(key, logins) ? 'not in the log' : 'unknown');
+    const since = (time: number): string => `${formatDuration((now - time) / 1000)} ago`;
+    const describeUnused = (key: AccessKey): string =>
+      isKeyAbsentFromLogs(key, logins) ? 'not in the log' : 'unknown';
     const shown = rows.map(({ at, key, state, use }) => ({
-      ...described(at, key),
+      ...accessKeyToJson(at, key),
       state,
       lastUse: use === null ? null : { at: new Date(use.at).toISOString(), from: use.from ?? null },
-      absentFromLogs: use === null && isAbsentFromLogs(key, logins),
+      absentFromLogs: use === null && isKeyAbsentFromLogs(key, logins),
     }));
     context.output.result({ keys: shown, days, logs: logins.logs }, (width) => {
       if (rows.length === 0) return ['There are no keys.'];
@@ -98,13 +106,13 @@ export const command = defineCommand({
         key.holder ?? 'unknown',
         state === 'good' ? paint.good(state) : paint.bad(state),
         since(key.created),
-        key.expires === undefined ? 'never' : `in ${showDuration((key.expires - now) / 1000)}`,
+        key.expires === undefined ? 'never' : `in ${formatDuration((key.expires - now) / 1000)}`,
         key.networks.length === 0 ? paint.bad('any') : key.networks.join(' '),
         use === null ? describeUnused(key) : `${since(use.at)}${use.from === undefined ? '' : `, ${use.from}`}`,
         key.accessor,
       ]);
       const header = ['role', 'holder', 'state', 'issued', 'expires', 'networks', 'last use', 'key'];
-      return fittedTable(lines, header, width);
+      return formatTableToWidth(lines, header, width);
     });
     const { gaps, logs } = logins;
     if (logs.length > 0) context.output.say(describeSpan(logs));
@@ -121,12 +129,12 @@ export const command = defineCommand({
 
 type State = 'good' | 'expires' | 'replaced' | 'to revoke';
 
-function describeSpan(logs: readonly LogSummary[]): string {
+function describeSpan(logs: readonly AuditLogSummary[]): string {
   const times = logs
     .flatMap(({ from, to }) => [from ?? [], to ?? []].flat())
     .sort((a, b) => Date.parse(a) - Date.parse(b));
   const [first, last] = [times[0], times.at(-1)];
   return first === undefined || last === undefined
     ? 'The logs contain no timestamped entries.'
-    : `The logs cover ${minuteOf(first)} to ${minuteOf(last)} UTC.`;
+    : `The logs cover ${formatUtcMinute(first)} to ${formatUtcMinute(last)} UTC.`;
 }

@@ -1,20 +1,20 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
-import type { Context } from '../../../cli/context.ts';
-import { cidr } from '../../../core/cidr.ts';
-import { durationOption, showDuration } from '../../../core/duration.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { cidrSchema } from '../../../core/cidr.ts';
+import { parseDurationOption, formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { isTokenLike } from '../../../core/secret-shapes.ts';
-import { fileSink } from '../../../core/files/sink.ts';
-import type { OnceKey } from '../../key-once.ts';
-import { type AccessKey, cutShort, type IssuedKey, type RoleAt } from '../../keys.ts';
-import type { RoleKeys } from '../../role-keys.ts';
+import { createFileSink } from '../../../core/files/sink.ts';
+import type { IdempotentAccessKey } from '../../key-once.ts';
+import { type AccessKey, getCappedTtlSeconds, type IssuedAccessKey, type AuthRoleRef } from '../../keys.ts';
+import type { RoleKeyManager } from '../../role-keys.ts';
 
-export const mountOption = {
+export const authMountOption = {
   mount: { value: 'PATH', description: 'mount path of the auth method (default: approle, cert)' },
 } as const;
 
-export const issueOptions = {
+export const keyIssueOptions = {
   'output': { value: 'FILE', short: 'o', description: 'write the key to this new file, which only you can read' },
   'wrap': {
     value: 'TIME',
@@ -25,7 +25,7 @@ export const issueOptions = {
 } as const;
 
 /** @throws QuorateError `usage`. */
-export function roleAt(role: string, mount = 'approle'): RoleAt {
+export function parseAuthRole(role: string, mount = 'approle'): AuthRoleRef {
   if (!/^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/.test(role) || isTokenLike(role)) {
     throw new QuorateError('usage', 'ROLE must be a role name, such as ci');
   }
@@ -36,7 +36,7 @@ export function roleAt(role: string, mount = 'approle'): RoleAt {
 }
 
 /** @throws QuorateError `usage`. */
-export function checkHolder(holder: string | undefined): string {
+export function parseKeyHolder(holder: string | undefined): string {
   const isName = holder !== undefined && !isTokenLike(holder);
   if (isName && /^[^\p{C}\p{Z}](?:[^\p{C}]{0,98}[^\p{C}\p{Z}])?$/u.test(holder)) return holder;
   throw new QuorateError('usage', "--holder must name the key's owner, such as github-build", {
@@ -45,19 +45,19 @@ export function checkHolder(holder: string | undefined): string {
 }
 
 /** @throws QuorateError `usage`. */
-export function checkNetworks(networks: readonly string[] = []): readonly string[] {
-  const read = v.safeParse(v.array(cidr), networks);
+export function parseNetworkOptions(networks: readonly string[] = []): readonly string[] {
+  const read = v.safeParse(v.array(cidrSchema), networks);
   if (read.success) return read.output;
   throw new QuorateError('usage', `--network: ${read.issues[0].message}`);
 }
 
 /** @throws QuorateError `usage`. */
-export function secondsOf(name: string, text: string | undefined): number | undefined {
-  return text === undefined ? undefined : durationOption(name, text, '10m, 12h or 30d', 1);
+export function parseSecondsOption(name: string, text: string | undefined): number | undefined {
+  return text === undefined ? undefined : parseDurationOption(name, text, '10m, 12h or 30d', 1);
 }
 
 /** The file that a key goes to. @throws QuorateError `usage`. */
-export function outputFile({ cwd }: Context, output: string | undefined): string {
+export function resolveKeyOutputFile({ cwd }: CommandContext, output: string | undefined): string {
   if (output !== undefined) return resolve(cwd, output);
   throw new QuorateError('usage', '--output must name a new file for the key, which is never printed');
 }
@@ -67,12 +67,12 @@ export function outputFile({ cwd }: Context, output: string | undefined): string
  * @param takeBack ends a key that could not be written; not called for one that the next try gets again.
  * @throws QuorateError `file-exists`, `file-invalid`; as `make` does.
  */
-export async function intoFile<K extends IssuedKey>(
+export async function issueKeyToFile<K extends IssuedAccessKey>(
   file: string,
   make: () => Promise<K>,
   takeBack: (key: K) => Promise<unknown>,
 ): Promise<K> {
-  const sink = await fileSink(file);
+  const sink = await createFileSink(file);
   let failed = true;
   try {
     const key = await make();
@@ -91,40 +91,52 @@ export async function intoFile<K extends IssuedKey>(
   }
 }
 
-const dateOf = (time: number | undefined): string | null =>
+const formatTimestamp = (time: number | undefined): string | null =>
   time === undefined ? null : new Date(time).toISOString().replace(/\.\d+/, '');
 
 /** A key as programs read it. */
-export const described = (at: RoleAt, key: AccessKey): Readonly<Record<string, unknown>> => ({
+export const accessKeyToJson = (at: AuthRoleRef, key: AccessKey): Readonly<Record<string, unknown>> => ({
   role: at.role,
   accessor: key.accessor,
   id: key.id ?? null,
   holder: key.holder ?? null,
-  since: dateOf(key.created),
-  expires: dateOf(key.expires),
+  since: formatTimestamp(key.created),
+  expires: formatTimestamp(key.expires),
   networks: key.networks,
   replaces: key.replaces ?? null,
-  overlapEnds: dateOf(key.overlapEnds),
+  overlapEnds: formatTimestamp(key.overlapEnds),
 });
 
 /** Says so where the server ends a key earlier than was asked for. */
-export function warnIfCut({ output }: Context, keys: RoleKeys, key: AccessKey, wanted: number): void {
-  const seconds = cutShort(key, wanted);
+export function warnIfTtlCapped(
+  { output }: CommandContext,
+  keys: RoleKeyManager,
+  key: AccessKey,
+  wanted: number,
+): void {
+  const seconds = getCappedTtlSeconds(key, wanted);
   if (seconds === undefined) return;
   output.warn(
-    `this key expires after ${showDuration(seconds)} instead of ${showDuration(wanted)}: ${keys.limit(wanted)}`,
+    `this key expires after ${formatDuration(seconds)} instead of ${formatDuration(wanted)}: ${keys.limit(wanted)}`,
   );
 }
 
 /** Returns once a new key works at every peer that is known, and says where it does not. */
-export async function untilItWorks({ output, signal }: Context, keys: RoleKeys, key: AccessKey): Promise<void> {
+export async function awaitKeyReplication(
+  { output, signal }: CommandContext,
+  keys: RoleKeyManager,
+  key: AccessKey,
+): Promise<void> {
   const late = await keys.waitForPeers(key, signal);
   if (late.length === 0) return;
   output.warn(`the key has not been replicated to ${late.join(' and ')} yet, and will be rejected there until it is`);
 }
 
 /** What somebody who tries again has to know of the key that they get. */
-export function tellOnce({ output }: Context, { again, afterEnded, replaced }: OnceKey): void {
+export function reportIdempotentKey(
+  { output }: CommandContext,
+  { again, afterEnded, replaced }: IdempotentAccessKey,
+): void {
   if (again) output.say('Returning the key already issued for this idempotency key.');
   if (replaced)
     output.warn('this key has been rotated and is due for revocation after the overlap period. Use the newer key');
@@ -134,12 +146,12 @@ export function tellOnce({ output }: Context, { again, afterEnded, replaced }: O
 }
 
 /** What to tell whoever has just got a key. */
-export function issuedLines(
-  { output }: Context,
+export function formatIssuedKey(
+  { output }: CommandContext,
   key: AccessKey,
   { file, login }: Readonly<Record<'file' | 'login', string>>,
 ): string[] {
   const until =
-    key.expires === undefined ? 'no expiry' : `valid for ${showDuration((key.expires - Date.now()) / 1000)}`;
+    key.expires === undefined ? 'no expiry' : `valid for ${formatDuration((key.expires - Date.now()) / 1000)}`;
   return [`${output.paint.good('ok')}    ${file}: ${key.accessor}, ${until}`, `      --login ${login}`];
 }

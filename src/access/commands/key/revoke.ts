@@ -1,11 +1,11 @@
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { logIn } from '../../../cli/log-in.ts';
-import { showDuration } from '../../../core/duration.ts';
+import { logInToCluster } from '../../../cli/log-in.ts';
+import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { replacedKeys } from '../../keys.ts';
-import { openKeys } from '../../open-keys.ts';
-import { mountOption, roleAt } from './options.ts';
+import { filterKeysPastOverlap } from '../../keys.ts';
+import { openRoleKeys } from '../../open-keys.ts';
+import { authMountOption, parseAuthRole } from './options.ts';
 
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */
 export const command = defineCommand({
@@ -15,7 +15,7 @@ export const command = defineCommand({
   ],
   options: {
     replaced: { description: 'revoke all rotated keys whose overlap period is over' },
-    ...mountOption,
+    ...authMountOption,
     ...clusterOptions,
     ...loginOption,
   },
@@ -27,7 +27,7 @@ export const command = defineCommand({
     { command: 'quorate access key revoke ci --replaced', text: 'for a nightly job, after rotations' },
   ],
   async run(context, values, [role = '', ...accessors]) {
-    roleAt(role, values.mount);
+    parseAuthRole(role, values.mount);
     if ((values.replaced === true) === accessors.length > 0) {
       throw new QuorateError('usage', 'specify either key accessors or --replaced');
     }
@@ -36,10 +36,11 @@ export const command = defineCommand({
         hint: 'Never pass the key itself.',
       });
     }
-    const { session } = await logIn(context, values, { unchecked: true });
-    const keys = await openKeys(session, role, values.mount);
+    const { session } = await logInToCluster(context, values, { unchecked: true });
+    const keys = await openRoleKeys(session, role, values.mount);
     const { loginTtl } = keys.role;
-    const all = values.replaced === true ? replacedKeys(await keys.list()).map(({ accessor }) => accessor) : accessors;
+    const all =
+      values.replaced === true ? filterKeysPastOverlap(await keys.list()).map(({ accessor }) => accessor) : accessors;
     const revoked: string[] = [];
     // All are tried, whatever becomes of one; the first failure is told at the end.
     const failures: unknown[] = [];
@@ -56,7 +57,7 @@ export const command = defineCommand({
       return [
         ...revoked.map((one) => `${paint.good('revoked')}  ${one}`),
         loginTtl > 0
-          ? `Tokens obtained with a revoked key expire within ${showDuration(loginTtl)}.`
+          ? `Tokens obtained with a revoked key expire within ${formatDuration(loginTtl)}.`
           : "Tokens obtained with a revoked key stay valid for the server's default TTL.",
       ];
     });

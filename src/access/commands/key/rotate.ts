@@ -1,24 +1,24 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { logIn } from '../../../cli/log-in.ts';
-import { showDuration } from '../../../core/duration.ts';
+import { logInToCluster } from '../../../cli/log-in.ts';
+import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { OnceKey } from '../../key-once.ts';
-import type { AccessKey, KeyRequest } from '../../keys.ts';
-import { openKeys } from '../../open-keys.ts';
+import type { IdempotentAccessKey } from '../../key-once.ts';
+import type { AccessKey, AccessKeyRequest } from '../../keys.ts';
+import { openRoleKeys } from '../../open-keys.ts';
 import {
-  checkHolder,
-  described,
-  intoFile,
-  issuedLines,
-  issueOptions,
-  mountOption,
-  outputFile,
-  roleAt,
-  secondsOf,
-  tellOnce,
-  untilItWorks,
+  parseKeyHolder,
+  accessKeyToJson,
+  issueKeyToFile,
+  formatIssuedKey,
+  keyIssueOptions,
+  authMountOption,
+  resolveKeyOutputFile,
+  parseAuthRole,
+  parseSecondsOption,
+  reportIdempotentKey,
+  awaitKeyReplication,
 } from './options.ts';
 
 /** `quorate access key rotate ROLE`: a new key beside the old one, which ends later. */
@@ -26,10 +26,10 @@ export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'the role that the key belongs to' }],
   options: {
     holder: { value: 'NAME', description: "the key's owner, as shown by access key list" },
-    ...issueOptions,
+    ...keyIssueOptions,
     overlap: { value: 'TIME', description: 'how long the old key stays valid after rotation (default: 24h)' },
     wait: { description: 'wait for the overlap to end, then revoke the old key' },
-    ...mountOption,
+    ...authMountOption,
     ...clusterOptions,
     ...loginOption,
   },
@@ -44,19 +44,23 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [role = '']) {
-    roleAt(role, values.mount);
-    const holder = checkHolder(values.holder);
-    const overlap = secondsOf('overlap', values.overlap ?? '24h') ?? 0;
-    const [ttl, wrap, once] = [secondsOf('ttl', values.ttl), secondsOf('wrap', values.wrap), values['idempotency-key']];
+    parseAuthRole(role, values.mount);
+    const holder = parseKeyHolder(values.holder);
+    const overlap = parseSecondsOption('overlap', values.overlap ?? '24h') ?? 0;
+    const [ttl, wrap, once] = [
+      parseSecondsOption('ttl', values.ttl),
+      parseSecondsOption('wrap', values.wrap),
+      values['idempotency-key'],
+    ];
     if (wrap !== undefined && once !== undefined) {
       throw new QuorateError('usage', '--wrap and --idempotency-key cannot be combined');
     }
-    const output = outputFile(context, values.output);
-    const { session } = await logIn(context, values, { unchecked: true });
-    const keys = await openKeys(session, role, values.mount);
+    const output = resolveKeyOutputFile(context, values.output);
+    const { session } = await logInToCluster(context, values, { unchecked: true });
+    const keys = await openRoleKeys(session, role, values.mount);
     const { at } = keys;
     const { roleId = null, keyTtl } = keys.role;
-    const ask = async (): Promise<KeyRequest> => {
+    const ask = async (): Promise<AccessKeyRequest> => {
       const old = currentKey(await keys.list(), holder, role);
       return {
         holder,
@@ -66,18 +70,18 @@ export const command = defineCommand({
         replaces: { accessor: old.accessor, until: Date.now() + overlap * 1000 },
       };
     };
-    const key = await intoFile(
+    const key = await issueKeyToFile(
       output,
       async () => rotated(await keys.issue(ask, { wrap, once })),
       async ({ accessor }) => once === undefined && (await keys.end(accessor)),
     );
-    tellOnce(context, key);
-    await untilItWorks(context, keys, key);
+    reportIdempotentKey(context, key);
+    await awaitKeyReplication(context, keys, key);
     const file = values.output ?? '';
     const [replaced, until] = [key.replaces ?? '', key.overlapEnds ?? Date.now()];
     if (values.wait === true) {
       context.output.say(
-        `The new key is in ${file}. The old key stays valid for ${showDuration((until - Date.now()) / 1000)}.`,
+        `The new key is in ${file}. The old key stays valid for ${formatDuration((until - Date.now()) / 1000)}.`,
       );
       await pause(Math.max(0, until - Date.now()), undefined, { signal: context.signal }).catch(() => {
         throw new QuorateError('cancelled', `the old key ${replaced} was not revoked; both keys are valid`, {
@@ -86,9 +90,9 @@ export const command = defineCommand({
       });
       await keys.end(replaced);
     }
-    const result = { ...described(at, key), roleId, file, oldRevoked: values.wait === true };
+    const result = { ...accessKeyToJson(at, key), roleId, file, oldRevoked: values.wait === true };
     context.output.result(result, () => [
-      ...issuedLines(context, key, { file, login: keys.login(file, wrap !== undefined) }),
+      ...formatIssuedKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
       values.wait === true
         ? `      the old key, ${replaced}, is revoked`
         : `      the old key, ${replaced}, stays valid until you revoke it`,
@@ -98,7 +102,7 @@ export const command = defineCommand({
 });
 
 /** @throws QuorateError `usage`. */
-function rotated(key: OnceKey): OnceKey {
+function rotated(key: IdempotentAccessKey): IdempotentAccessKey {
   if (key.replaces !== undefined) return key;
   key.secret.wipe();
   throw new QuorateError('usage', 'this idempotency key was already used with quorate access key issue for this role', {

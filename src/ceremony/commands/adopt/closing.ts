@@ -1,9 +1,9 @@
-import { counted, hangingLines, wrapLines } from '../../../core/layout.ts';
-import type { Paint } from '../../../cli/terminal/terminal.ts';
+import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/layout.ts';
+import type { TextColours } from '../../../cli/terminal/terminal.ts';
 import type { SealStatus } from '../../../vault/peer.ts';
-import type { Finding } from '../../findings.ts';
+import type { PreflightFinding } from '../../findings.ts';
 
-export interface Outcome {
+export interface AdoptOutcome {
   readonly cluster: string;
   readonly peers: readonly { readonly name: string; readonly address: string }[];
   readonly file: { readonly path: string; readonly state: 'same' | 'new' | 'changed' };
@@ -11,14 +11,14 @@ export interface Outcome {
   /** Whether what differed was changed, and read back. */
   readonly applied: boolean;
   /** What a drill would find wrong now. */
-  readonly left: readonly Finding[];
+  readonly left: readonly PreflightFinding[];
   /** For the configuration of every peer. */
   readonly stanza: readonly string[];
   readonly next: readonly string[];
 }
 
 /** How custodians of a cluster that lives get onto its roster, and how that is made: one command a line. */
-export function enrollCommands(
+export function buildEnrollCommands(
   cluster: string,
   { clusterId = '', shares, threshold, type }: SealStatus,
   roster: string,
@@ -30,39 +30,39 @@ export function enrollCommands(
   ];
 }
 
-export const DRILL = 'quorate drill';
-const ADOPT = 'quorate adopt';
+export const DRILL_COMMAND = 'quorate drill';
+const ADOPT_COMMAND = 'quorate adopt';
 
 /** What people read at the end: what is so, and what they have to do. */
-export function outcomeLines(outcome: Outcome, seal: SealStatus, paint: Paint): string[] {
+export function formatAdoptSummary(outcome: AdoptOutcome, seal: SealStatus, paint: TextColours): string[] {
   const { cluster, peers, left, stanza, next, changes, file, applied } = outcome;
   const differing = changes.filter(({ state }) => state !== 'same').length + (file.state === 'same' ? 0 : 1);
   const summary =
     differing === 0
       ? paint.good('Nothing to change: quorate.yaml and the cluster are set up for ceremonies.')
       : applied
-        ? paint.good(`Applied and verified ${counted(differing, 'change', 'changes')}.`)
-        : paint.bad(`${counted(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
+        ? paint.good(`Applied and verified ${formatCount(differing, 'change', 'changes')}.`)
+        : paint.bad(`${formatCount(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
   const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares unseal it' : 'recovery key shares authorise key operations'}`;
-  const drill = next.at(-1) ?? DRILL;
-  const again = `Then run ${drill.replace(DRILL, ADOPT)} again. It repeats these checks and offers the first drill.`;
+  const drill = next.at(-1) ?? DRILL_COMMAND;
+  const again = `Then run ${drill.replace(DRILL_COMMAND, ADOPT_COMMAND)} again. It repeats these checks and offers the first drill.`;
   return [
     '',
-    `${paint.strong(cluster)}: ${counted(peers.length, 'peer', 'peers')}; ${holders}.`,
+    `${paint.strong(cluster)}: ${formatCount(peers.length, 'peer', 'peers')}; ${holders}.`,
     summary,
     ...(left.length === 0 ? [] : ['', 'Before the first drill']),
-    ...left.flatMap((one) => leftLines(one, { stanza, next }, seal)),
+    ...left.flatMap((one) => formatRemainingProblem(one, { stanza, next }, seal)),
     ...(left.length > 0 && applied ? ['', ...wrapLines(again, 80, '')] : []),
     ...(left.length === 0 && applied ? ['', 'Next, run a drill, which changes nothing:', `  ${drill}`] : []),
   ];
 }
 
-function leftLines(
-  { code, message: finding, fix: mend, needsEnrollment }: Finding,
-  { stanza, next }: Pick<Outcome, 'stanza' | 'next'>,
+function formatRemainingProblem(
+  { code, message: finding, fix: mend, needsEnrollment }: PreflightFinding,
+  { stanza, next }: Pick<AdoptOutcome, 'stanza' | 'next'>,
   seal: SealStatus,
 ): string[] {
-  const head = hangingLines(`  ${code.padEnd(10)}`, `${finding}.`);
+  const head = wrapWithHangingIndent(`  ${code.padEnd(10)}`, `${finding}.`);
   const indent = ' '.repeat(12);
   if (code === 'audit' && stanza.length > 0) {
     const how =
@@ -80,16 +80,16 @@ function leftLines(
         80,
         indent,
       ),
-      ...commandLines(custodian, indent),
+      ...formatCopyableCommand(custodian, indent),
       ...wrapLines('Then merge the claim files that they send you:', 80, indent),
-      ...commandLines(administrator, indent),
+      ...formatCopyableCommand(administrator, indent),
     ];
   }
   return [...head, ...(mend === undefined ? [] : wrapLines(mend, 80, indent))];
 }
 
 /** A command that can be copied, over several lines where it is long. */
-function commandLines(command: string, indent: string): string[] {
+function formatCopyableCommand(command: string, indent: string): string[] {
   const parts = command.split(/ (?=--)/);
   const lines: string[] = [];
   for (const part of parts) {

@@ -1,33 +1,39 @@
-import { auditDevice, auditStanza, neededRules, type Needs, PEER_RULES } from '../../adopt/needs.ts';
+import {
+  buildFileAuditDevice,
+  renderAuditStanza,
+  buildAdoptPolicyRules,
+  type CeremonyPrerequisites,
+  PEER_DISCOVERY_POLICY_RULES,
+} from '../../adopt/needs.ts';
 import { missingRules } from '../../rights.ts';
-import { keepSecretId } from '../../approle.ts';
-import { surveyPeers } from '../../survey.ts';
-import type { Context } from '../../../cli/context.ts';
+import { ensureSecretIdFile } from '../../approle.ts';
+import { fetchPeerStatuses } from '../../survey.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readPath } from '../../../vault/api/commands.ts';
-import { applyChanges } from '../../../vault/setup/apply.ts';
-import { type Change, findChanges } from '../../../vault/setup/changes.ts';
-import { policyText, type Resource } from '../../../vault/setup/resource.ts';
-import type { Session } from '../../../vault/peer.ts';
-import { serverCli } from '../../../vault/server-cli.ts';
-import type { RefusedLogin } from './refused-login.ts';
-import type { Administrator } from './subject.ts';
+import { applyResourceChanges } from '../../../vault/setup/apply.ts';
+import { type ResourceChange, diffResources } from '../../../vault/setup/changes.ts';
+import { renderPolicyHcl, type VaultResource } from '../../../vault/setup/resource.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import { getVaultCliName } from '../../../vault/server-cli.ts';
+import type { RejectedAppRole } from './refused-login.ts';
+import type { AdministratorSession } from './subject.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** Where servers write their audit log if nobody says otherwise. */
-const AUDIT_FILES = { openbao: '/var/log/openbao/audit.log', vault: '/var/log/vault/audit.log' } as const;
+const DEFAULT_AUDIT_LOG_PATHS = { openbao: '/var/log/openbao/audit.log', vault: '/var/log/vault/audit.log' } as const;
 
-export interface ClusterSide {
+export interface ClusterSetupPlan {
   /** The administrator's session at the peer that leads. */
-  readonly session: Session;
-  readonly needs: Needs;
-  readonly changes: readonly Change[];
+  readonly session: PeerSession;
+  readonly needs: CeremonyPrerequisites;
+  readonly changes: readonly ResourceChange[];
   /** What people have to put into the servers' configuration; empty where an audit device is there. */
   readonly stanza: readonly string[];
 }
 
-interface SideOptions {
-  readonly needs: Needs;
+interface ClusterSetupOptions {
+  readonly needs: CeremonyPrerequisites;
   /** A login for ceremonies is to be made. */
   readonly makesLogin: boolean;
   readonly check: boolean;
@@ -35,20 +41,21 @@ interface SideOptions {
 }
 
 /** The login of ceremonies may not look at itself; that it works is shown by using it. */
-const wantedOf = (needs: Needs, makesLogin: boolean, limited: boolean): readonly Resource[] => [
-  ...needs.common,
-  ...(makesLogin && !limited ? needs.login : []),
-];
+const listRequiredResources = (
+  needs: CeremonyPrerequisites,
+  makesLogin: boolean,
+  limited: boolean,
+): readonly VaultResource[] => [...needs.common, ...(makesLogin && !limited ? needs.login : [])];
 
 /** @throws QuorateError `denied` after the policy was shown that the login lacks. */
-export async function requireRights(
-  { output, signal }: Context,
-  { session, seal, limited }: Administrator,
-  { needs, makesLogin, check, auditFile }: SideOptions,
+export async function assertAdoptCapabilities(
+  { output, signal }: CommandContext,
+  { session, seal, limited }: AdministratorSession,
+  { needs, makesLogin, check, auditFile }: ClusterSetupOptions,
 ): Promise<void> {
-  const device = seal.flavour === 'vault' && auditFile !== undefined ? [auditDevice(auditFile)] : [];
-  const wanted = [...wantedOf(needs, makesLogin, limited), ...device];
-  const rules = neededRules(wanted, makesLogin ? needs.role : undefined);
+  const device = seal.flavour === 'vault' && auditFile !== undefined ? [buildFileAuditDevice(auditFile)] : [];
+  const wanted = [...listRequiredResources(needs, makesLogin, limited), ...device];
+  const rules = buildAdoptPolicyRules(wanted, makesLogin ? needs.role : undefined);
   const missing = await missingRules(session.inNamespace(''), rules, { reading: check || limited, signal });
   if (missing.length === 0) return;
   output.say('Your token lacks these capabilities:');
@@ -56,7 +63,7 @@ export async function requireRights(
   output.say();
   output.say('Ask an administrator to run this command, or to grant you this policy:');
   output.say();
-  for (const line of policyText([...rules, ...PEER_RULES])
+  for (const line of renderPolicyHcl([...rules, ...PEER_DISCOVERY_POLICY_RULES])
     .trimEnd()
     .split('\n'))
     output.say(line);
@@ -65,7 +72,7 @@ export async function requireRights(
     'denied',
     'your token is not allowed to set up the cluster for ceremonies; nothing was changed',
     {
-      hint: `Save the policy above to a file, and create it with: ${serverCli()} policy write quorate-adopt FILE.`,
+      hint: `Save the policy above to a file, and create it with: ${getVaultCliName()} policy write quorate-adopt FILE.`,
     },
   );
 }
@@ -74,29 +81,29 @@ export async function requireRights(
  * What ceremonies need on the cluster, against what is there.
  * @throws QuorateError `preflight-failed` where something else is in a place that is needed; `not-ready` without a leader.
  */
-export async function compareCluster(
-  context: Context,
+export async function planClusterSetup(
+  context: CommandContext,
   cluster: ConnectedCluster,
-  { session: found, seal, limited }: Administrator,
-  { needs, makesLogin, check, auditFile }: SideOptions,
-): Promise<ClusterSide> {
+  { session: found, seal, limited }: AdministratorSession,
+  { needs, makesLogin, check, auditFile }: ClusterSetupOptions,
+): Promise<ClusterSetupPlan> {
   const { signal } = context;
-  const session = found.at(await leader(cluster, signal)).inNamespace('');
-  const wanted = wantedOf(needs, makesLogin, limited);
+  const session = found.at(await findSingleActivePeer(cluster, signal)).inNamespace('');
+  const wanted = listRequiredResources(needs, makesLogin, limited);
   const devices = await session.read(readPath('audits'), { signal });
   const audited = typeof devices === 'object' && devices !== null && Object.keys(devices).length > 0;
   const file = audited ? undefined : (auditFile ?? (await askAuditFile(context, seal.flavour, check)));
-  const device = seal.flavour === 'vault' && file !== undefined ? [auditDevice(file)] : [];
+  const device = seal.flavour === 'vault' && file !== undefined ? [buildFileAuditDevice(file)] : [];
   return {
     session,
     needs,
-    changes: await compare(session, [...wanted, ...device], signal),
-    stanza: audited || seal.flavour === 'vault' ? [] : auditStanza(file ?? AUDIT_FILES.openbao),
+    changes: await findSetupChanges(session, [...wanted, ...device], signal),
+    stanza: audited || seal.flavour === 'vault' ? [] : renderAuditStanza(file ?? DEFAULT_AUDIT_LOG_PATHS.openbao),
   };
 }
 
-async function leader({ peers }: ConnectedCluster, signal: AbortSignal): Promise<Session['peer']> {
-  const surveys = await surveyPeers(peers, { signal });
+async function findSingleActivePeer({ peers }: ConnectedCluster, signal: AbortSignal): Promise<PeerSession['peer']> {
+  const surveys = await fetchPeerStatuses(peers, { signal });
   const active = surveys.filter(({ state }) => state === 'active');
   const [only] = active;
   if (only !== undefined && active.length === 1) return only.peer;
@@ -111,7 +118,7 @@ async function leader({ peers }: ConnectedCluster, signal: AbortSignal): Promise
 
 /** HashiCorp Vault takes audit devices by its API, so that one can be made here. */
 async function askAuditFile(
-  context: Context,
+  context: CommandContext,
   flavour: 'openbao' | 'vault',
   check: boolean,
 ): Promise<string | undefined> {
@@ -125,24 +132,24 @@ async function askAuditFile(
   }
   context.output.say('The cluster has no audit device. A server that cannot write the log file cannot become active.');
   const file = await context.prompts.text('Path of the audit log on the servers (- for none)', {
-    initial: AUDIT_FILES.vault,
+    initial: DEFAULT_AUDIT_LOG_PATHS.vault,
     check: (text) =>
       text === '-' || text === 'stdout' || text.startsWith('/') || 'Enter an absolute path, stdout, or -',
   });
   return file === '-' ? undefined : file;
 }
 
-async function compare(
-  session: Session,
-  resources: readonly Resource[],
+async function findSetupChanges(
+  session: PeerSession,
+  resources: readonly VaultResource[],
   signal: AbortSignal,
-): Promise<readonly Change[]> {
+): Promise<readonly ResourceChange[]> {
   try {
-    return await findChanges(session, resources, signal);
+    return await diffResources(session, resources, signal);
   } catch (error) {
     if (!isQuorateError(error, 'preflight-failed')) throw error;
     throw new QuorateError('preflight-failed', error.message, {
-      hint: `Ceremonies need that path. Upgrade a KV version 1 mount with \`${serverCli()} kv enable-versioning quorate\`; move any other mount with ${serverCli()} secrets move or ${serverCli()} auth move.`,
+      hint: `Ceremonies need that path. Upgrade a KV version 1 mount with \`${getVaultCliName()} kv enable-versioning quorate\`; move any other mount with ${getVaultCliName()} secrets move or ${getVaultCliName()} auth move.`,
     });
   }
 }
@@ -151,14 +158,14 @@ async function compare(
  * Makes the changes, and leaves a secret id of the ceremony login in `secretIdFile` where there is none.
  * @returns the id of the login's role, where one was to be made.
  */
-export async function applyToCluster(
-  { output, signal }: Context,
-  { session, changes, needs }: ClusterSide,
+export async function applyClusterSetup(
+  { output, signal }: CommandContext,
+  { session, changes, needs }: ClusterSetupPlan,
   secretIdFile: string | undefined,
-  refused: RefusedLogin | undefined,
+  refused: RejectedAppRole | undefined,
 ): Promise<string | undefined> {
   const remade = changes.find(({ resource, state }) => resource.path === needs.role.path && state === 'new');
-  await applyChanges(session, changes, {
+  await applyResourceChanges(session, changes, {
     signal,
     also: (resource) =>
       refused !== undefined && resource === remade?.resource
@@ -169,7 +176,7 @@ export async function applyToCluster(
     },
   });
   if (secretIdFile === undefined) return undefined;
-  return keepSecretId(session, needs.role.path, secretIdFile, {
+  return ensureSecretIdFile(session, needs.role.path, secretIdFile, {
     signal,
     onlyOne: false,
     renew: refused !== undefined,

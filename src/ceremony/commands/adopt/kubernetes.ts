@@ -1,17 +1,17 @@
 import * as v from 'valibot';
-import { askPeer } from '../../adopt/ask-peer.ts';
-import { hostOf, readNodes } from '../../adopt/nodes.ts';
-import { named } from '../../unseal/target.ts';
-import type { Context } from '../../../cli/context.ts';
+import { probePeerAddress } from '../../adopt/ask-peer.ts';
+import { extractAddressHost, fetchClusterMembers } from '../../adopt/nodes.ts';
+import { prefixWithPeerName } from '../../unseal/target.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { buildKubectlEnvironment } from '../../../cli/connect-cluster/kubernetes.ts';
 import { type KubernetesConfig, kubernetesSchema } from '../../../config/kubernetes.ts';
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { isTokenLike } from '../../../core/secret-shapes.ts';
-import { readVariable } from '../../../vault/environment.ts';
-import { readCurrentContext } from '../../../vault/kubernetes/kubectl.ts';
-import type { Peer, Session } from '../../../vault/peer.ts';
-import { serverCli } from '../../../vault/server-cli.ts';
+import { readVaultVariable } from '../../../vault/environment.ts';
+import { readCurrentKubeContext } from '../../../vault/kubernetes/kubectl.ts';
+import type { Peer, PeerSession } from '../../../vault/peer.ts';
+import { getVaultCliName } from '../../../vault/server-cli.ts';
 
 /** Matches the servers and the StatefulSet of both Helm charts, and neither the agent injector nor the CSI provider. */
 const CHART_SELECTOR = 'app.kubernetes.io/name in (vault,openbao)';
@@ -23,7 +23,7 @@ export const kubernetesOptions = {
   'accept-plaintext': { description: 'accept pods without TLS: Kubernetes can then read shares and tokens' },
 } as const;
 
-export interface KubernetesValues {
+export interface KubernetesOptionValues {
   readonly 'kube-namespace'?: string;
   readonly 'kube-context'?: string;
   readonly 'kube-selector'?: string;
@@ -32,11 +32,11 @@ export interface KubernetesValues {
 
 /**
  * Returns the `kubernetes` entry that the options describe, or undefined if none of them is given.
- * @throws QuorateError `usage`; as `readCurrentContext`.
+ * @throws QuorateError `usage`; as `readCurrentKubeContext`.
  */
 export async function readKubernetesOptions(
-  { env, signal }: Context,
-  values: KubernetesValues,
+  { env, signal }: CommandContext,
+  values: KubernetesOptionValues,
 ): Promise<KubernetesConfig | undefined> {
   const { 'kube-namespace': namespace, 'kube-context': context, 'kube-selector': selector } = values;
   const isPlaintext = values['accept-plaintext'] === true;
@@ -46,11 +46,11 @@ export async function readKubernetesOptions(
   }
   const result = v.safeParse(
     kubernetesSchema,
-    defined({
-      'context': context ?? (await readCurrentContext(buildKubectlEnvironment(env), signal)),
+    omitUndefined({
+      'context': context ?? (await readCurrentKubeContext(buildKubectlEnvironment(env), signal)),
       namespace,
       'selector': selector ?? CHART_SELECTOR,
-      'server-name': isPlaintext ? undefined : readVariable(env, 'TLS_SERVER_NAME'),
+      'server-name': isPlaintext ? undefined : readVaultVariable(env, 'TLS_SERVER_NAME'),
       'accept-plaintext': isPlaintext ? true : undefined,
     }),
   );
@@ -72,25 +72,25 @@ export async function readKubernetesOptions(
  * Checks that the pods are the whole cluster, and warns of each pod that cannot be used now.
  * @throws QuorateError `cluster-mismatch`.
  */
-export async function checkPods(
-  { output, signal }: Context,
+export async function checkPodsCoverCluster(
+  { output, signal }: CommandContext,
   pods: readonly Peer[],
-  session: Session,
+  session: PeerSession,
   clusterId: string,
 ): Promise<void> {
   for (const pod of pods) {
-    const answer = await askPeer(pod, session, clusterId, signal);
-    if (!answer.usable) output.warn(named(pod.name, answer.why));
+    const answer = await probePeerAddress(pod, session, clusterId, signal);
+    if (!answer.usable) output.warn(prefixWithPeerName(pod.name, answer.why));
   }
-  const { nodes } = await readNodes(session, signal);
+  const { nodes } = await fetchClusterMembers(session, signal);
   if (nodes.length === 0 && (await session.peer.leader({ signal })).haEnabled) {
     output.warn('cannot check that every cluster member is one of the pods: this token may not list the members');
   }
   if (nodes.length <= pods.length) return;
   const isPod = (host: string): boolean => pods.some(({ name }) => name === host.split('.')[0]);
-  const others = nodes.filter(({ name, clusterAddress }) => !isPod(name) && !isPod(hostOf(clusterAddress)));
+  const others = nodes.filter(({ name, clusterAddress }) => !isPod(name) && !isPod(extractAddressHost(clusterAddress)));
   const names = others.map(({ name }) => name).join(', ');
   throw new QuorateError('cluster-mismatch', `the cluster has more members than the StatefulSet has pods: ${names}`, {
-    hint: `Scale the StatefulSet up, or remove stale members with ${serverCli()} operator raft remove-peer. If members run elsewhere, give the address of every peer with --address.`,
+    hint: `Scale the StatefulSet up, or remove stale members with ${getVaultCliName()} operator raft remove-peer. If members run elsewhere, give the address of every peer with --address.`,
   });
 }

@@ -1,17 +1,23 @@
-import { defined } from '../../../core/defined.ts';
-import { type Answer, askPeer } from '../../adopt/ask-peer.ts';
-import { likelyAddress, type Located, locate, type Lost, type Place } from '../../adopt/locate.ts';
-import { hostOf, nameByAddress, plainName, readNodes } from '../../adopt/nodes.ts';
-import type { Context } from '../../../cli/context.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type PeerProbeResult, probePeerAddress } from '../../adopt/ask-peer.ts';
+import {
+  createAddressGuesser,
+  type LocatedPeer,
+  locatePeers,
+  type UnreachablePeer,
+  type PeerEndpoint,
+} from '../../adopt/locate.ts';
+import { extractAddressHost, derivePeerName, sanitiseConfigName, fetchClusterMembers } from '../../adopt/nodes.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { checkPods } from './kubernetes.ts';
-import type { Administrator, Subject } from './subject.ts';
+import { checkPodsCoverCluster } from './kubernetes.ts';
+import type { AdministratorSession, AdoptTarget } from './subject.ts';
 
 interface FoundPeers {
   /** Those that quorate.yaml lacks. */
-  readonly added: readonly Located[];
+  readonly added: readonly LocatedPeer[];
   /** Nobody knows how to reach these. */
-  readonly lost: readonly Lost[];
+  readonly lost: readonly UnreachablePeer[];
 }
 
 interface FindOptions {
@@ -25,32 +31,32 @@ interface FindOptions {
  * found.
  * @throws QuorateError `server-unreachable` when one is missing and there is nobody to ask.
  */
-export async function findPeers(
-  context: Context,
-  { existing, described, unwritten }: Subject,
-  { session, peers, seal }: Administrator,
+export async function discoverPeers(
+  context: CommandContext,
+  { existing, described, unwritten }: AdoptTarget,
+  { session, peers, seal }: AdministratorSession,
   { explicit, check }: FindOptions,
 ): Promise<FoundPeers> {
   if (described.kubernetes !== undefined) {
-    await checkPods(context, peers, session, seal.clusterId);
+    await checkPodsCoverCluster(context, peers, session, seal.clusterId);
     return { added: [], lost: [] };
   }
   const { signal, output, prompts } = context;
-  const { nodes, complete } = await readNodes(session, signal);
-  const names = described.peers.map((peer) => peer['server-name'] ?? hostOf(peer.address));
+  const { nodes, complete } = await fetchClusterMembers(session, signal);
+  const names = described.peers.map((peer) => peer['server-name'] ?? extractAddressHost(peer.address));
   const secure = described.peers.every(({ address }) => !address.startsWith('http://'));
 
-  const askAt = async (place: Place): Promise<Answer> => {
-    const peer = { ...place, name: plainName(hostOf(place.address)) || 'peer' };
+  const askAt = async (place: PeerEndpoint): Promise<PeerProbeResult> => {
+    const peer = { ...place, name: sanitiseConfigName(extractAddressHost(place.address)) || 'peer' };
     const cluster = await unwritten.cluster('new', {
       ...described,
       peers: [peer],
     });
     const [only] = cluster.peers;
     if (only === undefined) throw new QuorateError('bug', 'the cluster has no peers');
-    return askPeer(only, session, seal.clusterId, signal);
+    return probePeerAddress(only, session, seal.clusterId, signal);
   };
-  const ask = async (place: Place): Promise<Answer & { readonly place: Place }> => {
+  const ask = async (place: PeerEndpoint): Promise<PeerProbeResult & { readonly place: PeerEndpoint }> => {
     if (secure && place.address.startsWith('http://')) {
       return {
         usable: false,
@@ -70,10 +76,10 @@ export async function findPeers(
     return { ...answer, place };
   };
 
-  const places = described.peers.map(({ name: _, ...place }): Place => place);
+  const places = described.peers.map(({ name: _, ...place }): PeerEndpoint => place);
   const sure = existing !== undefined || (explicit && places.length > 1);
   const { found, lost, refused } = await output.progress('Contacting every peer', () =>
-    locate(nodes, { given: sure ? places : [], seed: sure ? [] : places }, ask),
+    locatePeers(nodes, { given: sure ? places : [], seed: sure ? [] : places }, ask),
   );
   for (const { address, why } of refused) output.warn(`${address}: ${why}`);
   if (found.length === 0 && nodes.length === 0) {
@@ -87,7 +93,7 @@ export async function findPeers(
   const silent = refused.filter(({ address }) => listed.has(address)).length;
   if (lost.length > silent) {
     if (check) return { added, lost };
-    const more = await askForLost(context, lost, likelyAddress(nodes), ask);
+    const more = await promptForUnreachablePeers(context, lost, createAddressGuesser(nodes), ask);
     return {
       added: [...added, ...more],
       lost: lost.filter(({ node }) => !more.some(({ name }) => name === node.name)),
@@ -98,7 +104,7 @@ export async function findPeers(
     return { added, lost: [] };
   }
   if (seal.storageType !== 'raft' && prompts.interactive && !check) {
-    return { added: [...added, ...(await askForMore(context, added, ask))], lost: [] };
+    return { added: [...added, ...(await promptForMorePeers(context, added, ask))], lost: [] };
   }
   output.warn(
     nodes.length === 0
@@ -108,26 +114,26 @@ export async function findPeers(
   return { added, lost: [] };
 }
 
-type Ask = (place: Place) => Promise<Answer & { readonly place: Place }>;
+type EndpointProbe = (place: PeerEndpoint) => Promise<PeerProbeResult & { readonly place: PeerEndpoint }>;
 
-async function askForLost(
-  { prompts, output }: Context,
-  lost: readonly Lost[],
-  likely: (one: Lost['node']) => string | undefined,
-  ask: Ask,
-): Promise<Located[]> {
+async function promptForUnreachablePeers(
+  { prompts, output }: CommandContext,
+  lost: readonly UnreachablePeer[],
+  likely: (one: UnreachablePeer['node']) => string | undefined,
+  ask: EndpointProbe,
+): Promise<LocatedPeer[]> {
   if (!prompts.interactive) {
-    const hints = lost.map(({ node }) => likely(node) ?? `https://${hostOf(node.clusterAddress)}:8200`);
+    const hints = lost.map(({ node }) => likely(node) ?? `https://${extractAddressHost(node.clusterAddress)}:8200`);
     throw new QuorateError(
       'server-unreachable',
       `peers unreachable from this machine: ${lost.map(({ node, why }) => `${node.name} (${why})`).join('; ')}`,
       { hint: `Give the addresses of all peers as this machine reaches them, such as --address ${hints[0] ?? ''}.` },
     );
   }
-  const found: Located[] = [];
+  const found: LocatedPeer[] = [];
   for (const { node, why } of lost) {
     output.say(`${node.name} is unreachable: ${why}. Its cluster address is ${node.clusterAddress}.`);
-    const address = await askUntil(
+    const address = await promptForUsableAddress(
       prompts,
       ask,
       output,
@@ -140,26 +146,30 @@ async function askForLost(
 }
 
 /** Storage other than Raft lists only who is unsealed. */
-async function askForMore({ prompts, output }: Context, known: readonly Located[], ask: Ask): Promise<Located[]> {
+async function promptForMorePeers(
+  { prompts, output }: CommandContext,
+  known: readonly LocatedPeer[],
+  ask: EndpointProbe,
+): Promise<LocatedPeer[]> {
   output.say(`Found: ${known.map(({ name }) => name).join(', ')}. This storage backend does not list sealed peers.`);
-  const found: Located[] = [];
+  const found: LocatedPeer[] = [];
   for (;;) {
-    const place = await askUntil(prompts, ask, output, 'Address of another peer (- for no more)', '-');
+    const place = await promptForUsableAddress(prompts, ask, output, 'Address of another peer (- for no more)', '-');
     if (place === undefined) return found;
     const taken = new Set([...known, ...found].map(({ name }) => name));
-    found.push({ name: nameByAddress(place.address, taken), ...place });
+    found.push({ name: derivePeerName(place.address, taken), ...place });
   }
 }
 
-async function askUntil(
-  prompts: Context['prompts'],
-  ask: Ask,
-  output: Context['output'],
+async function promptForUsableAddress(
+  prompts: CommandContext['prompts'],
+  ask: EndpointProbe,
+  output: CommandContext['output'],
   question: string,
   initial: string | undefined,
-): Promise<Place | undefined> {
+): Promise<PeerEndpoint | undefined> {
   for (;;) {
-    const text = await prompts.text(question, { ...defined({ initial }), check: isAddress });
+    const text = await prompts.text(question, { ...omitUndefined({ initial }), check: isAddress });
     if (text === '-') return undefined;
     const answer = await ask({ address: text.replace(/\/+$/, '') });
     if (answer.usable) return answer.place;

@@ -1,12 +1,12 @@
 import type { AuthSettings } from '../../../config/logins.ts';
-import type { CeremonyRole } from '../../adopt/needs.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CeremonyAppRole } from '../../adopt/needs.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError } from '../../../core/errors.ts';
-import { payloadOf } from '../../../vault/responses.ts';
-import type { Administrator } from './subject.ts';
+import { getResponseData } from '../../../vault/responses.ts';
+import type { AdministratorSession } from './subject.ts';
 
 /** The login that quorate.yaml has for ceremonies, where the cluster refuses it and it can be made anew. */
-export interface RefusedLogin {
+export interface RejectedAppRole {
   /** Kept, so that no copy of quorate.yaml has to change. */
   readonly roleId: string;
   readonly secretIdFile: string;
@@ -16,12 +16,12 @@ export interface RefusedLogin {
  * Whether the AppRole of ceremonies was deleted, or its secret id is gone. Any other login is its owner's to mend.
  * @throws QuorateError the servers' fault when they do not answer.
  */
-export async function findRefusedLogin(
-  context: Context,
-  { session, limited }: Administrator,
+export async function findRejectedAppRole(
+  context: CommandContext,
+  { session, limited }: AdministratorSession,
   auth: AuthSettings | undefined,
-  { mount, path }: CeremonyRole,
-): Promise<RefusedLogin | undefined> {
+  { mount, path }: CeremonyAppRole,
+): Promise<RejectedAppRole | undefined> {
   if (limited || auth?.method !== 'approle' || auth.mount !== mount) return undefined;
   const { 'role-id': roleId, 'secret-id-file': secretIdFile } = auth;
   // A wrapped secret id opens once: to try it would use it up.
@@ -34,7 +34,7 @@ export async function findRefusedLogin(
   }
   const { signal, output } = context;
   const reply = await session.inNamespace('').request('GET', `${path}/role-id`, undefined, { signal });
-  const { role_id: there } = payloadOf(reply);
+  const { role_id: there } = getResponseData(reply);
   if (reply.status === 200 && there !== roleId) {
     output.warn('the cluster rejects the role-id in quorate.yaml. The ceremony role has this role ID:');
     output.say(`  ${String(there)}`);

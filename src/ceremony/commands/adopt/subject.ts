@@ -1,19 +1,19 @@
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import type { ClusterChoice } from '../../../cli/connect-cluster.ts';
-import { defined } from '../../../core/defined.ts';
-import { hostOf, plainName } from '../../adopt/nodes.ts';
-import { surveyPeers } from '../../survey.ts';
+import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { extractAddressHost, sanitiseConfigName } from '../../adopt/nodes.ts';
+import { fetchPeerStatuses } from '../../survey.ts';
 import { chooseCluster, type ClusterConfig, type Config } from '../../../config/config.ts';
 import type { KubernetesConfig } from '../../../config/kubernetes.ts';
-import type { Unwritten } from '../../../cli/connect-cluster/unwritten.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { ConfigDraft } from '../../../cli/connect-cluster/unwritten.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Peer, Session, SealStatus } from '../../../vault/peer.ts';
-import { cliVariable, serverCli } from '../../../vault/server-cli.ts';
-import { type KubernetesValues, readKubernetesOptions } from './kubernetes.ts';
+import type { Peer, PeerSession, SealStatus } from '../../../vault/peer.ts';
+import { getVaultVariableName, getVaultCliName } from '../../../vault/server-cli.ts';
+import { type KubernetesOptionValues, readKubernetesOptions } from './kubernetes.ts';
 
-interface SubjectValues extends KubernetesValues {
+interface AdoptTargetOptions extends KubernetesOptionValues {
   readonly cluster?: string;
   readonly address?: readonly string[];
   readonly ca?: string;
@@ -22,21 +22,21 @@ interface SubjectValues extends KubernetesValues {
 }
 
 /** The cluster that is to be adopted, as far as it is known before anybody was asked. */
-export interface Subject {
+export interface AdoptTarget {
   readonly config: Config | undefined;
   /** The name of one that quorate.yaml has, or that somebody chose for a new one. */
   readonly name: string | undefined;
   readonly existing: ClusterConfig | undefined;
   /** How its servers are reached; the peers are those that quorate.yaml, options or the environment name. */
   readonly described: ClusterConfig;
-  readonly unwritten: Unwritten;
+  readonly unwritten: ConfigDraft;
 }
 
 /**
  * `--address` or the Kubernetes options, else what quorate.yaml describes, else the environment's server, else what the person at the terminal says.
  * @throws QuorateError `usage`, `cluster-unknown`, `document-invalid`.
  */
-export async function findSubject(context: Context, values: SubjectValues): Promise<Subject> {
+export async function resolveAdoptTarget(context: CommandContext, values: AdoptTargetOptions): Promise<AdoptTarget> {
   const { cluster: name, address } = values;
   const unwritten = await context.unwritten();
   const config = existsSync(unwritten.file) ? await context.config() : undefined;
@@ -55,7 +55,7 @@ export async function findSubject(context: Context, values: SubjectValues): Prom
     const described = existing?.cluster ?? unwritten.pods(pods, values.ca);
     return { config, name: existing?.name ?? name, existing: existing?.cluster, described, unwritten };
   }
-  const given = defined({ ca: values.ca, pin: values.pin, address });
+  const given = omitUndefined({ ca: values.ca, pin: values.pin, address });
   const more = existing === undefined || address !== undefined ? unwritten.servers(given) : undefined;
   if (existing !== undefined) {
     const { cluster } = existing;
@@ -68,7 +68,7 @@ export async function findSubject(context: Context, values: SubjectValues): Prom
 
 /** @throws QuorateError `usage` for options that would be ignored, because they contradict the pods or quorate.yaml. */
 function assertOnlyPods(
-  values: SubjectValues,
+  values: AdoptTargetOptions,
   pods: KubernetesConfig,
   existing: { readonly name: string; readonly cluster: ClusterConfig } | undefined,
 ): void {
@@ -95,7 +95,7 @@ function assertOnlyPods(
   });
 }
 
-async function askAddress(context: Context, given: ClusterChoice): Promise<ClusterConfig> {
+async function askAddress(context: CommandContext, given: ClusterSelection): Promise<ClusterConfig> {
   if (!context.prompts.interactive) {
     throw new QuorateError('cluster-unknown', 'no cluster is specified', {
       hint: 'Set VAULT_ADDR or BAO_ADDR, or give --address https://vault-1.example:8200, or --kube-namespace NAME.',
@@ -110,8 +110,8 @@ async function askAddress(context: Context, given: ClusterChoice): Promise<Clust
 }
 
 /** The administrator's login, and what the server that took it says of the cluster. */
-export interface Administrator {
-  readonly session: Session;
+export interface AdministratorSession {
+  readonly session: PeerSession;
   /** The peers that were known before the login. In Kubernetes these are all pods. */
   readonly peers: readonly Peer[];
   readonly seal: SealStatus & { readonly clusterId: string };
@@ -125,14 +125,14 @@ export interface Administrator {
  * @throws QuorateError `not-initialised`, `sealed`, `token-missing`, `denied`; the servers' fault when none answers.
  */
 export async function logInAsAdministrator(
-  context: Context,
-  { name, existing, described, unwritten }: Subject,
-  { login }: SubjectValues,
-): Promise<Administrator> {
+  context: CommandContext,
+  { name, existing, described, unwritten }: AdoptTarget,
+  { login }: AdoptTargetOptions,
+): Promise<AdministratorSession> {
   const cluster = await unwritten.cluster(name ?? 'new', described, login);
-  const surveys = await surveyPeers(cluster.peers, { signal: context.signal });
+  const surveys = await fetchPeerStatuses(cluster.peers, { signal: context.signal });
   const open = surveys.find(({ state }) => state === 'active') ?? surveys.find(({ state }) => state === 'standby');
-  if (open?.seal?.clusterId === undefined) throw notOpen(surveys);
+  if (open?.seal?.clusterId === undefined) throw createNotUnsealedError(surveys);
   const seal = { ...open.seal, clusterId: open.seal.clusterId };
   const own = login === undefined ? ({ method: 'token' } as const) : cluster.auth;
   const instead = existing?.auth.method === 'token' || login !== undefined ? undefined : existing?.auth;
@@ -146,7 +146,7 @@ export async function logInAsAdministrator(
       return { session, peers: cluster.peers, seal, limited: true };
     }
     throw new QuorateError('token-missing', "adopting a cluster requires an administrator's token", {
-      hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or give --login userpass,username=NAME.`,
+      hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or give --login userpass,username=NAME.`,
     });
   }
 }
@@ -154,16 +154,16 @@ export async function logInAsAdministrator(
 function explainRefusal(error: unknown): never {
   if (!isQuorateError(error, 'denied')) throw error;
   throw new QuorateError('denied', error.message, {
-    hint: `The ceremony role was deleted, or its secret ID has expired. Log in as an administrator (${serverCli()} login), and run quorate adopt to create it again.`,
+    hint: `The ceremony role was deleted, or its secret ID has expired. Log in as an administrator (${getVaultCliName()} login), and run quorate adopt to create it again.`,
   });
 }
 
-type Surveys = Awaited<ReturnType<typeof surveyPeers>>;
+type Surveys = Awaited<ReturnType<typeof fetchPeerStatuses>>;
 
-function notOpen(surveys: Surveys): QuorateError {
+function createNotUnsealedError(surveys: Surveys): QuorateError {
   if (surveys.some(({ state }) => state === 'sealed')) {
     return new QuorateError('sealed', 'the cluster is sealed', {
-      hint: `Unseal it first, with ${serverCli()} operator unseal or quorate unseal. Then run this again.`,
+      hint: `Unseal it first, with ${getVaultCliName()} operator unseal or quorate unseal. Then run this again.`,
     });
   }
   if (surveys.some(({ state }) => state === 'uninitialised')) {
@@ -173,15 +173,18 @@ function notOpen(surveys: Surveys): QuorateError {
   }
   const fault = surveys.find((one) => one.fault !== undefined)?.fault;
   const { code = 'server-unreachable', message = 'no server responds', hint } = fault ?? {};
-  return new QuorateError(code, message, defined({ hint }));
+  return new QuorateError(code, message, omitUndefined({ hint }));
 }
 
 /** What a new cluster is called where nobody says it. */
-export function likelyName({ config, described }: Subject, { clusterName, flavour }: SealStatus): string {
+export function suggestClusterName({ config, described }: AdoptTarget, { clusterName, flavour }: SealStatus): string {
   // The servers make up vault-cluster-1a2b3c4d where their configuration has no cluster_name.
-  const own = clusterName === undefined || clusterName.startsWith('vault-cluster-') ? '' : plainName(clusterName);
+  const own =
+    clusterName === undefined || clusterName.startsWith('vault-cluster-') ? '' : sanitiseConfigName(clusterName);
   const [peer] = described.peers;
   const wanted = own === '' ? (flavour === 'openbao' ? 'openbao' : 'vault') : own;
   const taken = Object.hasOwn(config?.clusters ?? {}, wanted);
-  return taken ? plainName(`${wanted}-${described.kubernetes?.namespace ?? hostOf(peer?.address ?? '')}`) : wanted;
+  return taken
+    ? sanitiseConfigName(`${wanted}-${described.kubernetes?.namespace ?? extractAddressHost(peer?.address ?? '')}`)
+    : wanted;
 }

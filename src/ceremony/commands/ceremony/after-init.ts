@@ -5,21 +5,21 @@ import type { AuthSettings } from '../../../config/logins.ts';
 import type { InitScript } from '../../kinds/init/script.ts';
 import type { LoadedScript } from '../../load.ts';
 import { ROSTER_FILE } from '../../roster/keep.ts';
-import type { Context } from '../../../cli/context.ts';
-import { readText } from '../../../core/files/files.ts';
-import { shownPath } from '../../../core/layout.ts';
-import type { Snippet } from '../../../core/documents/snippet.ts';
-import { rosterFile } from './place.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { readTextFile } from '../../../core/files/files.ts';
+import { formatRelativePath } from '../../../core/layout.ts';
+import type { YamlSnippet } from '../../../core/documents/snippet.ts';
+import { findConfiguredRosterFile } from './place.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** What an init leaves for the time after it. */
-export interface AfterInit {
+export interface PostInitResult {
   /** The roster, where quorate.yaml looks for it. */
   readonly roster?: string;
   /** How to log in from now on. Its files are relative to quorate.yaml. */
   readonly auth?: AuthSettings;
   /** The same login, ready to paste into the user's quorate.yaml. */
-  readonly snippet?: Snippet;
+  readonly snippet?: YamlSnippet;
 }
 
 /**
@@ -28,19 +28,19 @@ export interface AfterInit {
  * @param folder the ceremony's.
  * @param scriptFolder what the script's files are relative to.
  */
-export async function afterInit(
-  context: Context,
+export async function runPostInitSetup(
+  context: CommandContext,
   cluster: ConnectedCluster,
   { kind, script }: LoadedScript,
   { folder, scriptFolder }: { readonly folder: string; readonly scriptFolder: string },
-): Promise<AfterInit> {
+): Promise<PostInitResult> {
   if (kind.name !== 'init') return {};
-  const place = rosterFile(cluster, script.namespace);
+  const place = findConfiguredRosterFile(cluster, script.namespace);
   const free = place !== undefined && !existsSync(place);
   const made = join(folder, ROSTER_FILE);
   if (free) await copyFile(made, place, constants.COPYFILE_EXCL);
-  else if (place !== undefined && !(await knowsShares(place, made))) {
-    const [kept, fresh] = [shownPath(context.cwd, place), shownPath(context.cwd, made)];
+  else if (place !== undefined && !(await listsSameShares(place, made))) {
+    const [kept, fresh] = [formatRelativePath(context.cwd, place), formatRelativePath(context.cwd, made)];
     context.output.warn(
       `${kept} was not replaced. It lists different shares and rejects the new ones: replace it with ${fresh}`,
     );
@@ -48,11 +48,11 @@ export async function afterInit(
 
   const login = (script as InitScript)['ceremony-login'];
   if (login === undefined) return free ? { roster: place } : {};
-  const { remainingLogin } = await import('../../kinds/init/login.ts');
+  const { buildCeremonyAuthSettings } = await import('../../kinds/init/login.ts');
   const config = await context.config();
   const home = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
-  const auth = await remainingLogin(login, folder, relative(home, secretIdFile));
+  const auth = await buildCeremonyAuthSettings(login, folder, relative(home, secretIdFile));
   const { buildAuthSnippet, buildConfigSnippet } = await import('./auth-snippet.ts');
   // An existing quorate.yaml describes other clusters, and must not be overwritten.
   const newFile = config === undefined ? 'quorate.yaml' : `${join(home, 'server.yaml')}, for --config`;
@@ -64,13 +64,13 @@ export async function afterInit(
           cluster.peers.map(({ address }) => address),
           auth,
         )
-      : buildAuthSnippet(shownPath(context.cwd, config.file), config.text, cluster.name, auth);
+      : buildAuthSnippet(formatRelativePath(context.cwd, config.file), config.text, cluster.name, auth);
   return { auth, snippet, ...(free ? { roster: place } : {}) };
 }
 
 /** Whether a roster has the shares of another one, in an earlier generation at least. */
-async function knowsShares(roster: string, other: string): Promise<boolean> {
+async function listsSameShares(roster: string, other: string): Promise<boolean> {
   const { loadRoster } = await import('../../roster/roster.ts');
-  const [text, { shares }] = await Promise.all([readText(roster), loadRoster(other)]);
+  const [text, { shares }] = await Promise.all([readTextFile(roster), loadRoster(other)]);
   return shares.every(({ fingerprint }) => text.includes(fingerprint.sha256));
 }

@@ -1,34 +1,34 @@
 import { dirname, resolve } from 'node:path';
-import type { ClusterChoice } from '../../../cli/connect-cluster.ts';
-import type { Context } from '../../../cli/context.ts';
-import { logIn } from '../../../cli/log-in.ts';
-import { openNamedLogs } from '../../../vault/audit/read.ts';
+import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { logInToCluster } from '../../../cli/log-in.ts';
+import { openAuditLogArguments } from '../../../vault/audit/read.ts';
 import { RecordedCeremonies } from '../../record/audit/ceremonies.ts';
-import { type AuditResult, verifyAudit } from '../../record/audit/verify.ts';
-import type { RecordPlace } from '../../record/folder.ts';
+import { type AuditVerificationResult, verifyAgainstAuditLogs } from '../../record/audit/verify.ts';
+import type { RecordLocation } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
-import { askAuditHashes } from '../../../vault/audit/hashes.ts';
+import { fetchAuditHashes } from '../../../vault/audit/hashes.ts';
 
 /**
  * Compares a record with audit logs. The records beside it may explain what else is in them. Where a cluster or a login is
  * named, it is asked for what the record does not say.
- * @throws QuorateError as `verifyAudit`, and as `logIn`.
+ * @throws QuorateError as `verifyAgainstAuditLogs`, and as `logInToCluster`.
  */
-export async function compareWithLogs(
-  context: Context,
-  choice: ClusterChoice,
-  { folder, record }: RecordPlace,
+export async function verifyRecordAgainstAuditLogs(
+  context: CommandContext,
+  choice: ClusterSelection,
+  { folder, record }: RecordLocation,
   logs: readonly string[],
-): Promise<AuditResult> {
+): Promise<AuditVerificationResult> {
   const { signal, output } = context;
   const { lines } = await readRecord(record);
   const asks = [choice.cluster, choice.address, choice.login, choice.peer].some((one) => one !== undefined);
-  const login = asks ? await logIn(context, choice, { unchecked: false }) : undefined;
+  const login = asks ? await logInToCluster(context, choice, { unchecked: false }) : undefined;
   try {
     return await output.progress('reading the audit logs', () =>
-      verifyAudit({
+      verifyAgainstAuditLogs({
         lines,
-        logs: openNamedLogs(logs, context),
+        logs: openAuditLogArguments(logs, context),
         others: async () => {
           const beside = new RecordedCeremonies(dirname(resolve(folder)));
           await beside.refresh();
@@ -36,7 +36,7 @@ export async function compareWithLogs(
           return beside.all().filter(({ id }) => own?.event !== 'ceremony.opened' || id !== own.id);
         },
         signal,
-        ...(login === undefined ? {} : { ask: (text: string) => askAuditHashes(login.session, text) }),
+        ...(login === undefined ? {} : { ask: (text: string) => fetchAuditHashes(login.session, text) }),
       }),
     );
   } finally {

@@ -1,10 +1,10 @@
 import type { AuthSettings } from '../../../config/logins.ts';
 import { renderYaml } from '../../../core/documents/document.ts';
-import { buildSnippet, type Snippet } from '../../../core/documents/snippet.ts';
+import { buildYamlSnippet, type YamlSnippet } from '../../../core/documents/snippet.ts';
 
 /** The snippet that gives `cluster` this login in an existing quorate.yaml. */
-export function buildAuthSnippet(file: string, text: string, cluster: string, auth: AuthSettings): Snippet {
-  return buildSnippet(file, text, ['clusters', cluster], 'auth', auth);
+export function buildAuthSnippet(file: string, text: string, cluster: string, auth: AuthSettings): YamlSnippet {
+  return buildYamlSnippet(file, text, ['clusters', cluster], 'auth', auth);
 }
 
 /** A whole quorate.yaml for a server that only the environment names. The environment's CA still applies to it. */
@@ -13,7 +13,7 @@ export function buildConfigSnippet(
   cluster: string,
   addresses: readonly string[],
   auth: AuthSettings,
-): Snippet {
+): YamlSnippet {
   const peers = addresses.map((address, index) => ({ name: `peer-${index + 1}`, address }));
   const lines = renderYaml({ clusters: { [cluster]: { peers, auth } } })
     .trimEnd()

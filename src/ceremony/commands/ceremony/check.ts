@@ -1,15 +1,15 @@
 import { dirname, resolve } from 'node:path';
-import type { Step } from '../../kind.ts';
+import type { CeremonyStep } from '../../kind.ts';
 import type { LoadedScript } from '../../load.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { readText } from '../../../core/files/files.ts';
-import { counted, hangingLines, wrapLines } from '../../../core/layout.ts';
-import type { Paint } from '../../../cli/terminal/terminal.ts';
-import { ceremonyTools } from '../ceremony-setting.ts';
+import { readTextFile } from '../../../core/files/files.ts';
+import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/layout.ts';
+import type { TextColours } from '../../../cli/terminal/terminal.ts';
+import { createCeremonyTools } from '../ceremony-setting.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { type Finding, toCheckFields } from '../../findings.ts';
+import { type PreflightFinding, toCheckFields } from '../../findings.ts';
 import { sha256 } from '../../record/line.ts';
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
 
 /** `quorate ceremony check`: every fault of a script at once, and the numbered steps that `run` will take. */
@@ -36,24 +36,29 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--remote checks the cluster, so it needs --live', { hint: 'Add --live.' });
     }
     const path = resolve(context.cwd, file);
-    const [{ loadScript, scriptKeys }, tools, policy, { digestWords }] = await Promise.all([
+    const [{ loadCeremonyScript, checkScriptKeys }, tools, policy, { digestToPgpWords }] = await Promise.all([
       import('../../load.ts'),
-      ceremonyTools(context),
+      createCeremonyTools(context),
       context.policy(),
       import('../../record/words.ts'),
     ]);
-    const loaded = await loadScript(await readText(path), file);
+    const loaded = await loadCeremonyScript(await readTextFile(path), file);
     const { script, kind } = loaded;
-    const { keys, findings } = await scriptKeys(script, dirname(path), tools, policy['shortest-key-validity-days']);
-    const all: Finding[] = [...findings];
+    const { keys, findings } = await checkScriptKeys(
+      script,
+      dirname(path),
+      tools,
+      policy['shortest-key-validity-days'],
+    );
+    const all: PreflightFinding[] = [...findings];
     if (values.live === true) {
-      const { livePreflight } = await import('./preflight.ts');
-      all.push(...(await livePreflight(context, loaded, dirname(path), keys, { isRemote })));
+      const { runLivePreflight } = await import('./preflight.ts');
+      all.push(...(await runLivePreflight(context, loaded, dirname(path), keys, { isRemote })));
     }
     const steps = kind.steps(script, keys);
     const failed = all.filter(isErrorFinding).length;
     const digest = sha256(loaded.text);
-    const words = digestWords(digest).join(' ');
+    const words = digestToPgpWords(digest).join(' ');
     context.output.result(
       {
         kind: kind.name,
@@ -64,7 +69,7 @@ export const command = defineCommand({
         live: values.live === true,
         findings: all.map((finding) => ({
           ...toCheckFields(finding),
-          ...defined({ notice: finding.severity === 'note' || undefined, error: finding.error }),
+          ...omitUndefined({ notice: finding.severity === 'note' || undefined, error: finding.error }),
         })),
         steps: steps.map(({ id, title, who }, index) => ({ number: index + 1, id, title, who })),
       },
@@ -72,55 +77,55 @@ export const command = defineCommand({
         `${script.title}   ${kind.name} on ${script.cluster}`,
         `script ${digest.replace(':', ' ')}`,
         ...wrapLines(words, 80, '  '),
-        ...findingLines(all, context.output.paint),
+        ...formatPreflightFindings(all, context.output.paint),
         '',
         'Steps',
-        ...stepLines(steps, script),
+        ...formatSteps(steps, script),
         '',
-        `${failed === 0 ? 'No problems' : counted(failed, 'problem', 'problems')}.${values.live === true ? '' : ' The cluster was not checked (use --live).'} Nothing was changed.`,
+        `${failed === 0 ? 'No problems' : formatCount(failed, 'problem', 'problems')}.${values.live === true ? '' : ' The cluster was not checked (use --live).'} Nothing was changed.`,
       ],
     );
     return failed === 0 ? EXIT.done : EXIT.refused;
   },
 });
 
-function findingLines(findings: readonly Finding[], paint: Paint): string[] {
+function formatPreflightFindings(findings: readonly PreflightFinding[], paint: TextColours): string[] {
   if (findings.length === 0) return [];
   const marks = { ok: paint.good('ok  '), note: paint.warn('note'), error: paint.bad('FAIL') };
   return [
     '',
     'Preflight checks',
     ...findings.flatMap(({ severity, code, message, fix }) => [
-      ...hangingLines(`  ${marks[severity]}  `, `${message}${severity === 'error' ? ` (${code})` : ''}`),
+      ...wrapWithHangingIndent(`  ${marks[severity]}  `, `${message}${severity === 'error' ? ` (${code})` : ''}`),
       ...(severity !== 'error' || fix === undefined ? [] : wrapLines(fix, 80, '        ')),
     ]),
   ];
 }
 
-const TITLE_AT = 18;
+const TITLE_COLUMN = 18;
 
 /** The printed script: what `run` follows, with who acts beside it, and the people's own steps in their places. */
-function stepLines(steps: readonly Step[], script: LoadedScript['script']): string[] {
+function formatSteps(steps: readonly CeremonyStep[], script: LoadedScript['script']): string[] {
   // Two roles in one step go below each other.
   const roles = steps.map(({ who }) => who.split(/(?<=,) /));
   const widest = Math.max(0, ...roles.flat().map((role) => role.length));
-  const titleWidth = 80 - TITLE_AT - widest - 3;
+  const titleWidth = 80 - TITLE_COLUMN - widest - 3;
   return steps.flatMap(({ id, title }, index) => {
     const lead = `  ${(index + 1).toString().padStart(2)}  ${id.padEnd(11)} `;
     const titles = wrapLines(title, titleWidth);
     const who = roles[index] ?? [];
     const rows = Array.from({ length: Math.max(titles.length, who.length) }, (_, row) =>
-      `${(row === 0 ? lead : '').padEnd(TITLE_AT)}${(titles[row] ?? '').padEnd(titleWidth)}   ${who[row] ?? ''}`.trimEnd(),
+      `${(row === 0 ? lead : '').padEnd(TITLE_COLUMN)}${(titles[row] ?? '').padEnd(titleWidth)}   ${who[row] ?? ''}`.trimEnd(),
     );
-    return [...peopleLines(script, id), ...rows];
+    return [...formatManualSteps(script, id), ...rows];
   });
 }
 
-function peopleLines(script: LoadedScript['script'], id: string): string[] {
+function formatManualSteps(script: LoadedScript['script'], id: string): string[] {
   return script.people
     .filter(({ before }) => before === id)
     .flatMap(({ say, record }) => [
-      ...hangingLines('      people      ', say),
-      ...(record.length === 0 ? [] : wrapLines(`write down: ${record.join(', ')}`, 80, ' '.repeat(TITLE_AT))),
+      ...wrapWithHangingIndent('      people      ', say),
+      ...(record.length === 0 ? [] : wrapLines(`write down: ${record.join(', ')}`, 80, ' '.repeat(TITLE_COLUMN))),
     ]);
 }

@@ -1,15 +1,15 @@
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import type { CeremonyOutcome } from '../../engine.ts';
-import type { IssuedSet } from '../../record/issued-sets.ts';
-import { digestWords } from '../../record/words.ts';
+import type { IssuedShareSet } from '../../record/issued-sets.ts';
+import { digestToPgpWords } from '../../record/words.ts';
 import { isQuorateError } from '../../../core/errors.ts';
-import { shownPath, wrapLines } from '../../../core/layout.ts';
-import { type AfterInit, afterInit } from './after-init.ts';
-import type { Snippet } from '../../../core/documents/snippet.ts';
-import { conduct, type ConductOptions } from './conduct.ts';
+import { formatRelativePath, wrapLines } from '../../../core/layout.ts';
+import { type PostInitResult, runPostInitSetup } from './after-init.ts';
+import type { YamlSnippet } from '../../../core/documents/snippet.ts';
+import { runOrResumeCeremony, type CeremonyRunOptions } from './conduct.ts';
 
 /** Errors of a ceremony in which the custodians did not prove or give their shares. */
-const STOPPED_BY_PEOPLE = new Set<string>([
+const CUSTODIAN_STOP_CODES = new Set<string>([
   'ceremony-interrupted',
   'cancelled',
   'deadline-passed',
@@ -18,43 +18,45 @@ const STOPPED_BY_PEOPLE = new Set<string>([
 ]);
 
 /** Runs or resumes a ceremony, and says what people do at its end. @throws as `conduct`. */
-export async function conductToEnd(context: Context, options: ConductOptions): Promise<undefined> {
+export async function runCeremonyWithSummary(context: CommandContext, options: CeremonyRunOptions): Promise<undefined> {
   let folder = options.resume;
   const onFolder = (made: string): void => {
     folder = made;
     options.onFolder?.(made);
   };
-  const outcome = await conduct(context, { ...options, onFolder }).catch(async (error: unknown) => {
-    const isStopped = isQuorateError(error) && STOPPED_BY_PEOPLE.has(error.code);
+  const outcome = await runOrResumeCeremony(context, { ...options, onFolder }).catch(async (error: unknown) => {
+    const isStopped = isQuorateError(error) && CUSTODIAN_STOP_CODES.has(error.code);
     if (isStopped && folder !== undefined && options.values.remote === undefined) {
       await (await import('./remote-resume.ts')).offerRemoteResume(context, folder);
     }
     throw error;
   });
   const { cluster, loaded, scriptFolder } = options;
-  const after = await afterInit(context, cluster, loaded, { folder: outcome.folder, scriptFolder });
+  const after = await runPostInitSetup(context, cluster, loaded, { folder: outcome.folder, scriptFolder });
   const { snippet: _, ...facts } = after;
-  context.output.result({ ...outcome, ...facts }, () => closingLines(outcome, after));
+  context.output.result({ ...outcome, ...facts }, () => formatCeremonySummary(outcome, after));
   return undefined;
 }
 
 /** Compare the head, sign, keep. */
-export function closingLines(
+export function formatCeremonySummary(
   { folder, head, signers, issued = [] }: CeremonyOutcome,
-  { roster, snippet }: AfterInit = {},
+  { roster, snippet }: PostInitResult = {},
 ): string[] {
-  const place = shownPath(process.cwd(), folder);
+  const place = formatRelativePath(process.cwd(), folder);
   return [
     '',
     'Complete. Read the final hash of the record aloud, and compare:',
     `  ${head}`,
-    ...wrapLines(digestWords(head).join(' '), 80, '  '),
+    ...wrapLines(digestToPgpWords(head).join(' '), 80, '  '),
     '',
     `  record  ${place}`,
     `  report  ${place}/report.html`,
-    ...issued.map((one) => issuedLine(place, one)),
-    ...(roster === undefined ? [] : [`  roster  ${shownPath(process.cwd(), roster)}   (review it, commit it)`]),
-    ...(snippet === undefined ? [] : loginLines(snippet)),
+    ...issued.map((one) => formatIssuedShares(place, one)),
+    ...(roster === undefined
+      ? []
+      : [`  roster  ${formatRelativePath(process.cwd(), roster)}   (review it, commit it)`]),
+    ...(snippet === undefined ? [] : formatAuthInstructions(snippet)),
     '',
     ...(signers.length === 0
       ? wrapLines(
@@ -72,7 +74,7 @@ export function closingLines(
 }
 
 /** Whoever leaves their share in the folder has none on the day it is needed. */
-function issuedLine(place: string, { folder, state }: IssuedSet): string {
+function formatIssuedShares(place: string, { folder, state }: IssuedShareSet): string {
   const what =
     state === 'void'
       ? 'discarded: these shares are not valid'
@@ -80,6 +82,6 @@ function issuedLine(place: string, { folder, state }: IssuedSet): string {
   return `  shares  ${place}/${folder}/\n          (${what})`;
 }
 
-function loginLines({ instruction, lines }: Snippet): string[] {
+function formatAuthInstructions({ instruction, lines }: YamlSnippet): string[] {
   return ['', ...wrapLines(`To log in from now on, ${instruction}:`, 80, ''), '', ...lines];
 }

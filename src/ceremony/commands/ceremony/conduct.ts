@@ -1,26 +1,26 @@
 import { resolve } from 'node:path';
-import { defined } from '../../../core/defined.ts';
-import type { CeremonyOutcome, CeremonySetting } from '../../engine.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import type { CeremonyOutcome, CeremonyEnvironment } from '../../engine.ts';
 import type { LoadedScript } from '../../load.ts';
-import type { CeremonyLogin, Context } from '../../../cli/context.ts';
+import type { CeremonyLogin, CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Programs } from '../../../core/programs/programs.ts';
-import { shownPath, wrapLines } from '../../../core/layout.ts';
-import { acceptedFindings, ceremonyTools, quorateBuild } from '../ceremony-setting.ts';
-import { createRoom } from '../room.ts';
-import { ceremonyPlace, refuseOtherNamespace, refuseWithoutSeal } from './place.ts';
-import type { Exchange } from './exchange.ts';
-import { placeRoster } from './place-roster.ts';
-import { type ShareSource, shareSources } from '../share-sources.ts';
-import { temporaryServersOf } from './temporary-servers.ts';
-import { walletNodeOpener } from './wallet-node.ts';
+import type { ExternalPrograms } from '../../../core/programs/programs.ts';
+import { formatRelativePath, wrapLines } from '../../../core/layout.ts';
+import { parseAcceptedFindings, createCeremonyTools, readQuorateBuildInfo } from '../ceremony-setting.ts';
+import { createTerminalParticipants } from '../room.ts';
+import { resolveCeremonyTarget, assertScriptNamespaceMatches, assertNamespaceSealReadable } from './place.ts';
+import type { RemoteCustodianExchange } from './exchange.ts';
+import { installNewRoster } from './place-roster.ts';
+import { type ShareSource, parseShareSources } from '../share-sources.ts';
+import { createLazyTemporaryServers } from './temporary-servers.ts';
+import { createWalletNodeOpener } from './wallet-node.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { pinOptions } from '../../../hsm/commands/pin-options.ts';
-import { warnOfSwap } from '../swap.ts';
+import { warnIfSwapEnabled } from '../swap.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** What the options of a command say of how its ceremony is run. */
-interface ConductValues extends OptionValues<typeof pinOptions> {
+interface CeremonyRunFlags extends OptionValues<typeof pinOptions> {
   readonly 'share-file'?: readonly string[];
   readonly 'share-fd'?: readonly string[];
   readonly 'reset'?: boolean;
@@ -31,13 +31,13 @@ interface ConductValues extends OptionValues<typeof pinOptions> {
   readonly 'remote'?: string;
 }
 
-export interface ConductOptions {
+export interface CeremonyRunOptions {
   readonly loaded: LoadedScript;
   /** The script's file for the record, and the folder its files are relative to. */
   readonly scriptFile: string;
   readonly scriptFolder: string;
   readonly cluster: ConnectedCluster;
-  readonly values: ConductValues;
+  readonly values: CeremonyRunFlags;
   /** Resumes the ceremony in this folder. */
   readonly resume?: string;
   /** Told the ceremony's folder as soon as there is one. */
@@ -45,7 +45,7 @@ export interface ConductOptions {
 }
 
 /** Where records go: what the option says, else the config, else `records` here. */
-export async function recordsFolder(context: Context, named?: string): Promise<string> {
+export async function resolveRecordsFolder(context: CommandContext, named?: string): Promise<string> {
   if (named !== undefined) return resolve(context.cwd, named);
   return (await context.config())?.records ?? resolve(context.cwd, 'records');
 }
@@ -54,30 +54,30 @@ export async function recordsFolder(context: Context, named?: string): Promise<s
  * Runs or resumes a ceremony with the people at this terminal, and says where its record is, whatever happens.
  * @throws as `startCeremony` and `resumeCeremony`.
  */
-export async function conduct(context: Context, options: ConductOptions): Promise<CeremonyOutcome> {
-  const [{ startCeremony, resumeCeremony }, { removeIfNothing, undecided }, programs] = await Promise.all([
-    import('../../engine.ts'),
-    import('../../attempts.ts'),
-    context.programs(),
-  ]);
-  refuseWithoutPeople(context, options);
-  await warnOfSwap(context);
+export async function runOrResumeCeremony(
+  context: CommandContext,
+  options: CeremonyRunOptions,
+): Promise<CeremonyOutcome> {
+  const [{ startCeremony, resumeCeremony }, { removeRecordIfNoEffect, findUnfinishedKeyChange }, programs] =
+    await Promise.all([import('../../engine.ts'), import('../../attempts.ts'), context.programs()]);
+  assertTerminalForManualSteps(context, options);
+  await warnIfSwapEnabled(context);
   const { cluster, values } = options;
   // What is wrong with the options is said before anything is sent.
-  const sources = shareSources(values);
+  const sources = parseShareSources(values);
   const wait = values['longest-wait'];
-  const longestWaitMs = (wait === undefined ? cluster.policy['longest-wait-minutes'] : minutes(wait)) * 60_000;
+  const longestWaitMs = (wait === undefined ? cluster.policy['longest-wait-minutes'] : parseWaitMinutes(wait)) * 60_000;
   context.prompts.patience(longestWaitMs);
   const held = context.heldLogin(cluster);
-  const local = await ceremonySetting(context, programs, { ...options, sources }, held);
+  const local = await buildCeremonyEnvironment(context, programs, { ...options, sources }, held);
   const remote = await openExchange(context, programs, local, values, longestWaitMs);
-  const setting = { ...local, ...defined({ remote }) };
+  const setting = { ...local, ...omitUndefined({ remote }) };
   let complete: CeremonyOutcome | undefined;
   const finish = async (outcome: CeremonyOutcome): Promise<CeremonyOutcome> => {
     complete = outcome;
     // First, because telling the custodians takes seconds, and an interruption must not leave the old roster.
     try {
-      await placeRoster(context, cluster, options.loaded, outcome.folder);
+      await installNewRoster(context, cluster, options.loaded, outcome.folder);
     } finally {
       await remote?.close(outcome.folder, 'complete');
     }
@@ -88,10 +88,10 @@ export async function conduct(context: Context, options: ConductOptions): Promis
     if (folder !== undefined) {
       return await finish(await resumeCeremony(options.loaded, setting, folder));
     }
-    const records = await recordsFolder(context, values.records);
-    const waiting = await undecided(records, options.loaded.script);
+    const records = await resolveRecordsFolder(context, values.records);
+    const waiting = await findUnfinishedKeyChange(records, options.loaded.script);
     if (waiting !== undefined) {
-      const place = shownPath(context.cwd, waiting.folder);
+      const place = formatRelativePath(context.cwd, waiting.folder);
       const what = `the ceremony in ${place} is unfinished, and may be the only record of which shares are valid`;
       context.output.warn(`${what}. Consider resuming it instead: quorate ceremony resume ${place}`);
     }
@@ -107,12 +107,12 @@ export async function conduct(context: Context, options: ConductOptions): Promis
     return await finish(outcome);
   } catch (error) {
     if (folder !== undefined && complete === undefined) await remote?.close(folder, 'stopped');
-    if (folder !== undefined && options.resume === undefined && (await removeIfNothing(folder))) {
+    if (folder !== undefined && options.resume === undefined && (await removeRecordIfNoEffect(folder))) {
       context.output.say();
       context.output.say('Nothing was changed on any server, and no record is kept of this attempt.');
     } else if (folder !== undefined && !isQuorateError(error, 'usage')) {
       context.output.say();
-      const place = shownPath(context.cwd, folder);
+      const place = formatRelativePath(context.cwd, folder);
       context.output.say(`record  ${place}`);
       context.output.say('        resume with:');
       const away = values.remote === undefined ? '' : ` --remote ${values.remote}`;
@@ -120,18 +120,18 @@ export async function conduct(context: Context, options: ConductOptions): Promis
     }
     throw error;
   } finally {
-    await endLogin(context, held);
+    await revokeCeremonyToken(context, held);
   }
 }
 
 /** @throws QuorateError `usage` for anything but a number of minutes. */
-function minutes(text: string): number {
+function parseWaitMinutes(text: string): number {
   if (/^\d{1,5}(\.\d{1,3})?$/.test(text)) return Number(text);
   throw new QuorateError('usage', '--longest-wait takes a number of minutes');
 }
 
 /** @throws QuorateError `terminal-needed` before anything is sent, where the script has people say something. */
-function refuseWithoutPeople({ prompts }: Context, { loaded, resume }: ConductOptions): void {
+function assertTerminalForManualSteps({ prompts }: CommandContext, { loaded, resume }: CeremonyRunOptions): void {
   const [act] = loaded.script.people;
   if (prompts.interactive || act === undefined || resume !== undefined) return;
   throw new QuorateError(
@@ -144,15 +144,15 @@ function refuseWithoutPeople({ prompts }: Context, { loaded, resume }: ConductOp
 }
 
 async function openExchange(
-  context: Context,
-  programs: Programs,
-  { cluster, login }: CeremonySetting,
-  { remote }: ConductValues,
+  context: CommandContext,
+  programs: ExternalPrograms,
+  { cluster, login }: CeremonyEnvironment,
+  { remote }: CeremonyRunFlags,
   longestWaitMs: number,
-): Promise<Exchange | undefined> {
+): Promise<RemoteCustodianExchange | undefined> {
   if (remote === undefined) return undefined;
   const exchange = await import('./exchange.ts');
-  return exchange.Exchange.open(context, programs, {
+  return exchange.RemoteCustodianExchange.open(context, programs, {
     folder: resolve(context.cwd, remote),
     longestWaitMs,
     cluster,
@@ -161,35 +161,41 @@ async function openExchange(
 }
 
 /** Revokes the login of a command, and says what could not be. */
-export async function endLogin({ output }: Pick<Context, 'output'>, held: Pick<CeremonyLogin, 'end'>): Promise<void> {
+export async function revokeCeremonyToken(
+  { output }: Pick<CommandContext, 'output'>,
+  held: Pick<CeremonyLogin, 'end'>,
+): Promise<void> {
   for (const left of await held.end()) {
     output.say(`The ceremony's token may stay valid until it expires: accessor ${left}`);
   }
 }
 
-async function ceremonySetting(
-  context: Context,
-  programs: Programs,
-  options: ConductOptions & { readonly sources: readonly ShareSource[] },
+async function buildCeremonyEnvironment(
+  context: CommandContext,
+  programs: ExternalPrograms,
+  options: CeremonyRunOptions & { readonly sources: readonly ShareSource[] },
   held: CeremonyLogin,
-): Promise<CeremonySetting> {
+): Promise<CeremonyEnvironment> {
   const { output } = context;
   const { cluster, loaded, values, sources } = options;
   const { namespace } = loaded.script;
-  if (options.resume === undefined) refuseOtherNamespace(cluster, namespace);
-  const place = await ceremonyPlace(context, cluster, namespace, held.login);
-  await refuseWithoutSeal(place, context.signal);
+  if (options.resume === undefined) assertScriptNamespaceMatches(cluster, namespace);
+  const place = await resolveCeremonyTarget(context, cluster, namespace, held.login);
+  await assertNamespaceSealReadable(place, context.signal);
   return {
     ...place,
     policy: cluster.policy,
-    tools: await ceremonyTools(context),
+    tools: await createCeremonyTools(context),
     signal: context.signal,
     scriptFolder: options.scriptFolder,
-    walletNode: walletNodeOpener(context, values),
-    temporaryServers: temporaryServersOf(context),
-    quorate: await quorateBuild(),
-    accepted: acceptedFindings(values),
-    people: createRoom(context, programs, { sources, ...defined({ roster: place.roster, reset: values.reset }) }),
+    walletNode: createWalletNodeOpener(context, values),
+    temporaryServers: createLazyTemporaryServers(context),
+    quorate: await readQuorateBuildInfo(),
+    accepted: parseAcceptedFindings(values),
+    people: createTerminalParticipants(context, programs, {
+      sources,
+      ...omitUndefined({ roster: place.roster, reset: values.reset }),
+    }),
     confirm: context.prompts.interactive ? (question) => context.prompts.confirm(question) : undefined,
     onStep: (number, step, steps) => {
       output.say();

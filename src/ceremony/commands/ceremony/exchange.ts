@@ -2,27 +2,27 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { makeFolder } from '../../../core/files/make-folder.ts';
-import { shownPath, wrapLines } from '../../../core/layout.ts';
-import type { Programs } from '../../../core/programs/programs.ts';
-import type { CeremonySetting } from '../../engine.ts';
-import { Broadcast } from '../../remote/broadcast.ts';
-import type { Progress, RemoteCustodians, SessionTickets } from '../../remote/custodians.ts';
-import { type Invitation, invitationWords } from '../../remote/invitation.ts';
-import { type Receipt, RECEIPT_NAMESPACE, receiptLineDigest } from '../../remote/receipt.ts';
-import { createSessionKey } from '../../remote/session-key.ts';
+import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
+import { formatRelativePath, wrapLines } from '../../../core/layout.ts';
+import type { ExternalPrograms } from '../../../core/programs/programs.ts';
+import type { CeremonyEnvironment } from '../../engine.ts';
+import { InvitationPublisher } from '../../remote/broadcast.ts';
+import type { InvitationProgress, RemoteCustodians, SessionTickets } from '../../remote/custodians.ts';
+import { type Invitation, deriveVerificationWords } from '../../remote/invitation.ts';
+import { type Receipt, RECEIPT_SIGNATURE_NAMESPACE, hashReceiptLine } from '../../remote/receipt.ts';
+import { createSessionSigningKey } from '../../remote/session-key.ts';
 import { listSharedFiles, readSharedFile } from '../../remote/handover-folder.ts';
-import { isTurnRequest, TURN_REQUEST_ENDING } from '../../remote/turns.ts';
+import { isTurnRequest, TURN_REQUEST_FILE_SUFFIX } from '../../remote/turns.ts';
 import { ROSTER_FILE } from '../../roster/keep.ts';
 import { loadRoster } from '../../roster/roster.ts';
-import { endTicketsOf, revokeEnclosedTickets } from './tickets-end.ts';
+import { revokeManualTickets, revokeInvitationTickets } from './tickets-end.ts';
 
 /** What people type in place of a receipt. */
-const NO_MORE = new Set(['lost', 'stop']);
+const STOP_WORDS = new Set(['lost', 'stop']);
 
-interface ExchangeOptions extends Pick<CeremonySetting, 'cluster' | 'login'> {
+interface ExchangeOptions extends Pick<CeremonyEnvironment, 'cluster' | 'login'> {
   readonly folder: string;
   /** Milliseconds without a receipt after which `deadline-passed` is thrown; 0: for ever. */
   readonly longestWaitMs: number;
@@ -32,12 +32,12 @@ interface ExchangeOptions extends Pick<CeremonySetting, 'cluster' | 'login'> {
  * The administrator's end of the channels to remote custodians. Receipts come from a folder, which people may share,
  * from the cluster's mailbox, or are pasted at this terminal.
  */
-export class Exchange implements RemoteCustodians {
-  readonly key = createSessionKey();
+export class RemoteCustodianExchange implements RemoteCustodians {
+  readonly key = createSessionSigningKey();
   tickets: SessionTickets | undefined;
-  readonly #broadcast: Broadcast;
-  readonly #context: Context;
-  readonly #programs: Programs;
+  readonly #broadcast: InvitationPublisher;
+  readonly #context: CommandContext;
+  readonly #programs: ExternalPrograms;
   readonly #options: ExchangeOptions;
   /** Files that were read and could not be renamed. */
   readonly #readFiles = new Set<string>();
@@ -45,19 +45,23 @@ export class Exchange implements RemoteCustodians {
   readonly #firstChannel = new Map<string, 'folder' | 'mailbox'>();
   #quietSince = Date.now();
 
-  private constructor(context: Context, programs: Programs, options: ExchangeOptions) {
+  private constructor(context: CommandContext, programs: ExternalPrograms, options: ExchangeOptions) {
     this.#context = context;
     this.#programs = programs;
     this.#options = options;
-    this.#broadcast = new Broadcast(this.key, options);
+    this.#broadcast = new InvitationPublisher(this.key, options);
   }
 
-  static async open(context: Context, programs: Programs, options: ExchangeOptions): Promise<Exchange> {
-    await makeFolder(options.folder);
-    return new Exchange(context, programs, options);
+  static async open(
+    context: CommandContext,
+    programs: ExternalPrograms,
+    options: ExchangeOptions,
+  ): Promise<RemoteCustodianExchange> {
+    await ensurePrivateFolder(options.folder);
+    return new RemoteCustodianExchange(context, programs, options);
   }
 
-  async invite(invitation: Invitation, progress: Progress): Promise<void> {
+  async invite(invitation: Invitation, progress: InvitationProgress): Promise<void> {
     this.#quietSince = Date.now();
     const isFirst = !this.#broadcast.hasInvited;
     const file = await this.#broadcast.invite(invitation, progress);
@@ -67,15 +71,15 @@ export class Exchange implements RemoteCustodians {
         output.say(paint(`  ${(index === 0 ? label : '').padEnd(12)}${line}`));
       }
     };
-    const folder = `${shownPath(cwd, this.#options.folder)}/`;
+    const folder = `${formatRelativePath(cwd, this.#options.folder)}/`;
     output.say();
-    output.say(`  invitation  ${shownPath(cwd, file)}`);
+    output.say(`  invitation  ${formatRelativePath(cwd, file)}`);
     if (isFirst) {
       row('', 'send it to each custodian, who runs on their own machine:');
       row('', 'quorate ceremony join INVITATION');
     } else if (this.#broadcast.isInMailbox) row('', 'each running "ceremony join" fetches it from the cluster');
     else row('', `send it to each custodian who cannot read ${folder}`);
-    row('words', invitationWords(invitation).join(' '), (line) => output.paint.strong(line));
+    row('words', deriveVerificationWords(invitation).join(' '), (line) => output.paint.strong(line));
     if (isFirst) {
       row('', 'each custodian must see the same words; compare them by telephone');
       row('receipts', `if one does not arrive automatically, put it in ${folder} or paste it here (hidden)`);
@@ -84,7 +88,7 @@ export class Exchange implements RemoteCustodians {
     output.say();
   }
 
-  report(progress: Progress): Promise<void> {
+  report(progress: InvitationProgress): Promise<void> {
     return this.#broadcast.report(progress);
   }
 
@@ -100,7 +104,7 @@ export class Exchange implements RemoteCustodians {
       });
     }
     if (line === undefined || line === null) return line;
-    return NO_MORE.has(line.trim().replaceAll('"', '').toLowerCase()) ? null : line;
+    return STOP_WORDS.has(line.trim().replaceAll('"', '').toLowerCase()) ? null : line;
   }
 
   async signer({ bytes, signature }: Receipt): Promise<string | undefined> {
@@ -108,7 +112,7 @@ export class Exchange implements RemoteCustodians {
     try {
       const file = join(place, 'receipt.sig');
       await writeFile(file, signature, { mode: 0o600 });
-      const request = { namespace: RECEIPT_NAMESPACE, signature: file, bytes, signal: this.#context.signal };
+      const request = { namespace: RECEIPT_SIGNATURE_NAMESPACE, signature: file, bytes, signal: this.#context.signal };
       const found = await this.#programs.sshKeygen.check(request);
       return found.ok ? found.key : undefined;
     } finally {
@@ -125,14 +129,14 @@ export class Exchange implements RemoteCustodians {
     const rosterFile = join(folder, ROSTER_FILE);
     const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
     await this.#broadcast.close(state, roster);
-    await revokeEnclosedTickets({ output }, this.#options, folder);
+    await revokeInvitationTickets({ output }, this.#options, folder);
     // Tickets that were issued by hand are meant to last until a stopped ceremony is resumed.
-    if (state === 'complete') await endTicketsOf({ output }, { ...this.#options, signal }, folder);
+    if (state === 'complete') await revokeManualTickets({ output }, { ...this.#options, signal }, folder);
   }
 
   /** A receipt that was read is set aside, so that neither this session nor another ceremony meets it again. */
   async #nextFile(): Promise<string | undefined> {
-    for (const path of await listSharedFiles(this.#options.folder, '.receipt', TURN_REQUEST_ENDING)) {
+    for (const path of await listSharedFiles(this.#options.folder, '.receipt', TURN_REQUEST_FILE_SUFFIX)) {
       const text = this.#readFiles.has(path) ? undefined : await readSharedFile(path);
       if (text === undefined) continue;
       await (isTurnRequest(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() => this.#readFiles.add(path));
@@ -149,7 +153,7 @@ export class Exchange implements RemoteCustodians {
   }
 
   #isFirstChannel(line: string, channel: 'folder' | 'mailbox'): boolean {
-    const digest = receiptLineDigest(line);
+    const digest = hashReceiptLine(line);
     if (!this.#firstChannel.has(digest)) this.#firstChannel.set(digest, channel);
     return this.#firstChannel.get(digest) === channel;
   }

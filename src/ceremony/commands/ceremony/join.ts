@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { composedName } from '../../names.ts';
-import { warnOfSwap } from '../swap.ts';
+import { normalisePersonName } from '../../names.ts';
+import { warnIfSwapEnabled } from '../swap.ts';
 
 /** `quorate ceremony join`: a custodian takes part from their own machine. */
 export const command = defineCommand({
@@ -42,18 +42,21 @@ export const command = defineCommand({
     if (values['share-file'] !== undefined && values['share-fd'] !== undefined) {
       throw new QuorateError('usage', '--share-file and --share-fd cannot be used together');
     }
-    await warnOfSwap(context);
-    const { join } = await import('./joining/start.ts');
-    const { shareSources } = await import('../share-sources.ts');
+    await warnIfSwapEnabled(context);
+    const { joinCeremony } = await import('./joining/start.ts');
+    const { parseShareSources } = await import('../share-sources.ts');
     const list = (text: string | undefined): readonly string[] => (text === undefined ? [] : [text]);
-    const [source] = shareSources({ 'share-file': list(values['share-file']), 'share-fd': list(values['share-fd']) });
+    const [source] = parseShareSources({
+      'share-file': list(values['share-file']),
+      'share-fd': list(values['share-fd']),
+    });
     const toPath = (name: string | undefined): string | undefined => name && resolve(context.cwd, name);
     const { words, receipt, keep } = values;
     const isScripted = [words, receipt, keep, values['share-fd']].some((value) => value !== undefined);
-    await join(context, {
+    await joinCeremony(context, {
       path: toPath(file),
       once: values.once === true || isScripted || context.output.format !== 'table' || !context.prompts.interactive,
-      as: values.as && composedName(values.as),
+      as: values.as && normalisePersonName(values.as),
       key: toPath(values.key),
       ticket: toPath(values.ticket),
       receipt: toPath(receipt),

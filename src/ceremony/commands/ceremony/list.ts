@@ -1,4 +1,4 @@
-import { hangingLines } from '../../../core/layout.ts';
+import { wrapWithHangingIndent } from '../../../core/layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
 /** `quorate ceremony list`: the kinds of ceremony. */
@@ -6,10 +6,12 @@ export const command = defineCommand({
   options: {},
   examples: [{ command: 'quorate ceremony list', text: 'lists the kinds of ceremony' }],
   async run({ output }) {
-    const { kindSummaries } = await import('../../kinds.ts');
-    const kinds = kindSummaries();
+    const { listCeremonyKinds } = await import('../../kinds.ts');
+    const kinds = listCeremonyKinds();
     const width = Math.max(...kinds.map(({ name }) => name.length)) + 3;
-    output.result(kinds, () => kinds.flatMap(({ name, summary }) => hangingLines(name.padEnd(width), summary)));
+    output.result(kinds, () =>
+      kinds.flatMap(({ name, summary }) => wrapWithHangingIndent(name.padEnd(width), summary)),
+    );
     return undefined;
   },
 });

@@ -20,13 +20,13 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [kind = '']) {
-    const [{ loadKind }, { readTemplate }, { writeExclusive }] = await Promise.all([
+    const [{ loadCeremonyKind }, { readCeremonyTemplate }, { writeExclusive }] = await Promise.all([
       import('../../kinds.ts'),
       import('../../../core/files/templates.ts'),
       import('../../../core/files/files.ts'),
     ]);
-    if (kind !== TICKET_SETUP) await loadKind(kind);
-    const { text } = await readTemplate(kind);
+    if (kind !== TICKET_SETUP) await loadCeremonyKind(kind);
+    const { text } = await readCeremonyTemplate(kind);
     const file = resolve(context.cwd, values.output ?? `${kind}.yaml`);
     await writeExclusive(file, addSchemaComment(text, 'ceremony'));
     context.output.result({ file }, () => [

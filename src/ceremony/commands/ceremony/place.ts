@@ -1,48 +1,51 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { defined } from '../../../core/defined.ts';
-import type { CeremonySetting } from '../../engine.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import type { CeremonyEnvironment } from '../../engine.ts';
 import type { Roster } from '../../roster/schema.ts';
-import type { CeremonyLogin, Context } from '../../../cli/context.ts';
-import { assertFault, QuorateError } from '../../../core/errors.ts';
+import type { CeremonyLogin, CommandContext } from '../../../cli/context.ts';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import { type ConnectedCluster, findClustersAt } from '../../../cli/connect-cluster.ts';
 
 /** Where a ceremony works: a cluster, or a namespace of it with a seal of its own. */
-export type Place = Pick<CeremonySetting, 'cluster' | 'login' | 'roster' | 'otherRosters'> &
-  Required<Pick<CeremonySetting, 'enter'>>;
+export type CeremonyTarget = Pick<CeremonyEnvironment, 'cluster' | 'login' | 'roster' | 'otherRosters'> &
+  Required<Pick<CeremonyEnvironment, 'enter'>>;
 
 /** The cluster, or the namespace, as a ceremony sees it, with who holds which share there. Nothing is sent yet. */
-export async function ceremonyPlace(
-  context: Context,
+export async function resolveCeremonyTarget(
+  context: CommandContext,
   cluster: ConnectedCluster,
   namespace: string | undefined,
   logIn: CeremonyLogin['login'],
-): Promise<Place> {
+): Promise<CeremonyTarget> {
   const entered = await context.enter(cluster, logIn, namespace);
-  const name = placeName(cluster.name, namespace);
-  const files = [(await context.config())?.file, rosterFile(cluster, namespace)];
+  const name = formatTargetName(cluster.name, namespace);
+  const files = [(await context.config())?.file, findConfiguredRosterFile(cluster, namespace)];
   return {
     cluster: {
       name,
       peers: entered.peers,
-      ...defined({ namespace }),
+      ...omitUndefined({ namespace }),
       ...(cluster.config?.namespace === undefined ? {} : { home: cluster.config.namespace }),
       namespaces: (cluster.config?.namespaces ?? []).map(({ path }) => path),
       configFolders: files.flatMap((file) => (file === undefined ? [] : [resolve(context.cwd, dirname(file))])),
     },
     login: (peer) => entered.login(peer),
-    enter: (inner) => ceremonyPlace(context, cluster, inner, logIn),
-    ...(await loadRosters(context, name, await findDescription(context, cluster, namespace))),
+    enter: (inner) => resolveCeremonyTarget(context, cluster, inner, logIn),
+    ...(await loadRosters(context, name, await findTargetNameByAddress(context, cluster, namespace))),
   };
 }
 
 /** What a cluster, or a namespace in it, is called in rosters and messages. */
-export function placeName(cluster: string, namespace: string | undefined): string {
+export function formatTargetName(cluster: string, namespace: string | undefined): string {
   return namespace === undefined ? cluster : `${cluster}/${namespace}`;
 }
 
 /** Where quorate.yaml keeps the roster of the cluster, or of the namespace. */
-export function rosterFile({ config }: ConnectedCluster, namespace: string | undefined): string | undefined {
+export function findConfiguredRosterFile(
+  { config }: ConnectedCluster,
+  namespace: string | undefined,
+): string | undefined {
   if (namespace === undefined) return config?.roster;
   return config?.namespaces.find(({ path }) => path === namespace)?.roster;
 }
@@ -51,7 +54,7 @@ export function rosterFile({ config }: ConnectedCluster, namespace: string | und
  * A reviewed script is for what it names, whatever the environment says.
  * @throws QuorateError `usage` when options or environment name another namespace.
  */
-export function refuseOtherNamespace(cluster: ConnectedCluster, namespace: string | undefined): void {
+export function assertScriptNamespaceMatches(cluster: ConnectedCluster, namespace: string | undefined): void {
   if (cluster.namespace === undefined || cluster.namespace === namespace) return;
   const script = namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`;
   throw new QuorateError('usage', `the script is for ${script}, not for the namespace ${cluster.namespace}`, {
@@ -60,13 +63,13 @@ export function refuseOtherNamespace(cluster: ConnectedCluster, namespace: strin
 }
 
 /** For these there is no use in asking people first. */
-const HOPELESS = new Set<string>(['server-unsupported', 'token-missing', 'denied']);
+const FATAL_SEAL_STATUS_CODES = new Set<string>(['server-unsupported', 'token-missing', 'denied']);
 
 /**
  * Where no peer tells of the namespace's seal for want of a token, or because it has none.
  * @throws QuorateError `server-unsupported`, `token-missing`, `denied`.
  */
-export async function refuseWithoutSeal({ cluster }: Place, signal: AbortSignal): Promise<void> {
+export async function assertNamespaceSealReadable({ cluster }: CeremonyTarget, signal: AbortSignal): Promise<void> {
   if (cluster.namespace === undefined) return;
   let hopeless: QuorateError | undefined;
   for (const peer of cluster.peers) {
@@ -74,23 +77,23 @@ export async function refuseWithoutSeal({ cluster }: Place, signal: AbortSignal)
       await peer.sealStatus({ signal });
       return;
     } catch (error) {
-      assertFault(error);
-      if (HOPELESS.has(error.code)) hopeless ??= error;
+      rethrowUnexpected(error);
+      if (FATAL_SEAL_STATUS_CODES.has(error.code)) hopeless ??= error;
     }
   }
   if (hopeless !== undefined) throw hopeless;
 }
 
 /** For servers that are named by address: the name of the place in quorate.yaml that has these addresses too. */
-export async function findDescription(
-  context: Context,
+export async function findTargetNameByAddress(
+  context: CommandContext,
   { config, peers }: ConnectedCluster,
   namespace: string | undefined,
 ): Promise<string | undefined> {
   if (config !== undefined) return undefined;
   const addresses = peers.map(({ address }) => address);
   const [name] = findClustersAt((await context.config())?.clusters ?? {}, addresses);
-  return name === undefined ? undefined : placeName(name, namespace);
+  return name === undefined ? undefined : formatTargetName(name, namespace);
 }
 
 /**
@@ -98,14 +101,14 @@ export async function findDescription(
  * @param alias another name of the same place: its shares are not foreign.
  */
 export async function loadRosters(
-  context: Context,
+  context: CommandContext,
   name: string,
   alias?: string,
 ): Promise<{ roster?: Roster; otherRosters: readonly Roster[] }> {
   const clusters = Object.entries((await context.config())?.clusters ?? {});
   const files = clusters.flatMap(([key, { roster, namespaces }]) => [
     [key, roster] as const,
-    ...namespaces.map((one) => [placeName(key, one.path), one.roster] as const),
+    ...namespaces.map((one) => [formatTargetName(key, one.path), one.roster] as const),
   ]);
   let own: Roster | undefined;
   const otherRosters: Roster[] = [];
@@ -116,5 +119,5 @@ export async function loadRosters(
     if (key === name) own = loaded;
     else if (key !== alias) otherRosters.push(loaded);
   }
-  return { otherRosters, ...defined({ roster: own }) };
+  return { otherRosters, ...omitUndefined({ roster: own }) };
 }

@@ -1,47 +1,50 @@
-import type { ScriptKeys } from '../../keys.ts';
-import type { PreflightRun } from '../../kind.ts';
-import { type LoadedScript, withKnownKeys } from '../../load.ts';
-import type { Context } from '../../../cli/context.ts';
-import { ceremonyTools } from '../ceremony-setting.ts';
-import { temporaryServersOf } from './temporary-servers.ts';
-import { walletNodeOpener } from './wallet-node.ts';
-import type { Finding } from '../../findings.ts';
+import type { PgpKeysByHolder } from '../../keys.ts';
+import type { PreflightContext } from '../../kind.ts';
+import { type LoadedScript, addRosterSshKeys } from '../../load.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { createCeremonyTools } from '../ceremony-setting.ts';
+import { createLazyTemporaryServers } from './temporary-servers.ts';
+import { createWalletNodeOpener } from './wallet-node.ts';
+import type { PreflightFinding } from '../../findings.ts';
 
 /** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */
-export async function livePreflight(
-  context: Context,
+export async function runLivePreflight(
+  context: CommandContext,
   { kind, script }: LoadedScript,
   scriptFolder: string,
-  keys: ScriptKeys,
+  keys: PgpKeysByHolder,
   { isRemote = false } = {},
-): Promise<readonly Finding[]> {
+): Promise<readonly PreflightFinding[]> {
   const cluster = await context.cluster({ cluster: script.cluster });
   const held = context.heldLogin(cluster);
-  const [{ endLogin }, { ceremonyPlace }, policy, tools] = await Promise.all([
+  const [{ revokeCeremonyToken }, { resolveCeremonyTarget }, policy, tools] = await Promise.all([
     import('./conduct.ts'),
     import('./place.ts'),
     context.policy(),
-    ceremonyTools(context),
+    createCeremonyTools(context),
   ]);
-  const place = await ceremonyPlace(context, cluster, script.namespace, held.login);
+  const place = await resolveCeremonyTarget(context, cluster, script.namespace, held.login);
   try {
-    const walletNode = walletNodeOpener(context, {});
-    const run: PreflightRun = {
+    const walletNode = createWalletNodeOpener(context, {});
+    const run: PreflightContext = {
       ...place,
       policy,
       tools,
       scriptFolder,
       walletNode,
-      temporaryServers: temporaryServersOf(context),
+      temporaryServers: createLazyTemporaryServers(context),
       signal: context.signal,
       ...(isRemote ? { remote: true } : {}),
     };
-    const known = withKnownKeys(script, place.roster);
+    const known = addRosterSshKeys(script, place.roster);
     const findings = await kind.preflight(known, run, keys);
     if (!isRemote) return findings;
-    const { checkRemote, warnOfTickets } = await import('../../remote/preflight.ts');
-    return [...findings, ...warnOfTickets(await checkRemote(run, { kind, script: known, findings }))];
+    const { checkRemoteCustodians, downgradeTicketFailures } = await import('../../remote/preflight.ts');
+    return [
+      ...findings,
+      ...downgradeTicketFailures(await checkRemoteCustodians(run, { kind, script: known, findings })),
+    ];
   } finally {
-    await endLogin(context, held);
+    await revokeCeremonyToken(context, held);
   }
 }

@@ -1,6 +1,6 @@
-import { defined } from '../../../core/defined.ts';
-import type { Attempt } from '../../attempts.ts';
-import { counted, minuteOf, shownPath } from '../../../core/layout.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import type { PastCeremony } from '../../attempts.ts';
+import { formatCount, formatUtcMinute, formatRelativePath } from '../../../core/layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
 /** `quorate ceremony records`: what was begun here, how it ended, and how to go on with it. */
@@ -15,23 +15,20 @@ export const command = defineCommand({
     { command: 'quorate ceremony records --unfinished --format json', text: 'machine-readable output' },
   ],
   async run(context, values) {
-    const [{ listAttempts, removeIfNothing }, { classifyUnseal }, { recordsFolder }] = await Promise.all([
-      import('../../attempts.ts'),
-      import('../../unseal/outcome.ts'),
-      import('./conduct.ts'),
-    ]);
-    const folder = await recordsFolder(context, values.records);
-    const kept: (Omit<Attempt, 'state'> & { readonly state: string })[] = [];
+    const [{ listRecordedCeremonies, removeRecordIfNoEffect }, { classifyUnsealOutcome }, { resolveRecordsFolder }] =
+      await Promise.all([import('../../attempts.ts'), import('../../unseal/outcome.ts'), import('./conduct.ts')]);
+    const folder = await resolveRecordsFolder(context, values.records);
+    const kept: (Omit<PastCeremony, 'state'> & { readonly state: string })[] = [];
     let removed = 0;
-    const attempts = await listAttempts(folder);
+    const attempts = await listRecordedCeremonies(folder);
     for (const [index, attempt] of attempts.entries()) {
-      const state = await classifyUnseal(attempt, attempts.slice(0, index));
-      if (values.prune === true && (await removeIfNothing(attempt.folder))) removed += 1;
+      const state = await classifyUnsealOutcome(attempt, attempts.slice(0, index));
+      if (values.prune === true && (await removeRecordIfNoEffect(attempt.folder))) removed += 1;
       else if (values.unfinished !== true || state === 'unfinished') kept.push({ ...attempt, state });
     }
-    if (values.prune === true) context.output.say(`${counted(removed, 'record', 'records')} removed.`);
+    if (values.prune === true) context.output.say(`${formatCount(removed, 'record', 'records')} removed.`);
     const shown = kept.map(({ id, folder: place, state, opened }) => {
-      const record = shownPath(context.cwd, place);
+      const record = formatRelativePath(context.cwd, place);
       return {
         id,
         state,
@@ -40,7 +37,7 @@ export const command = defineCommand({
           : {
               kind: opened.kind,
               cluster: opened.cluster,
-              ...defined({ namespace: opened.namespace }),
+              ...omitUndefined({ namespace: opened.namespace }),
               title: opened.title,
               opened: opened.time,
               rehearsal: opened.mode === 'REHEARSAL',
@@ -52,11 +49,11 @@ export const command = defineCommand({
     context.output.result(shown, () =>
       shown.length === 0
         ? [
-            `No ${values.unfinished === true ? 'unfinished ceremony' : 'ceremony'} in ${shownPath(context.cwd, folder)}.`,
+            `No ${values.unfinished === true ? 'unfinished ceremony' : 'ceremony'} in ${formatRelativePath(context.cwd, folder)}.`,
           ]
         : shown.flatMap(({ state, kind, cluster, namespace, opened, rehearsal, record, next }) => [
             [
-              opened === undefined ? '' : `${minuteOf(opened)} UTC`,
+              opened === undefined ? '' : `${formatUtcMinute(opened)} UTC`,
               [kind, rehearsal === true ? '(rehearsal)' : ''].join(' ').trim(),
               [cluster, namespace].filter((one) => one !== undefined).join('/'),
               state,

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import type { Context } from '../../../cli/context.ts';
-import { assertFault } from '../../../core/errors.ts';
-import { shownPath } from '../../../core/layout.ts';
-import { linesOf, type RecordLine } from '../../record/events.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { rethrowUnexpected } from '../../../core/errors.ts';
+import { formatRelativePath } from '../../../core/layout.ts';
+import { filterRecordLines, type RecordLine } from '../../record/events.ts';
 import { RECORD_FILE } from '../../record/folder.ts';
-import { participants } from '../../record/participants.ts';
+import { listParticipants } from '../../record/participants.ts';
 import { readRecord } from '../../record/read.ts';
 import { quoteShellWord } from '../../../core/shell-word.ts';
 
@@ -12,26 +12,28 @@ import { quoteShellWord } from '../../../core/shell-word.ts';
 const NEW_SHARE_STEPS = new Set(['prove', 'unseal', 'verify', 'cold']);
 
 /** Prints the command that resumes with remote custodians, if the ceremony stopped while it waited for new shares. */
-export async function offerRemoteResume(context: Context, folder: string): Promise<void> {
+export async function offerRemoteResume(context: CommandContext, folder: string): Promise<void> {
   const lines = await readRecord(join(folder, RECORD_FILE)).then(
     (record) => record.lines,
     (error: unknown) => {
       // An attempt that changed nothing has no record.
-      assertFault(error);
+      rethrowUnexpected(error);
       return [];
     },
   );
   if (!canResumeRemotely(lines)) return;
-  const config = shownPath(context.cwd, (await context.config())?.file ?? join(context.cwd, 'quorate.yaml'));
+  const config = formatRelativePath(context.cwd, (await context.config())?.file ?? join(context.cwd, 'quorate.yaml'));
   const { say } = context.output;
   say('        or, with the custodians on their own machines:');
-  say(`        quorate ceremony resume ${quoteShellWord(shownPath(context.cwd, folder))} \\`);
+  say(`        quorate ceremony resume ${quoteShellWord(formatRelativePath(context.cwd, folder))} \\`);
   say(`          --remote handover${config === 'quorate.yaml' ? '' : ` --config ${quoteShellWord(config)}`}`);
 }
 
 function canResumeRemotely(lines: readonly RecordLine[]): boolean {
-  const holders = new Set(linesOf(lines, 'share.issued').map(({ who }) => who));
-  const custodians = participants(lines).filter(({ name, roles }) => holders.has(name) && roles.includes('custodian'));
-  const step = linesOf(lines, 'step.started').at(-1)?.id ?? '';
+  const holders = new Set(filterRecordLines(lines, 'share.issued').map(({ who }) => who));
+  const custodians = listParticipants(lines).filter(
+    ({ name, roles }) => holders.has(name) && roles.includes('custodian'),
+  );
+  const step = filterRecordLines(lines, 'step.started').at(-1)?.id ?? '';
   return NEW_SHARE_STEPS.has(step) && custodians.length > 0 && custodians.every(({ ssh }) => ssh.length > 0);
 }

@@ -22,14 +22,14 @@ export const command = defineCommand({
     if (record === undefined) {
       throw new QuorateError('usage', 'no record was specified', { hint: "Pass the ceremony's folder." });
     }
-    const [{ locateRecord }, { readSoundRecord }, { renderReport }] = await Promise.all([
+    const [{ locateRecord }, { readValidRecord }, { renderCeremonyReport }] = await Promise.all([
       import('../../record/folder.ts'),
       import('../../record/read.ts'),
       import('../../record/report.ts'),
     ]);
     const place = await locateRecord(resolve(cwd, record));
-    const { head, lines } = await readSoundRecord(place.record);
-    const page = renderReport(lines);
+    const { head, lines } = await readValidRecord(place.record);
+    const page = renderCeremonyReport(lines);
     if (values.output === undefined) {
       output.result({ head, report: page }, () => page.trimEnd().split('\n'));
       return undefined;

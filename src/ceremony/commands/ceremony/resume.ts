@@ -1,20 +1,20 @@
 import { dirname, join, resolve } from 'node:path';
-import { defined } from '../../../core/defined.ts';
-import { readText } from '../../../core/files/files.ts';
-import { acceptOptions, remoteOption } from '../ceremony-setting.ts';
-import { clusterChoice, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { readTextFile } from '../../../core/files/files.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../ceremony-setting.ts';
+import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { shareOptions } from '../share-sources.ts';
+import { shareInputOptions } from '../share-sources.ts';
 
 /** `quorate ceremony resume`: asks the servers what is so, and goes on from there. */
 export const command = defineCommand({
   arguments: [{ name: 'RECORD', description: "the ceremony's folder, or its record.jsonl" }],
   options: {
-    ...shareOptions,
+    ...shareInputOptions,
     ...clusterOptions,
     ...loginOption,
-    'longest-wait': acceptOptions['longest-wait'],
-    ...remoteOption,
+    'longest-wait': acceptFailedCheckOptions['longest-wait'],
+    ...remoteFolderOption,
     'script-folder': {
       value: 'DIR',
       description: 'the folder with the files that the script refers to, if it has moved',
@@ -27,26 +27,31 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [record = '']) {
-    const [{ loadScript }, { openingOf }, { locateRecord, SCRIPT_FILE }, { readRecord }, { conductToEnd }] =
-      await Promise.all([
-        import('../../load.ts'),
-        import('../../record/events.ts'),
-        import('../../record/folder.ts'),
-        import('../../record/read.ts'),
-        import('./closing.ts'),
-      ]);
+    const [
+      { loadCeremonyScript },
+      { getOpeningEvent },
+      { locateRecord, SCRIPT_FILE },
+      { readRecord },
+      { runCeremonyWithSummary },
+    ] = await Promise.all([
+      import('../../load.ts'),
+      import('../../record/events.ts'),
+      import('../../record/folder.ts'),
+      import('../../record/read.ts'),
+      import('./closing.ts'),
+    ]);
     const place = await locateRecord(resolve(context.cwd, record));
     const { lines } = await readRecord(place.record);
-    const opened = openingOf(lines);
-    const loaded = await loadScript(await readText(join(place.folder, SCRIPT_FILE)), SCRIPT_FILE);
+    const opened = getOpeningEvent(lines);
+    const loaded = await loadCeremonyScript(await readTextFile(join(place.folder, SCRIPT_FILE)), SCRIPT_FILE);
     // A single server was not called by a name of quorate.yaml.
-    const { login, ...choice } = clusterChoice(values);
+    const { login, ...choice } = pickClusterOptions(values);
     const servers = Object.keys(choice).length > 0 ? choice : { cluster: opened.cluster };
-    const cluster = await context.cluster({ ...servers, ...defined({ login }) });
+    const cluster = await context.cluster({ ...servers, ...omitUndefined({ login }) });
     const named = values['script-folder'];
     const scriptFile = opened.scriptFile ?? SCRIPT_FILE;
     const scriptFolder = named === undefined ? dirname(resolve(context.cwd, scriptFile)) : resolve(context.cwd, named);
-    return conductToEnd(context, {
+    return runCeremonyWithSummary(context, {
       loaded,
       scriptFile,
       scriptFolder,

@@ -1,17 +1,17 @@
 import { dirname, resolve } from 'node:path';
-import { readText } from '../../../core/files/files.ts';
-import { acceptOptions, remoteOption } from '../ceremony-setting.ts';
+import { readTextFile } from '../../../core/files/files.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../ceremony-setting.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { shareOptions } from '../share-sources.ts';
+import { shareInputOptions } from '../share-sources.ts';
 
 /** `quorate ceremony run`: a reviewed script, with the people at this terminal. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', description: 'the ceremony script' }],
   options: {
-    ...shareOptions,
+    ...shareInputOptions,
     records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
-    ...acceptOptions,
-    ...remoteOption,
+    ...acceptFailedCheckOptions,
+    ...remoteFolderOption,
   },
   examples: [
     { command: 'quorate ceremony run ceremonies/init.yaml', text: 'runs the script, and prints each step' },
@@ -23,10 +23,13 @@ export const command = defineCommand({
   async run(context, values, [file = '']) {
     const path = resolve(context.cwd, file);
     const scriptFolder = dirname(path);
-    const [{ loadScript }, { conductToEnd }] = await Promise.all([import('../../load.ts'), import('./closing.ts')]);
-    const loaded = await loadScript(await readText(path), file);
+    const [{ loadCeremonyScript }, { runCeremonyWithSummary }] = await Promise.all([
+      import('../../load.ts'),
+      import('./closing.ts'),
+    ]);
+    const loaded = await loadCeremonyScript(await readTextFile(path), file);
     const cluster = await context.cluster({ cluster: loaded.script.cluster });
-    return conductToEnd(context, {
+    return runCeremonyWithSummary(context, {
       loaded,
       scriptFile: file,
       scriptFolder,

@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
 import { locateRecord } from '../../record/folder.ts';
-import { readSoundRecord } from '../../record/read.ts';
+import { readValidRecord } from '../../record/read.ts';
 import { signRecord } from '../../record/signatures.ts';
-import { digestWords } from '../../record/words.ts';
+import { digestToPgpWords } from '../../record/words.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { chooseSigner, signerOptions } from '../custodian/signer.ts';
+import { chooseSshSigner, signerOptions } from '../custodian/signer.ts';
 
 /** `quorate ceremony sign`: shows what is about to be signed, and signs it. */
 export const command = defineCommand({
@@ -33,7 +33,7 @@ export const command = defineCommand({
   async run(context, values, [record]) {
     const example = 'quorate ceremony sign RECORD --key ~/.ssh/id_ed25519 --as "Dana Example"';
     if (record === undefined) throw new QuorateError('usage', 'no record was specified', { hint: example });
-    const signer = await chooseSigner(
+    const signer = await chooseSshSigner(
       context,
       values,
       example,
@@ -41,9 +41,9 @@ export const command = defineCommand({
     );
     const { cwd, output, signal } = context;
     const place = await locateRecord(resolve(cwd, record));
-    const { head, lines } = await readSoundRecord(place.record);
+    const { head, lines } = await readValidRecord(place.record);
     output.say(`${place.record}: ${lines.length} events, head ${head}`);
-    for (const line of wrapLines(digestWords(head).join(' '), 80, '  ')) output.say(line);
+    for (const line of wrapLines(digestToPgpWords(head).join(' '), 80, '  ')) output.say(line);
     output.say('Compare the hash with the one read aloud before you unlock or touch your key.');
     const signed = await signRecord({ place, ...signer, disagree: values.disagree, signal });
     if (signed.contradicts !== undefined) {

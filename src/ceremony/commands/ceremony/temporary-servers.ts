@@ -1,8 +1,8 @@
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import type { TemporaryServers } from '../../snapshot/temporary-server.ts';
 
 /** Starts servers on this machine. Few ceremonies do, so the code is loaded at the first use. */
-export function temporaryServersOf(context: Context): TemporaryServers {
+export function createLazyTemporaryServers(context: CommandContext): TemporaryServers {
   const load = async (): Promise<TemporaryServers> => {
     const { createTemporaryServers } = await import('../../../rehearsal/temporary-server.ts');
     const { findServer } = await context.programs();

@@ -1,15 +1,15 @@
 import { resolve } from 'node:path';
-import type { AuditResult } from '../../record/audit/verify.ts';
+import type { AuditVerificationResult } from '../../record/audit/verify.ts';
 import { toVerifyFindingJson, type VerifyFinding } from '../../record/finding.ts';
-import type { Role } from '../../record/participants.ts';
-import type { Verification, VerificationJson } from '../../record/verify.ts';
-import type { Paint } from '../../../cli/terminal/terminal.ts';
+import type { ParticipantRole } from '../../record/participants.ts';
+import type { RecordVerification, VerificationJson } from '../../record/verify.ts';
+import type { TextColours } from '../../../cli/terminal/terminal.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { hangingLines, minuteOf, wrapLines } from '../../../core/layout.ts';
+import { wrapWithHangingIndent, formatUtcMinute, wrapLines } from '../../../core/layout.ts';
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
-function withAudit(folder: Verification, { findings, audit }: AuditResult): Verification {
+function withAudit(folder: RecordVerification, { findings, audit }: AuditVerificationResult): RecordVerification {
   return {
     ...folder,
     ok: folder.ok && findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
@@ -18,13 +18,13 @@ function withAudit(folder: Verification, { findings, audit }: AuditResult): Veri
   };
 }
 
-const MARKS = { ok: 'ok', error: 'FAIL', unchecked: 'UNCHECKED', note: 'note' } as const satisfies Record<
+const OUTCOME_LABELS = { ok: 'ok', error: 'FAIL', unchecked: 'UNCHECKED', note: 'note' } as const satisfies Record<
   VerifyFinding['severity'],
   string
 >;
 
 /** A verification as lines for people. */
-function verificationLines(verification: Verification, paint: Paint): readonly string[] {
+function formatVerification(verification: RecordVerification, paint: TextColours): readonly string[] {
   const colour: Record<VerifyFinding['severity'], (text: string) => string> = {
     ok: (text) => paint.good(text),
     error: (text) => paint.bad(text),
@@ -35,20 +35,20 @@ function verificationLines(verification: Verification, paint: Paint): readonly s
   if (verification.rehearsal) lines.push(paint.warn('REHEARSAL: this record is not evidence about a real cluster'), '');
   const { ceremony } = verification;
   if (ceremony !== undefined) {
-    const times = `${minuteOf(ceremony.opened)} to ${minuteOf(ceremony.ended)} UTC`;
+    const times = `${formatUtcMinute(ceremony.opened)} to ${formatUtcMinute(ceremony.ended)} UTC`;
     lines.push(...wrapLines(`${ceremony.title}, on ${ceremony.cluster}, ${times}`), ceremony.id, '');
   }
   for (const { subject, severity, message, line } of verification.findings) {
     const place = line === undefined ? '' : `line ${line}: `;
-    const lead = `  ${colour[severity](MARKS[severity].padEnd(10))}${subject.padEnd(12)}`;
-    lines.push(...hangingLines(lead, `${place}${message}`));
+    const lead = `  ${colour[severity](OUTCOME_LABELS[severity].padEnd(10))}${subject.padEnd(12)}`;
+    lines.push(...wrapWithHangingIndent(lead, `${place}${message}`));
   }
   const signers = verification.signers.map(
     ({ name, roles, signature }) => `  ${signature.padEnd(11)} ${name} (${roles.join(', ')})`,
   );
   if (signers.length > 0) lines.push('', ...signers);
   const calls = (verification.audit?.calls ?? []).map(({ state, time, request }) =>
-    hangingLines(`  ${state.padEnd(11)} ${(time?.slice(11, 19) ?? '').padEnd(9)}`, request),
+    wrapWithHangingIndent(`  ${state.padEnd(11)} ${(time?.slice(11, 19) ?? '').padEnd(9)}`, request),
   );
   if (calls.length > 0) lines.push('', "The ceremony's requests in the audit logs (UTC):", ...calls.flat());
   lines.push('', `head  ${verification.head}`, ...wrapLines(verification.words, 80, '      '), '');
@@ -59,7 +59,7 @@ function verificationLines(verification: Verification, paint: Paint): readonly s
   return lines;
 }
 
-function checkRoles(known: readonly Role[], asked: readonly string[]): readonly Role[] {
+function checkRoles(known: readonly ParticipantRole[], asked: readonly string[]): readonly ParticipantRole[] {
   return asked.map((role) => {
     const found = known.find((each) => each === role);
     if (found === undefined) throw new QuorateError('usage', `--require takes one of ${known.join(', ')}`);
@@ -125,7 +125,7 @@ export const command = defineCommand({
         hint: 'To pass audit logs, put them after --audit.',
       });
     }
-    const [{ ROLES }, { locateRecord }, { verifyFolder }, { sshKeygen }] = await Promise.all([
+    const [{ PARTICIPANT_ROLES }, { locateRecord }, { verifyRecordFolder }, { sshKeygen }] = await Promise.all([
       import('../../record/participants.ts'),
       import('../../record/folder.ts'),
       import('../../record/verify.ts'),
@@ -134,11 +134,11 @@ export const command = defineCommand({
     const { cwd, output, signal } = context;
     const { 'allowed-signers': allowed, 'revoked-keys': revoked } = values;
     const place = await locateRecord(resolve(cwd, record));
-    const folder = await verifyFolder({
+    const folder = await verifyRecordFolder({
       place,
       allowedSigners: allowed === undefined ? undefined : resolve(cwd, allowed),
       revokedKeys: revoked === undefined ? undefined : resolve(cwd, revoked),
-      require: checkRoles(ROLES, values.require ?? []),
+      require: checkRoles(PARTICIPANT_ROLES, values.require ?? []),
       head: values.head,
       sshKeygen,
       signal,
@@ -146,9 +146,12 @@ export const command = defineCommand({
     const verification =
       logs.length === 0
         ? folder
-        : withAudit(folder, await (await import('./audit-logs.ts')).compareWithLogs(context, values, place, logs));
+        : withAudit(
+            folder,
+            await (await import('./audit-logs.ts')).verifyRecordAgainstAuditLogs(context, values, place, logs),
+          );
     const json: VerificationJson = { ...verification, findings: verification.findings.map(toVerifyFindingJson) };
-    output.result(json, () => verificationLines(verification, output.paint));
+    output.result(json, () => formatVerification(verification, output.paint));
     return verification.ok ? EXIT.done : EXIT.unverified;
   },
 });

@@ -1,30 +1,30 @@
 import { resolve } from 'node:path';
-import { custodianHome } from '../../custodian/home.ts';
-import { loadIdentity } from '../../custodian/identity.ts';
-import { countPaperLines, PAPER_LINES } from '../../custodian/paper.ts';
-import { isListed, readStore } from '../../custodian/share-store.ts';
+import { resolveCustodianHome } from '../../custodian/home.ts';
+import { loadCustodianIdentity } from '../../custodian/identity.ts';
+import { countValidPaperCopyLines, PAPER_COPY_LINE_COUNT } from '../../custodian/paper.ts';
+import { matchesRosterEntry, readCustodianShareStore } from '../../custodian/share-store.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { type Share, shareText } from '../../share.ts';
+import { type Share, encodeShareAsHex } from '../../share.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { joined } from '../../../core/bytes.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { concatBytes } from '../../../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readBounded, readSecretFile } from '../../../core/files/files.ts';
+import { readFileWithLimit, readSecretFile } from '../../../core/files/files.ts';
 import { wrapLines } from '../../../core/layout.ts';
 import { isEncryptedTo } from '../../../core/openpgp/custodian-key.ts';
-import { isPgpMessage, messageBytes } from '../../../core/openpgp/message.ts';
+import { isPgpMessage, decodePgpMessage } from '../../../core/openpgp/message.ts';
 import { Secret } from '../../../core/secret.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
-import { parseIssued } from './opening.ts';
+import { parseIssuedShare } from './opening.ts';
 import {
-  describeShare,
-  findInRosters,
-  type ListedShare,
-  loadInventory,
+  describeStoredShare,
+  findShareInRosters,
+  type RosterShareMatch,
+  loadShareInventory,
   loadKnownRosters,
-  saveListedShare,
-  STATE_LABELS,
+  saveMatchedShare,
+  SHARE_STATE_LABELS,
 } from './stored-shares.ts';
 
 const options = {
@@ -39,7 +39,7 @@ const options = {
 type Values = OptionValues<typeof options>;
 
 interface ReadShare {
-  readonly listed: ListedShare;
+  readonly listed: RosterShareMatch;
   readonly message: Uint8Array;
 }
 
@@ -66,33 +66,33 @@ export const command = defineCommand({
       });
     }
     const { listed, message } = await readShare(context, values, file, rosters);
-    const stored = await saveListedShare(custodianHome(context.env), listed, message);
+    const stored = await saveMatchedShare(resolveCustodianHome(context.env), listed, message);
     const { id, state = 'unknown' } =
-      (await loadInventory(context)).shares.find((one) => one.file === stored.file) ?? {};
+      (await loadShareInventory(context)).shares.find((one) => one.file === stored.file) ?? {};
     const { cluster, generation, holder } = stored;
     context.output.result({ id, cluster, generation, holder, state, file: stored.file }, () =>
-      wrapLines(`Stored ${describeShare(stored)} (${STATE_LABELS[state]}).`),
+      wrapLines(`Stored ${describeStoredShare(stored)} (${SHARE_STATE_LABELS[state]}).`),
     );
     return undefined;
   },
 });
 
 async function readShare(
-  context: Context,
+  context: CommandContext,
   values: Values,
   file: string | undefined,
   rosters: readonly Roster[],
 ): Promise<ReadShare> {
   const given = file === undefined ? undefined : await readShareFile(resolve(context.cwd, file));
   try {
-    const message = given?.expose((bytes) => (isPgpMessage(bytes) ? messageBytes(bytes) : undefined));
+    const message = given?.expose((bytes) => (isPgpMessage(bytes) ? decodePgpMessage(bytes) : undefined));
     if (message !== undefined) {
       const share = await decryptShare(context, values, message);
       return await withShare(share, () => Promise.resolve({ listed: identify(rosters, share), message }));
     }
     // Before the prompt: nobody should type a share that cannot be stored.
     const publicKey = await readOwnPublicKey(context, values);
-    const share = given === undefined ? await askShare(context) : parseIssued(given);
+    const share = given === undefined ? await askShare(context) : parseIssuedShare(given);
     return await withShare(share, async () => {
       const listed = identify(rosters, share);
       return {
@@ -116,7 +116,7 @@ const withShare = <T>(share: Share, use: () => Promise<T>): Promise<T> =>
 async function readShareFile(path: string): Promise<Secret> {
   return readSecretFile(path, { form: 'bytes' }).catch(async (error: unknown) => {
     if (!isQuorateError(error, 'file-mode')) throw error;
-    const bytes = await readBounded(path);
+    const bytes = await readFileWithLimit(path);
     try {
       if (isPgpMessage(bytes)) return new Secret(bytes);
     } finally {
@@ -126,17 +126,17 @@ async function readShareFile(path: string): Promise<Secret> {
   });
 }
 
-function identify(rosters: readonly Roster[], share: Share): ListedShare {
-  const listed = findInRosters(rosters, share);
+function identify(rosters: readonly Roster[], share: Share): RosterShareMatch {
+  const listed = findShareInRosters(rosters, share);
   if (listed !== undefined) return listed;
   throw new QuorateError('share-unknown', 'no roster lists this share, so it was not stored', {
     hint: "Pull the current roster, or give the roster.yaml of the share's ceremony with --roster.",
   });
 }
 
-async function readOwnPublicKey(context: Context, values: Values): Promise<Uint8Array> {
-  const file = values['pgp-key'] ?? (await loadIdentity(custodianHome(context.env)))?.publicKeyFile;
-  if (file !== undefined) return readBounded(resolve(context.cwd, file));
+async function readOwnPublicKey(context: CommandContext, values: Values): Promise<Uint8Array> {
+  const file = values['pgp-key'] ?? (await loadCustodianIdentity(resolveCustodianHome(context.env)))?.publicKeyFile;
+  if (file !== undefined) return readFileWithLimit(resolve(context.cwd, file));
   throw new QuorateError('key-unusable', 'there is no key to encrypt the share to', {
     hint: 'Create one with `quorate custodian init`, or name your OpenPGP public key with --pgp-key.',
   });
@@ -144,45 +144,45 @@ async function readOwnPublicKey(context: Context, values: Values): Promise<Uint8
 
 /** Finds the same share, already stored for this key: encrypting it again would list it twice. */
 async function findCopy(
-  context: Context,
-  { facts }: ListedShare,
+  context: CommandContext,
+  { facts }: RosterShareMatch,
   publicKey: Uint8Array,
 ): Promise<Uint8Array | undefined> {
-  const { entries } = await readStore(custodianHome(context.env));
-  for (const { file } of entries.filter((entry) => isListed(entry, [facts]))) {
-    const message = await readBounded(file);
+  const { entries } = await readCustodianShareStore(resolveCustodianHome(context.env));
+  for (const { file } of entries.filter((entry) => matchesRosterEntry(entry, [facts]))) {
+    const message = await readFileWithLimit(file);
     if (await isEncryptedTo(message, publicKey)) return message;
   }
   return undefined;
 }
 
 /** Encrypts the share's hexadecimal text, as the servers do. */
-async function encrypt(context: Context, share: Share, publicKey: Uint8Array): Promise<Uint8Array> {
+async function encrypt(context: CommandContext, share: Share, publicKey: Uint8Array): Promise<Uint8Array> {
   const openpgp = await context.openpgp();
   const key = await openpgp.checkPublicKey(publicKey, { now: new Date(), minimumValidityDays: 0 });
-  const text = shareText(share);
+  const text = encodeShareAsHex(share);
   try {
-    return messageBytes(Buffer.from(await text.expose((bytes) => openpgp.encryptToKey(bytes, key))));
+    return decodePgpMessage(Buffer.from(await text.expose((bytes) => openpgp.encryptToKey(bytes, key))));
   } finally {
     text.wipe();
   }
 }
 
 /** Asks for a paper copy line by line, and again for a mistyped line. The first answer may be a whole share instead. */
-async function askShare({ prompts, output }: Context): Promise<Share> {
+async function askShare({ prompts, output }: CommandContext): Promise<Share> {
   let accepted: Uint8Array = new Uint8Array();
   try {
-    for (let lines = 0; lines < PAPER_LINES;) {
+    for (let lines = 0; lines < PAPER_COPY_LINE_COUNT;) {
       const question =
         lines === 0
           ? 'Your share, or line 1 of its paper copy (hidden)'
           : `Line ${lines + 1}, with its checksum (hidden)`;
       const answer = await prompts.secret(question, { instead: 'FILE' });
-      const typed = answer.expose((bytes) => joined([accepted, bytes, Uint8Array.of(0x0a)]));
+      const typed = answer.expose((bytes) => concatBytes([accepted, bytes, Uint8Array.of(0x0a)]));
       try {
-        const correct = countPaperLines(typed);
-        if (correct === undefined && lines === 0) return parseIssued(answer);
-        if (correct === lines + 1 || correct === PAPER_LINES) {
+        const correct = countValidPaperCopyLines(typed);
+        if (correct === undefined && lines === 0) return parseIssuedShare(answer);
+        if (correct === lines + 1 || correct === PAPER_COPY_LINE_COUNT) {
           accepted.fill(0);
           accepted = typed.slice();
           lines = correct;
@@ -200,7 +200,7 @@ async function askShare({ prompts, output }: Context): Promise<Share> {
     }
     const text = new Secret(accepted);
     try {
-      return parseIssued(text);
+      return parseIssuedShare(text);
     } finally {
       text.wipe();
     }

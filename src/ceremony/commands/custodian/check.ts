@@ -1,35 +1,35 @@
 import { basename, resolve } from 'node:path';
 import * as v from 'valibot';
-import { custodianHome } from '../../custodian/home.ts';
-import { loadIdentity } from '../../custodian/identity.ts';
+import { resolveCustodianHome } from '../../custodian/home.ts';
+import { loadCustodianIdentity } from '../../custodian/identity.ts';
 import {
-  createScriptEntry,
-  groupFingerprint,
-  renderScriptEntry,
-  type ScriptEntry,
+  createCustodianScriptEntry,
+  formatPgpFingerprint,
+  renderCustodianScriptEntry,
+  type CustodianScriptEntry,
 } from '../../custodian/script-entry.ts';
-import { signerName } from '../../record/participants.ts';
-import { fileNameOf, personName } from '../../script.ts';
-import type { Context } from '../../../cli/context.ts';
+import { toSignerName } from '../../record/participants.ts';
+import { slugifyPersonName, personNameSchema } from '../../script.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { findSshKey } from '../../../core/openpgp/custodian-key.ts';
 import { EXIT, QuorateError, rethrowBug } from '../../../core/errors.ts';
-import { readBounded } from '../../../core/files/files.ts';
-import type { OpenPgp, PublicKeyFacts } from '../../../core/openpgp/openpgp.ts';
-import type { Paint } from '../../../cli/terminal/terminal.ts';
+import { readFileWithLimit } from '../../../core/files/files.ts';
+import type { OpenPgp, PgpPublicKeyInfo } from '../../../core/openpgp/openpgp.ts';
+import type { TextColours } from '../../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
-const DEFAULT_DAYS = 365;
+const DEFAULT_MIN_VALIDITY_DAYS = 365;
 
 /** The extras of a key from `custodian init`, which is an SSH key too. */
 interface Signer {
-  readonly entry: ScriptEntry;
+  readonly entry: CustodianScriptEntry;
   /** A line for an allowed signers file (ssh-keygen(1)). */
   readonly allowedSigner: string;
 }
 
 /** What was found out about one key file. */
 type KeyVerdict =
-  | ({ readonly file: string; readonly usable: true; readonly signer: Signer | undefined } & PublicKeyFacts)
+  | ({ readonly file: string; readonly usable: true; readonly signer: Signer | undefined } & PgpPublicKeyInfo)
   | { readonly file: string; readonly usable: false; readonly error: QuorateError };
 
 /** Looks at every key; a bad one is a verdict, not an exception, because all should be known at once. */
@@ -57,24 +57,24 @@ async function checkKeys(
   return verdicts;
 }
 
-async function describeSigner(file: string, bytes: Uint8Array, facts: PublicKeyFacts): Promise<Signer | undefined> {
-  const parsed = v.safeParse(v.strictTuple([personName]), facts.userIds);
+async function describeSigner(file: string, bytes: Uint8Array, facts: PgpPublicKeyInfo): Promise<Signer | undefined> {
+  const parsed = v.safeParse(v.strictTuple([personNameSchema]), facts.userIds);
   const ssh = await findSshKey(bytes);
   if (!parsed.success || ssh === undefined) return undefined;
   const [name] = parsed.output;
   // Records and rosters spell the principal differently when the name has accents.
-  const principals = new Set([signerName(name), fileNameOf(name)]);
+  const principals = new Set([toSignerName(name), slugifyPersonName(name)]);
   return {
-    entry: createScriptEntry({ name, pgp: facts.fingerprint, ssh: ssh.fingerprint }, basename(file)),
+    entry: createCustodianScriptEntry({ name, pgp: facts.fingerprint, ssh: ssh.fingerprint }, basename(file)),
     allowedSigner: `${[...principals].join(',')} ${ssh.line}`,
   };
 }
 
 /** Returns this machine's custodian key, under the name of the public file that `custodian init` wrote. */
-async function findOwnKey({ env }: Context): Promise<{ name: string; read: () => Promise<Uint8Array> }> {
-  const identity = await loadIdentity(custodianHome(env));
+async function findOwnKey({ env }: CommandContext): Promise<{ name: string; read: () => Promise<Uint8Array> }> {
+  const identity = await loadCustodianIdentity(resolveCustodianHome(env));
   if (identity !== undefined)
-    return { name: `${fileNameOf(identity.name)}.asc`, read: () => readBounded(identity.publicKeyFile) };
+    return { name: `${slugifyPersonName(identity.name)}.asc`, read: () => readFileWithLimit(identity.publicKeyFile) };
   throw new QuorateError('usage', 'there is no custodian key on this machine', {
     hint: 'Name a public key file, or create your key with `quorate custodian init`.',
   });
@@ -108,7 +108,7 @@ export const command = defineCommand({
     'allowed-signers': { description: 'print only the lines for an allowed signers file' },
     'valid-for': {
       value: 'DAYS',
-      description: `reject keys that expire sooner (default: ${DEFAULT_DAYS}; 0: only require them to be valid now)`,
+      description: `reject keys that expire sooner (default: ${DEFAULT_MIN_VALIDITY_DAYS}; 0: only require them to be valid now)`,
     },
   },
   examples: [
@@ -120,9 +120,9 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, args) {
-    const days = values['valid-for'] ?? DEFAULT_DAYS.toString();
+    const days = values['valid-for'] ?? DEFAULT_MIN_VALIDITY_DAYS.toString();
     if (!/^\d{1,5}$/.test(days)) throw new QuorateError('usage', '--valid-for takes a number of days');
-    const files = args.map((name) => ({ name, read: async () => await readBounded(resolve(context.cwd, name)) }));
+    const files = args.map((name) => ({ name, read: async () => await readFileWithLimit(resolve(context.cwd, name)) }));
     const verdicts = await checkKeys(await context.openpgp(), files.length > 0 ? files : [await findOwnKey(context)], {
       now: new Date(),
       minimumValidityDays: Number(days),
@@ -133,7 +133,7 @@ export const command = defineCommand({
       return EXIT.done;
     }
     context.output.result(verdicts.map(asJson), () =>
-      verdicts.flatMap((verdict) => lines(verdict, context.output.paint)),
+      verdicts.flatMap((verdict) => formatKeyVerdict(verdict, context.output.paint)),
     );
     return verdicts.every(({ usable }) => usable) ? EXIT.done : EXIT.usage;
   },
@@ -153,7 +153,7 @@ function asJson(verdict: KeyVerdict): Record<string, unknown> {
   };
 }
 
-function lines(verdict: KeyVerdict, paint: Paint): readonly string[] {
+function formatKeyVerdict(verdict: KeyVerdict, paint: TextColours): readonly string[] {
   if (!verdict.usable) {
     const { message, hint } = verdict.error;
     return [`${paint.bad('FAIL')}  ${verdict.file}   ${message}`, ...(hint === undefined ? [] : [`      ${hint}`])];
@@ -161,14 +161,14 @@ function lines(verdict: KeyVerdict, paint: Paint): readonly string[] {
   const { file, fingerprint, userIds, algorithm, expires } = verdict;
   const end = expires === null ? 'never expires' : `expires ${expires.toISOString().slice(0, 10)}`;
   return [
-    `${paint.good('ok')}    ${file}   ${userIds.map(printable).join(', ')}`,
-    `      ${groupFingerprint(fingerprint)}`,
+    `${paint.good('ok')}    ${file}   ${userIds.map(replaceControlCharacters).join(', ')}`,
+    `      ${formatPgpFingerprint(fingerprint)}`,
     `      ${algorithm}, ${end}`,
-    ...(verdict.signer === undefined ? [] : ['', ...renderScriptEntry(verdict.signer.entry), '']),
+    ...(verdict.signer === undefined ? [] : ['', ...renderCustodianScriptEntry(verdict.signer.entry), '']),
   ];
 }
 
 /** A user id is anybody's text. */
-function printable(text: string): string {
+function replaceControlCharacters(text: string): string {
   return text.replace(/[\p{C}\u2028\u2029]/gu, '?');
 }

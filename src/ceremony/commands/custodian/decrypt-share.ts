@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
-import type { StoreEntry } from '../../custodian/share-store.ts';
-import { hasFingerprint, type Share } from '../../share.ts';
+import type { ShareStoreEntry } from '../../custodian/share-store.ts';
+import { matchesShareFingerprint, type Share } from '../../share.ts';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { readSecretFile } from '../../../core/files/files.ts';
 import { openCustodianKeys } from './keys.ts';
-import { type Opener, openShare } from './opening.ts';
+import { type ShareDecryptionKey, decryptIssuedShare } from './opening.ts';
 import { passphraseOptions, readPassphraseOption } from './passphrase-options.ts';
 
 const MAX_KEY_BYTES = 256 << 10;
@@ -24,24 +24,24 @@ type Values = OptionValues<typeof decryptOptions>;
  * @param stored the description that the share must match, if it is from the store.
  */
 export async function decryptShare(
-  context: Context,
+  context: CommandContext,
   values: Values,
   message: Uint8Array,
-  stored?: StoreEntry,
+  stored?: ShareStoreEntry,
 ): Promise<Share> {
   const opener = await createOpener(context, values);
-  const share = await openShare(message, opener).finally(() => {
+  const share = await decryptIssuedShare(message, opener).finally(() => {
     if (opener.kind === 'file') opener.key.wipe();
     if (opener.kind === 'keys') opener.keys.close();
   });
-  if (stored === undefined || stored.fingerprints.every((one) => hasFingerprint(share, one))) return share;
+  if (stored === undefined || stored.fingerprints.every((one) => matchesShareFingerprint(share, one))) return share;
   share.bytes.wipe();
   throw new QuorateError('share-invalid', `the share in ${stored.file} does not match its stored fingerprint`, {
     hint: 'Restore the folder from your backup.',
   });
 }
 
-async function createOpener(context: Context, values: Values): Promise<Opener> {
+async function createOpener(context: CommandContext, values: Values): Promise<ShareDecryptionKey> {
   if (values.key === undefined) {
     return { kind: 'keys', keys: await openCustodianKeys(context, { ...values, quietsTerminal: false }) };
   }

@@ -1,33 +1,33 @@
 import { resolve } from 'node:path';
-import { custodianHome } from '../../custodian/home.ts';
-import { loadIdentity } from '../../custodian/identity.ts';
-import { describeIssuedFile, type IssuedFile } from '../../custodian/issued-file.ts';
-import { saveShare, type StoredShare, type StoreEntry } from '../../custodian/share-store.ts';
-import { makeProof, renderProof } from '../../proof.ts';
-import { CLUSTER_NAME } from '../../roster/schema.ts';
+import { resolveCustodianHome } from '../../custodian/home.ts';
+import { loadCustodianIdentity } from '../../custodian/identity.ts';
+import { readIssuedShareFileInfo, type IssuedShareFileInfo } from '../../custodian/issued-file.ts';
+import { saveCustodianShare, type StoredCustodianShare, type ShareStoreEntry } from '../../custodian/share-store.ts';
+import { createDecryptionProof, serialiseDecryptionProof } from '../../proof.ts';
+import { CLUSTER_NAME_PATTERN } from '../../roster/schema.ts';
 import type { Share } from '../../share.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { assertFault, QuorateError } from '../../../core/errors.ts';
-import { fillExclusive, readBounded } from '../../../core/files/files.ts';
-import { hexText } from '../../../core/hex.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
+import { writeExclusiveWith, readFileWithLimit } from '../../../core/files/files.ts';
+import { encodeSecretHex } from '../../../core/hex.ts';
 import { wrapLines } from '../../../core/layout.ts';
-import { messageBytes } from '../../../core/openpgp/message.ts';
+import { decodePgpMessage } from '../../../core/openpgp/message.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
 import {
-  choiceOptions,
-  describeShare,
-  findInRosters,
+  shareSelectionOptions,
+  describeStoredShare,
+  findShareInRosters,
   loadKnownRosters,
   parseGeneration,
   pickStoredShare,
-  saveListedShare,
+  saveMatchedShare,
 } from './stored-shares.ts';
 
 const MAX_MESSAGE_BYTES = 64 << 10;
 
 const options = {
-  ...choiceOptions,
+  ...shareSelectionOptions,
   output: { value: 'FILE', description: 'write the share to this new file, readable only by you' },
   proof: { description: 'instead of the share, print a proof for the administrator that you can decrypt it' },
   holder: { value: 'NAME', description: 'with --proof: your name as it appears in the script' },
@@ -39,8 +39,8 @@ type Values = OptionValues<typeof options>;
 
 interface Source {
   readonly message: Uint8Array;
-  readonly stored?: StoreEntry;
-  readonly issued?: IssuedFile;
+  readonly stored?: ShareStoreEntry;
+  readonly issued?: IssuedShareFileInfo;
 }
 
 /** `quorate custodian decrypt`: decrypts a share in memory, and writes it, or the proof of it, to one destination. */
@@ -71,13 +71,13 @@ export const command = defineCommand({
 
     const source = await readSource(context, values, file);
     const share = await decryptShare(context, values, source.message, source.stored);
-    const text = share.bytes.expose((bytes) => hexText(bytes, '\n'));
+    const text = share.bytes.expose((bytes) => encodeSecretHex(bytes, '\n'));
     try {
       if (values.proof === true) await prove(context, values, share, source);
       else if (values.output === undefined) await stdout.write(text);
       else {
         const path = resolve(context.cwd, values.output);
-        await fillExclusive(path, (handle) => text.expose((bytes) => handle.writeFile(bytes)));
+        await writeExclusiveWith(path, (handle) => text.expose((bytes) => handle.writeFile(bytes)));
       }
     } finally {
       text.wipe();
@@ -104,59 +104,59 @@ function assertOptionsFit(values: Values, file: string | undefined): void {
     );
   }
   parseGeneration(values.generation);
-  if (values.cluster !== undefined && !CLUSTER_NAME.test(values.cluster))
+  if (values.cluster !== undefined && !CLUSTER_NAME_PATTERN.test(values.cluster))
     throw new QuorateError('usage', "--cluster takes a cluster's name in quorate.yaml, or CLUSTER/NAMESPACE");
 }
 
-async function readSource(context: Context, values: Values, file: string | undefined): Promise<Source> {
+async function readSource(context: CommandContext, values: Values, file: string | undefined): Promise<Source> {
   if (file === undefined) {
     const stored = await pickStoredShare(context, values);
-    return { message: await readBounded(stored.file, MAX_MESSAGE_BYTES), stored };
+    return { message: await readFileWithLimit(stored.file, MAX_MESSAGE_BYTES), stored };
   }
   const path = resolve(context.cwd, file);
-  const message = messageBytes(await readBounded(path, MAX_MESSAGE_BYTES));
-  const issued = await describeIssuedFile(path, message);
+  const message = decodePgpMessage(await readFileWithLimit(path, MAX_MESSAGE_BYTES));
+  const issued = await readIssuedShareFileInfo(path, message);
   if (issued.replacement !== undefined)
     context.output.warn(`This share was discarded, and is not valid. ${issued.replacement}`);
   return { message, issued };
 }
 
-type Fingerprint = StoredShare['fingerprint'];
+type Fingerprint = StoredCustodianShare['fingerprint'];
 
-async function prove(context: Context, values: Values, share: Share, source: Source): Promise<void> {
+async function prove(context: CommandContext, values: Values, share: Share, source: Source): Promise<void> {
   const { output } = context;
-  const proof = makeProof(share, source.message, { holder: values.holder, ceremony: values.ceremony });
+  const proof = createDecryptionProof(share, source.message, { holder: values.holder, ceremony: values.ceremony });
   try {
     const stored = await storeProved(context, values, share, source, { salt: proof.salt, sha256: proof.sha256 });
     const outcome =
       stored === undefined
         ? 'Not stored: the cluster, generation or holder is unknown. Keep the file, and after the ceremony run `quorate custodian add-share FILE`.'
-        : `Stored ${describeShare(stored)}.`;
+        : `Stored ${describeStoredShare(stored)}.`;
     for (const line of wrapLines(outcome)) output.say(line);
   } catch (error) {
     // The ceremony waits for the proof, and the custodian still has the file.
-    assertFault(error);
+    rethrowUnexpected(error);
     output.warn(`The share was not stored, so keep its file: ${error.message}`);
   }
-  output.result(proof, () => [renderProof(proof)]);
+  output.result(proof, () => [serialiseDecryptionProof(proof)]);
 }
 
 /** Stores the share under the proof's fingerprint, which is the one that the new roster will have. */
 async function storeProved(
-  context: Context,
+  context: CommandContext,
   values: Values,
   share: Share,
   { message, stored, issued = {} }: Source,
   fingerprint: Fingerprint,
-): Promise<StoredShare | undefined> {
-  const home = custodianHome(context.env);
-  const listed = findInRosters(await loadKnownRosters(context), share);
-  if (listed !== undefined) return saveListedShare(home, listed, message);
+): Promise<StoredCustodianShare | undefined> {
+  const home = resolveCustodianHome(context.env);
+  const listed = findShareInRosters(await loadKnownRosters(context), share);
+  if (listed !== undefined) return saveMatchedShare(home, listed, message);
   const known = stored ?? issued;
   const cluster = known.cluster ?? values.cluster;
   const generation = known.generation ?? parseGeneration(values.generation);
-  const holder = known.holder ?? values.holder ?? (await loadIdentity(home))?.name;
+  const holder = known.holder ?? values.holder ?? (await loadCustodianIdentity(home))?.name;
   if (cluster === undefined || generation === undefined || holder === undefined) return undefined;
   const ceremony = known.ceremony ?? values.ceremony;
-  return saveShare(home, { cluster, generation, holder, ceremony, x: share.x, fingerprint }, message);
+  return saveCustodianShare(home, { cluster, generation, holder, ceremony, x: share.x, fingerprint }, message);
 }

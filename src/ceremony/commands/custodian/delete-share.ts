@@ -1,12 +1,12 @@
-import { chooseShare } from '../../custodian/choose-share.ts';
-import type { ShareState } from '../../custodian/share-state.ts';
-import { deleteShare } from '../../custodian/share-store.ts';
+import { selectStoredShare } from '../../custodian/choose-share.ts';
+import type { StoredShareState } from '../../custodian/share-state.ts';
+import { deleteCustodianShare } from '../../custodian/share-store.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/layout.ts';
-import { describeShare, loadInventory } from './stored-shares.ts';
+import { describeStoredShare, loadShareInventory } from './stored-shares.ts';
 
-const CONSEQUENCES: Readonly<Record<ShareState, string>> = {
+const CONSEQUENCES: Readonly<Record<StoredShareState, string>> = {
   live: 'This is the live share. If fewer than a threshold of shares remain, the cluster is lost.',
   pending: 'This share becomes the live one when its ceremony completes, which may have happened already.',
   unknown: 'This may be the live share, or one that old snapshots need.',
@@ -29,10 +29,10 @@ export const command = defineCommand({
   ],
   async run(context, values, [id = '']) {
     const { output, prompts } = context;
-    const share = chooseShare(await loadInventory(context), { id });
+    const share = selectStoredShare(await loadShareInventory(context), { id });
     const { cluster, generation, holder, state } = share;
     const mayBeLive = state !== 'old' && state !== 'void';
-    output.warn(`${describeShare(share)}. ${CONSEQUENCES[state]}`);
+    output.warn(`${describeStoredShare(share)}. ${CONSEQUENCES[state]}`);
     if (values.yes === true) {
       if (mayBeLive && values['even-if-live'] !== true) {
         throw new QuorateError('usage', '--yes does not delete a share that may be live', {
@@ -44,9 +44,9 @@ export const command = defineCommand({
     } else if (!(await prompts.confirm('Delete it?', { instead: '--yes' }))) {
       throw new QuorateError('cancelled', 'the share was not deleted');
     }
-    await deleteShare(share);
+    await deleteCustodianShare(share);
     output.result({ id, cluster, generation, holder, state, deleted: true }, () =>
-      wrapLines(`Deleted ${describeShare(share)}. Your backups and paper copies still have it.`),
+      wrapLines(`Deleted ${describeStoredShare(share)}. Your backups and paper copies still have it.`),
     );
     return undefined;
   },

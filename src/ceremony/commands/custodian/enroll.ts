@@ -1,15 +1,27 @@
 import { resolve } from 'node:path';
-import { makeClaim, mergeClaims, parseClaim, renderClaim, rosterFromClaims } from '../../roster/claims.ts';
+import {
+  createShareClaim,
+  mergeShareClaims,
+  parseShareClaim,
+  renderShareClaim,
+  createRosterFromClaims,
+} from '../../roster/claims.ts';
 import { loadRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { fileNameOf } from '../../script.ts';
+import { slugifyPersonName } from '../../script.ts';
 import { parseShare } from '../../share.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { ifThere, readBounded, readText, replaceFile, writeExclusive } from '../../../core/files/files.ts';
+import {
+  ignoreMissingFile,
+  readFileWithLimit,
+  readTextFile,
+  replaceFile,
+  writeExclusive,
+} from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import { readShareSource, shareSources } from '../share-sources.ts';
+import { readShareSource, parseShareSources } from '../share-sources.ts';
 import { type CustodianKeys, openCustodianKeys } from './keys.ts';
 import { passphraseOptions } from './passphrase-options.ts';
 
@@ -65,7 +77,7 @@ export const command = defineCommand({
     if (merge === undefined) {
       if (args.length > 0) throw new QuorateError('usage', 'claim files can only be given with --merge ROSTER');
       const claim = await claimShare(context, values);
-      await give(context, values.output, claim, renderClaim(claim));
+      await writeResult(context, values.output, claim, renderShareClaim(claim));
       if (values.output !== undefined) {
         context.output.say(`Wrote ${values.output}, which does not contain the share.`);
         context.output.say('Send it to your administrator.');
@@ -73,15 +85,18 @@ export const command = defineCommand({
       return undefined;
     }
     const claims = await Promise.all(
-      args.map(async (file) => parseClaim(await readText(resolve(context.cwd, file)), file)),
+      args.map(async (file) => parseShareClaim(await readTextFile(resolve(context.cwd, file)), file)),
     );
     const place = resolve(context.cwd, merge);
-    const roster = await ifThere(loadRoster(place));
-    const merged = roster === undefined ? rosterFromClaims(claims, begun(values)) : mergeClaims(roster, claims);
+    const roster = await ignoreMissingFile(loadRoster(place));
+    const merged =
+      roster === undefined
+        ? createRosterFromClaims(claims, parseNewRosterOptions(values))
+        : mergeShareClaims(roster, claims);
     const inPlace = values.output !== undefined && resolve(context.cwd, values.output) === place;
     // Claims come in one by one, and merging only adds: whoever names the roster twice wants it to grow.
     if (inPlace && roster !== undefined) await replaceFile(place, renderRoster(merged));
-    else await give(context, values.output, merged, renderRoster(merged));
+    else await writeResult(context, values.output, merged, renderRoster(merged));
     const next = inPlace
       ? `Wrote ${merge}: review it.`
       : `Nothing was overwritten. Review the result, then replace ${merge} with it.`;
@@ -91,21 +106,21 @@ export const command = defineCommand({
   },
 });
 
-async function claimShare(context: Context, values: Values): Promise<ReturnType<typeof makeClaim>> {
+async function claimShare(context: CommandContext, values: Values): Promise<ReturnType<typeof createShareClaim>> {
   const own = await openCustodianKeys(context, { ...values, quietsTerminal: false });
   const { identity } = own;
   const { cluster, holder = identity?.name } = values;
   if (cluster === undefined || holder === undefined)
     throw new QuorateError('usage', 'enrolling a share needs --cluster NAME and --holder NAME');
   // A custodian who enrolls on a colleague's machine must not get the colleague's keys.
-  const isOwner = identity !== undefined && fileNameOf(identity.name) === fileNameOf(holder);
+  const isOwner = identity !== undefined && slugifyPersonName(identity.name) === slugifyPersonName(holder);
   const defaults = isOwner ? { pgp: identity.pgp, ssh: identity.ssh } : {};
-  const keys = { ...defaults, ...(await keyFingerprints(context, values)) };
+  const keys = { ...defaults, ...(await readKeyFingerprints(context, values)) };
   const text = await readShare(context, values, own);
   try {
     const share = parseShare(text, { single: values.single === true });
     try {
-      return makeClaim(share, { cluster, clusterId: values['cluster-id'], holder, ...keys });
+      return createShareClaim(share, { cluster, clusterId: values['cluster-id'], holder, ...keys });
     } finally {
       share.bytes.wipe();
     }
@@ -114,12 +129,12 @@ async function claimShare(context: Context, values: Values): Promise<ReturnType<
   }
 }
 
-async function keyFingerprints(context: Context, values: Values): Promise<{ pgp?: string; ssh?: string }> {
+async function readKeyFingerprints(context: CommandContext, values: Values): Promise<{ pgp?: string; ssh?: string }> {
   const { 'pgp-key': pgp, 'ssh-key': ssh } = values;
   const keys: { pgp?: string; ssh?: string } = {};
   if (pgp !== undefined) {
     const openpgp = await context.openpgp();
-    const bytes = await readBounded(resolve(context.cwd, pgp));
+    const bytes = await readFileWithLimit(resolve(context.cwd, pgp));
     keys.pgp = (await openpgp.checkPublicKey(bytes, { now: new Date(), minimumValidityDays: 0 })).fingerprint;
   }
   if (ssh !== undefined) {
@@ -129,11 +144,11 @@ async function keyFingerprints(context: Context, values: Values): Promise<{ pgp?
   return keys;
 }
 
-async function readShare(context: Context, values: Values, keys: CustodianKeys): Promise<Secret> {
+async function readShare(context: CommandContext, values: Values, keys: CustodianKeys): Promise<Secret> {
   const { 'share-file': file, 'share-fd': descriptor, 'pgp-share': message } = values;
   if ([file, descriptor, message].filter((one) => one !== undefined).length > 1)
     throw new QuorateError('usage', 'use only one of --share-file, --share-fd and --pgp-share');
-  const [source] = shareSources({
+  const [source] = parseShareSources({
     ...(file === undefined ? {} : { 'share-file': [file] }),
     ...(descriptor === undefined ? {} : { 'share-fd': [descriptor] }),
   });
@@ -144,10 +159,10 @@ async function readShare(context: Context, values: Values, keys: CustodianKeys):
     });
   }
   if (message === undefined) return await context.prompts.secret('Your share', { instead: '--share-file FILE' });
-  return await keys.decrypt(await readBounded(resolve(context.cwd, message), 64 << 10));
+  return await keys.decrypt(await readFileWithLimit(resolve(context.cwd, message), 64 << 10));
 }
 
-function begun(values: Values): {
+function parseNewRosterOptions(values: Values): {
   shares: number;
   threshold: number;
   seal: Roster['seal'];
@@ -165,7 +180,12 @@ function begun(values: Values): {
 }
 
 /** To a new file, or as the command's result: the same text for people, the value for scripts. */
-async function give(context: Context, output: string | undefined, value: unknown, text: string): Promise<void> {
+async function writeResult(
+  context: CommandContext,
+  output: string | undefined,
+  value: unknown,
+  text: string,
+): Promise<void> {
   if (output !== undefined) await writeExclusive(resolve(context.cwd, output), text);
   else context.output.result(value, () => [text.trimEnd()]);
 }

@@ -2,16 +2,16 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import * as v from 'valibot';
-import { custodianHome } from '../../custodian/home.ts';
-import { assertNoIdentity, saveIdentity } from '../../custodian/identity.ts';
-import { createScriptEntry, renderScriptEntry } from '../../custodian/script-entry.ts';
-import { fileNameOf, personName } from '../../script.ts';
+import { resolveCustodianHome } from '../../custodian/home.ts';
+import { assertNoCustodianIdentity, saveCustodianIdentity } from '../../custodian/identity.ts';
+import { createCustodianScriptEntry, renderCustodianScriptEntry } from '../../custodian/script-entry.ts';
+import { slugifyPersonName, personNameSchema } from '../../script.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { fillExclusive } from '../../../core/files/files.ts';
+import { writeExclusiveWith } from '../../../core/files/files.ts';
 import { wrapLines } from '../../../core/layout.ts';
-import { generateCustodianKey, type GeneratedKey } from '../../../core/openpgp/custodian-key.ts';
+import { generateCustodianKey, type GeneratedCustodianKey } from '../../../core/openpgp/custodian-key.ts';
 import type { AgeRecipients } from '../../../core/programs/age.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { hasPassphraseOption, passphraseOptions, readPassphraseOption } from './passphrase-options.ts';
@@ -37,7 +37,7 @@ const options = {
 
 type Values = OptionValues<typeof options>;
 
-interface ProtectedKey extends Omit<GeneratedKey, 'secretKey'> {
+interface ProtectedKey extends Omit<GeneratedCustodianKey, 'secretKey'> {
   readonly secretKey: Uint8Array;
 }
 
@@ -52,11 +52,11 @@ export const command = defineCommand({
     },
   ],
   async run(context, values) {
-    const home = custodianHome(context.env);
-    assertNoIdentity(home);
+    const home = resolveCustodianHome(context.env);
+    assertNoCustodianIdentity(home);
     const age = readAgeOptions(context, values);
     const name = await readName(context, values.name);
-    const output = values.output ?? `${fileNameOf(name)}.asc`;
+    const output = values.output ?? `${slugifyPersonName(name)}.asc`;
     const publicFile = resolve(context.cwd, output);
     if (existsSync(publicFile)) {
       throw new QuorateError('file-exists', `${output} already exists`, { hint: 'Name a new file with --output.' });
@@ -70,21 +70,21 @@ export const command = defineCommand({
         ? ({ protection: 'passphrase' } as const)
         : ({ 'protection': 'age', 'age-identities': [...age.identityFiles] } as const);
     // The public file first: a failure there must not leave an identity that blocks the next try.
-    await fillExclusive(publicFile, async (handle) => {
+    await writeExclusiveWith(publicFile, async (handle) => {
       await handle.writeFile(key.publicKey);
       await handle.chmod(PUBLIC_FILE_MODE);
     });
-    await saveIdentity(home, { ...identity, ...protection }, key).catch(async (error: unknown) => {
+    await saveCustodianIdentity(home, { ...identity, ...protection }, key).catch(async (error: unknown) => {
       await rm(publicFile, { force: true });
       throw error;
     });
-    const entry = createScriptEntry(identity, basename(publicFile));
+    const entry = createCustodianScriptEntry(identity, basename(publicFile));
     context.output.result({ ...identity, protection: protection.protection, publicFile, home, entry }, () => [
       ...wrapLines(`Created the custodian key of ${name}.`),
       '',
       ...wrapLines(`1. Send ${output} and this entry for the script to your administrator:`, 80),
       '',
-      ...renderScriptEntry(entry),
+      ...renderCustodianScriptEntry(entry),
       '',
       '2. Read this fingerprint to your administrator on the telephone:',
       `   ${entry.pgp.fingerprint}`,
@@ -97,18 +97,18 @@ export const command = defineCommand({
   },
 });
 
-async function readName({ prompts }: Context, given: string | undefined): Promise<string> {
-  const check = (text: string): true | string => v.safeParse(personName, text.trim()).issues?.[0].message ?? true;
+async function readName({ prompts }: CommandContext, given: string | undefined): Promise<string> {
+  const check = (text: string): true | string => v.safeParse(personNameSchema, text.trim()).issues?.[0].message ?? true;
   const name =
     given ??
     (await prompts.text('Your name, as it will appear in ceremony scripts', { instead: '--name NAME', check }));
   const problem = check(name);
-  if (problem === true) return v.parse(personName, name.trim());
+  if (problem === true) return v.parse(personNameSchema, name.trim());
   throw new QuorateError('usage', `invalid --name: ${problem}`, { hint: 'Example: --name "Alice Example"' });
 }
 
 /** @returns undefined when the key is to have a passphrase. */
-function readAgeOptions({ cwd }: Context, values: Values): AgeRecipients | undefined {
+function readAgeOptions({ cwd }: CommandContext, values: Values): AgeRecipients | undefined {
   const { 'age-recipient': recipients = [], 'age-identity': identities = [] } = values;
   if (recipients.length + identities.length === 0) return undefined;
   if (hasPassphraseOption(values)) {
@@ -136,7 +136,7 @@ function readAgeOptions({ cwd }: Context, values: Values): AgeRecipients | undef
   };
 }
 
-async function protectWithAge(context: Context, name: string, recipients: AgeRecipients): Promise<ProtectedKey> {
+async function protectWithAge(context: CommandContext, name: string, recipients: AgeRecipients): Promise<ProtectedKey> {
   const { age } = await context.programs();
   const { keys, keyFiles, identityFiles } = recipients;
   const key = await generateCustodianKey(name);
@@ -157,7 +157,7 @@ async function protectWithAge(context: Context, name: string, recipients: AgeRec
   }
 }
 
-async function protectWithPassphrase(context: Context, name: string, values: Values): Promise<ProtectedKey> {
+async function protectWithPassphrase(context: CommandContext, name: string, values: Values): Promise<ProtectedKey> {
   const passphrase = (await readPassphraseOption(context.cwd, values)) ?? (await askNewPassphrase(context));
   try {
     if (isTooShort(passphrase)) {
@@ -177,7 +177,7 @@ const isTooShort = (passphrase: Secret): boolean =>
   passphrase.expose((bytes) => bytes.reduce((count, byte) => count + ((byte & 0xc0) === 0x80 ? 0 : 1), 0)) <
   MIN_PASSPHRASE_CHARACTERS;
 
-async function askNewPassphrase({ prompts, output }: Context): Promise<Secret> {
+async function askNewPassphrase({ prompts, output }: CommandContext): Promise<Secret> {
   const instead = '--passphrase-file FILE or --age-identity FILE';
   for (;;) {
     const first = await prompts.secret('New passphrase for your custodian key', { instead });

@@ -1,14 +1,14 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { custodianHome } from '../../custodian/home.ts';
-import { type CustodianIdentity, loadIdentity } from '../../custodian/identity.ts';
-import { announceGpg } from '../../../cli/terminal/key-prompts.ts';
-import type { Context } from '../../../cli/context.ts';
+import { resolveCustodianHome } from '../../custodian/home.ts';
+import { type CustodianIdentity, loadCustodianIdentity } from '../../custodian/identity.ts';
+import { announceGpgPrompt } from '../../../cli/terminal/key-prompts.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readBounded } from '../../../core/files/files.ts';
-import type { UnlockedKey } from '../../../core/openpgp/custodian-key.ts';
+import { readFileWithLimit } from '../../../core/files/files.ts';
+import type { UnlockedCustodianKey } from '../../../core/openpgp/custodian-key.ts';
 import type { Secret } from '../../../core/secret.ts';
-import { hasPassphraseOption, type PassphraseValues, readPassphraseOption } from './passphrase-options.ts';
+import { hasPassphraseOption, type PassphraseOptionValues, readPassphraseOption } from './passphrase-options.ts';
 
 const MAX_PASSPHRASE_TRIES = 3;
 
@@ -34,7 +34,7 @@ export interface CustodianKeys {
   close(): void;
 }
 
-interface KeyOptions extends PassphraseValues {
+interface KeyOptions extends PassphraseOptionValues {
   readonly 'gnupg-home'?: string | undefined;
   /**
    * Whether the terminal's echo is turned off after gpg or age has used it, as a ceremony needs (the default). A command
@@ -43,13 +43,13 @@ interface KeyOptions extends PassphraseValues {
   readonly 'quietsTerminal'?: boolean;
 }
 
-/** @throws QuorateError as `loadIdentity`. */
-export async function openCustodianKeys(context: Context, options: KeyOptions = {}): Promise<CustodianKeys> {
-  const identity = await loadIdentity(custodianHome(context.env));
-  let unlocked: UnlockedKey | undefined;
-  let unlocking: Promise<UnlockedKey> | undefined;
+/** @throws QuorateError as `loadCustodianIdentity`. */
+export async function openCustodianKeys(context: CommandContext, options: KeyOptions = {}): Promise<CustodianKeys> {
+  const identity = await loadCustodianIdentity(resolveCustodianHome(context.env));
+  let unlocked: UnlockedCustodianKey | undefined;
+  let unlocking: Promise<UnlockedCustodianKey> | undefined;
 
-  async function unlockOnce(question?: string): Promise<UnlockedKey> {
+  async function unlockOnce(question?: string): Promise<UnlockedCustodianKey> {
     if (identity === undefined) {
       throw new QuorateError('key-unusable', 'there is no custodian key on this machine', {
         hint: 'Create one with `quorate custodian init`, or name your SSH key with --key.',
@@ -82,7 +82,7 @@ export async function openCustodianKeys(context: Context, options: KeyOptions = 
     isRecipient,
     async decrypt(message) {
       if (await isRecipient(message)) return (await unlockOnce()).decrypt(message);
-      if (options.quietsTerminal !== false) announceGpg(context, { object: 'your share or ticket' });
+      if (options.quietsTerminal !== false) announceGpgPrompt(context, { object: 'your share or ticket' });
       const { gpg } = await context.programs();
       const gpgOptions = { home: options['gnupg-home'], signal: context.signal };
       return lendTerminal(context, options, () => gpg.decrypt(message, gpgOptions)).catch((error: unknown) => {
@@ -105,11 +105,11 @@ export async function openCustodianKeys(context: Context, options: KeyOptions = 
 const loadKeyCode = () => import('../../../core/openpgp/custodian-key.ts');
 
 async function isForIdentity(message: Uint8Array, identity: CustodianIdentity): Promise<boolean> {
-  return (await loadKeyCode()).isEncryptedTo(message, await readBounded(identity.publicKeyFile));
+  return (await loadKeyCode()).isEncryptedTo(message, await readFileWithLimit(identity.publicKeyFile));
 }
 
 /** Lets another program ask at the terminal. */
-async function lendTerminal<T>(context: Context, options: KeyOptions, work: () => Promise<T>): Promise<T> {
+async function lendTerminal<T>(context: CommandContext, options: KeyOptions, work: () => Promise<T>): Promise<T> {
   if (options.quietsTerminal === false) return work();
   context.prompts.quiet(false);
   try {
@@ -120,12 +120,12 @@ async function lendTerminal<T>(context: Context, options: KeyOptions, work: () =
 }
 
 async function unlockIdentity(
-  context: Context,
+  context: CommandContext,
   identity: CustodianIdentity,
   options: KeyOptions,
   question = `Passphrase of ${identity.name}'s custodian key`,
-): Promise<UnlockedKey> {
-  const file = await readBounded(identity.secretKeyFile);
+): Promise<UnlockedCustodianKey> {
+  const file = await readFileWithLimit(identity.secretKeyFile);
   const key =
     identity.protection === 'age'
       ? await lendTerminal(context, options, () => unlockWithAge(context, identity, file))
@@ -138,11 +138,11 @@ async function unlockIdentity(
 }
 
 async function unlockWithPassphrase(
-  context: Context,
+  context: CommandContext,
   file: Uint8Array,
   options: KeyOptions,
   question: string,
-): Promise<UnlockedKey> {
+): Promise<UnlockedCustodianKey> {
   const { unlockCustodianKey } = await loadKeyCode();
   const given = await readPassphraseOption(context.cwd, options);
   for (let triesLeft = given === undefined ? MAX_PASSPHRASE_TRIES : 1; triesLeft > 0; triesLeft -= 1) {
@@ -159,10 +159,10 @@ async function unlockWithPassphrase(
 }
 
 async function unlockWithAge(
-  context: Context,
+  context: CommandContext,
   identity: CustodianIdentity,
   file: Uint8Array,
-): Promise<UnlockedKey | undefined> {
+): Promise<UnlockedCustodianKey | undefined> {
   const { QUORATE_AGE_IDENTITY: named = '' } = context.env;
   const identityFiles = named === '' ? (identity['age-identities'] ?? []) : [resolve(context.cwd, named)];
   // age fails on a missing file even when another one would do.

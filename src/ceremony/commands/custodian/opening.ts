@@ -5,7 +5,7 @@ import type { Secret } from '../../../core/secret.ts';
 import type { CustodianKeys } from './keys.ts';
 
 /** How a custodian decrypts: with their own keys (the custodian key, or gpg), or with a secret key in a file. */
-export type Opener =
+export type ShareDecryptionKey =
   | { readonly kind: 'keys'; readonly keys: CustodianKeys }
   | {
       readonly kind: 'file';
@@ -17,7 +17,7 @@ export type Opener =
     };
 
 /** Decrypts a message. The caller wipes the result. @throws QuorateError as `Gpg.decrypt`, `OpenPgp.decryptWithKeyFile`. */
-async function openMessage(message: Uint8Array, opener: Opener): Promise<Secret> {
+async function decryptWithChosenKey(message: Uint8Array, opener: ShareDecryptionKey): Promise<Secret> {
   if (opener.kind === 'keys') return await opener.keys.decrypt(message);
   const { openpgp, passphrase: ask } = opener;
   return await opener.key.expose(async (key) => {
@@ -32,17 +32,17 @@ async function openMessage(message: Uint8Array, opener: Opener): Promise<Secret>
 }
 
 /** Decrypts an issued share, of a cluster with one share or with several. The caller wipes its bytes. */
-export async function openShare(message: Uint8Array, opener: Opener): Promise<Share> {
-  const text = await openMessage(message, opener);
+export async function decryptIssuedShare(message: Uint8Array, opener: ShareDecryptionKey): Promise<Share> {
+  const text = await decryptWithChosenKey(message, opener);
   try {
-    return parseIssued(text);
+    return parseIssuedShare(text);
   } finally {
     text.wipe();
   }
 }
 
 /** Parses a share of either length, for text that a server wrote or that a roster checks afterwards. */
-export function parseIssued(text: Secret): Share {
+export function parseIssuedShare(text: Secret): Share {
   try {
     return parseShare(text);
   } catch (error) {

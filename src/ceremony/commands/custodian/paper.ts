@@ -1,18 +1,18 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { renderPaper } from '../../custodian/paper.ts';
+import { renderPaperCopy } from '../../custodian/paper.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { fillExclusive, readBounded } from '../../../core/files/files.ts';
+import { writeExclusiveWith, readFileWithLimit } from '../../../core/files/files.ts';
 import { wrapLines } from '../../../core/layout.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
-import { choiceOptions, pickStoredShare } from './stored-shares.ts';
+import { shareSelectionOptions, pickStoredShare } from './stored-shares.ts';
 
 /** `quorate custodian paper`: writes a stored share in plaintext, with checksums, for printing. */
 export const command = defineCommand({
   options: {
     output: { value: 'FILE', description: 'the new file, readable only by you; required' },
-    ...choiceOptions,
+    ...shareSelectionOptions,
     ...decryptOptions,
   },
   examples: [
@@ -30,10 +30,10 @@ export const command = defineCommand({
       throw new QuorateError('file-exists', `${output} already exists`, { hint: 'Name a new file with --output.' });
     }
     const stored = await pickStoredShare(context, values);
-    const share = await decryptShare(context, values, await readBounded(stored.file), stored);
-    const sheet = renderPaper(share.bytes, stored);
+    const share = await decryptShare(context, values, await readFileWithLimit(stored.file), stored);
+    const sheet = renderPaperCopy(share.bytes, stored);
     try {
-      await fillExclusive(file, (handle) => sheet.expose((bytes) => handle.writeFile(bytes)));
+      await writeExclusiveWith(file, (handle) => sheet.expose((bytes) => handle.writeFile(bytes)));
     } finally {
       sheet.wipe();
       share.bytes.wipe();

@@ -9,13 +9,13 @@ export const passphraseOptions = {
   'passphrase-fd': { value: 'N', description: 'read the passphrase from a file descriptor' },
 } as const;
 
-export type PassphraseValues = OptionValues<typeof passphraseOptions>;
+export type PassphraseOptionValues = OptionValues<typeof passphraseOptions>;
 
-export const hasPassphraseOption = (values: PassphraseValues): boolean =>
+export const hasPassphraseOption = (values: PassphraseOptionValues): boolean =>
   (values['passphrase-file'] ?? values['passphrase-fd']) !== undefined;
 
 /** Reads the passphrase that the options name, if any. The caller wipes it. */
-export async function readPassphraseOption(cwd: string, values: PassphraseValues): Promise<Secret | undefined> {
+export async function readPassphraseOption(cwd: string, values: PassphraseOptionValues): Promise<Secret | undefined> {
   const { 'passphrase-file': file, 'passphrase-fd': descriptor } = values;
   if (descriptor === undefined) return file === undefined ? undefined : readSecretFile(resolve(cwd, file));
   if (file !== undefined)

@@ -1,9 +1,9 @@
-import { custodianHome } from '../../custodian/home.ts';
-import type { EvaluatedShare } from '../../custodian/share-state.ts';
+import { resolveCustodianHome } from '../../custodian/home.ts';
+import type { StoredShareWithState } from '../../custodian/share-state.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { EXIT } from '../../../core/errors.ts';
-import { fittedTable, wrapLines } from '../../../core/layout.ts';
-import { loadInventory, STATE_LABELS } from './stored-shares.ts';
+import { formatTableToWidth, wrapLines } from '../../../core/layout.ts';
+import { loadShareInventory, SHARE_STATE_LABELS } from './stored-shares.ts';
 
 /** `quorate custodian shares`: lists the stored shares and their states, without decrypting any. */
 export const command = defineCommand({
@@ -13,22 +13,22 @@ export const command = defineCommand({
   ],
   async run(context) {
     const { output } = context;
-    const inventory = await loadInventory(context);
+    const inventory = await loadShareInventory(context);
     const shares = inventory.shares.toSorted(
       (a, b) => a.cluster.localeCompare(b.cluster) || b.generation - a.generation,
     );
     const { damaged } = inventory;
-    output.result({ home: custodianHome(context.env), shares: shares.map(toJson), damaged }, (width) => {
+    output.result({ home: resolveCustodianHome(context.env), shares: shares.map(toJson), damaged }, (width) => {
       if (shares.length === 0) return ['No shares are stored. Add one with `quorate custodian add-share FILE`.'];
       const rows = shares.map(({ cluster, generation, state, holder, id }) => [
         cluster,
         generation.toString(),
-        state === 'live' ? output.paint.good('live') : STATE_LABELS[state],
+        state === 'live' ? output.paint.good('live') : SHARE_STATE_LABELS[state],
         holder,
         id,
       ]);
       return [
-        ...fittedTable(rows, ['cluster', 'generation', 'state', 'holder', 'id'], width),
+        ...formatTableToWidth(rows, ['cluster', 'generation', 'state', 'holder', 'id'], width),
         ...shares.flatMap(({ id, reason }) =>
           reason === undefined ? [] : ['', ...wrapLines(`The state of ${id} is unknown: ${reason}`)],
         ),
@@ -41,7 +41,7 @@ export const command = defineCommand({
   },
 });
 
-function toJson(share: EvaluatedShare): Record<string, unknown> {
+function toJson(share: StoredShareWithState): Record<string, unknown> {
   const { id, cluster, generation, holder, ceremony = null, state, reason = null, storedAt, file } = share;
   return { id, cluster, generation, holder, ceremony, state, reason, storedAt, file };
 }

@@ -2,7 +2,7 @@ import { relative, resolve } from 'node:path';
 import { loadRoster } from '../../roster/roster.ts';
 import { signRoster } from '../../roster/signatures.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { chooseSigner, signerOptions } from './signer.ts';
+import { chooseSshSigner, signerOptions } from './signer.ts';
 
 /** `quorate custodian sign`: a custodian of the generation before (of its own, for the first) stands by a roster. */
 export const command = defineCommand({
@@ -17,7 +17,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [file = '']) {
     const example = 'quorate custodian sign ROSTER --key ~/.ssh/id_ed25519 --as "Alice Example"';
-    const { name, key, sshKeygen } = await chooseSigner(context, values, example, 'the roster');
+    const { name, key, sshKeygen } = await chooseSshSigner(context, values, example, 'the roster');
     const path = resolve(context.cwd, file);
     const { generation, cluster } = await loadRoster(path);
     const { signal } = context;

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { promptingSshKeygen } from '../../../cli/terminal/key-prompts.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { withSigningPrompts } from '../../../cli/terminal/key-prompts.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { SshSigner } from '../../../core/programs/ssh-keygen.ts';
 import { openCustodianKeys } from './keys.ts';
@@ -29,8 +29,8 @@ interface Signer {
  * @param object the document that is signed, for the prompt.
  * @throws QuorateError `usage`.
  */
-export async function chooseSigner(
-  context: Context,
+export async function chooseSshSigner(
+  context: CommandContext,
   values: OptionValues<typeof signerOptions>,
   example: string,
   object: string,
@@ -39,7 +39,7 @@ export async function chooseSigner(
   const withFile = async (name: string, file: string): Promise<Signer> => ({
     name,
     key: resolve(context.cwd, file),
-    sshKeygen: promptingSshKeygen(context, (await context.programs()).sshKeygen, { owner: name, object }),
+    sshKeygen: withSigningPrompts(context, (await context.programs()).sshKeygen, { owner: name, object }),
   });
   if (key !== undefined && as !== undefined) return withFile(as, key);
   const keys = await openCustodianKeys(context, { ...values, quietsTerminal: false });

@@ -1,28 +1,28 @@
-import { chooseShare } from '../../custodian/choose-share.ts';
-import { custodianHome } from '../../custodian/home.ts';
-import { type EvaluatedShare, type Inventory, takeInventory } from '../../custodian/share-state.ts';
+import { selectStoredShare } from '../../custodian/choose-share.ts';
+import { resolveCustodianHome } from '../../custodian/home.ts';
+import { type StoredShareWithState, type ShareInventory, buildShareInventory } from '../../custodian/share-state.ts';
 import {
-  markListedShares,
-  readMarkedRoster,
-  readStore,
-  saveShare,
-  type StoredShare,
+  markSharesInEffect,
+  readLastCeremonyRoster,
+  readCustodianShareStore,
+  saveCustodianShare,
+  type StoredCustodianShare,
 } from '../../custodian/share-store.ts';
 import { identifyShare } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import type { Share } from '../../share.ts';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { loadRosters } from '../ceremony/place.ts';
 
-export const choiceOptions = {
+export const shareSelectionOptions = {
   cluster: { value: 'NAME', description: 'the cluster, or CLUSTER/NAMESPACE, if you have shares of several' },
   generation: { value: 'N', description: 'use the share of this generation instead of the live one' },
   id: { value: 'ID', description: 'the share with this ID in `quorate custodian shares`' },
 } as const;
 
-export const STATE_LABELS = {
+export const SHARE_STATE_LABELS = {
   live: 'live',
   old: 'old',
   pending: 'not in effect yet',
@@ -30,11 +30,11 @@ export const STATE_LABELS = {
   unknown: 'unknown',
 } as const;
 
-export const describeShare = ({
+export const describeStoredShare = ({
   holder,
   cluster,
   generation,
-}: Pick<StoredShare, 'holder' | 'cluster' | 'generation'>): string =>
+}: Pick<StoredCustodianShare, 'holder' | 'cluster' | 'generation'>): string =>
   `${holder}'s share of ${cluster}, generation ${generation}`;
 
 export function parseGeneration(text: string | undefined): number | undefined {
@@ -44,30 +44,30 @@ export function parseGeneration(text: string | undefined): number | undefined {
 }
 
 /** No cluster has the empty name, so all rosters count as those of others. */
-const loadReviewedRosters = async (context: Context): Promise<readonly Roster[]> =>
+const loadReviewedRosters = async (context: CommandContext): Promise<readonly Roster[]> =>
   (await loadRosters(context, '')).otherRosters;
 
-export async function loadInventory(context: Context): Promise<Inventory> {
-  return takeInventory(custodianHome(context.env), await loadReviewedRosters(context));
+export async function loadShareInventory(context: CommandContext): Promise<ShareInventory> {
+  return buildShareInventory(resolveCustodianHome(context.env), await loadReviewedRosters(context));
 }
 
 /** Returns the rosters that quorate.yaml names, and those of the last ceremonies that this custodian joined. */
-export async function loadKnownRosters(context: Context): Promise<readonly Roster[]> {
-  const home = custodianHome(context.env);
-  const clusters = new Set((await readStore(home)).entries.map(({ cluster }) => cluster));
-  const marks = await Promise.all([...clusters].map((cluster) => readMarkedRoster(home, cluster)));
+export async function loadKnownRosters(context: CommandContext): Promise<readonly Roster[]> {
+  const home = resolveCustodianHome(context.env);
+  const clusters = new Set((await readCustodianShareStore(home)).entries.map(({ cluster }) => cluster));
+  const marks = await Promise.all([...clusters].map((cluster) => readLastCeremonyRoster(home, cluster)));
   return [...(await loadReviewedRosters(context)), ...marks.flatMap((mark) => mark?.roster ?? [])];
 }
 
-/** Picks the share that the options mean, and says which it is. @throws QuorateError as `chooseShare`. */
+/** Picks the share that the options mean, and says which it is. @throws QuorateError as `selectStoredShare`. */
 export async function pickStoredShare(
-  context: Context,
-  values: OptionValues<typeof choiceOptions>,
-): Promise<EvaluatedShare> {
+  context: CommandContext,
+  values: OptionValues<typeof shareSelectionOptions>,
+): Promise<StoredShareWithState> {
   const generation = parseGeneration(values.generation);
-  const inventory = await loadInventory(context);
-  const share = chooseShare(inventory, { ...values, generation });
-  context.output.say(`Using ${describeShare(share)} (${STATE_LABELS[share.state]}).`);
+  const inventory = await loadShareInventory(context);
+  const share = selectStoredShare(inventory, { ...values, generation });
+  context.output.say(`Using ${describeStoredShare(share)} (${SHARE_STATE_LABELS[share.state]}).`);
   const newer = inventory.shares.findLast(({ cluster, state }) => cluster === share.cluster && state === 'pending');
   if (share.state === 'live' && newer !== undefined) {
     context.output.warn(
@@ -77,13 +77,13 @@ export async function pickStoredShare(
   return share;
 }
 
-export interface ListedShare {
+export interface RosterShareMatch {
   readonly roster: Roster;
-  readonly facts: Omit<StoredShare, 'file'>;
+  readonly facts: Omit<StoredCustodianShare, 'file'>;
 }
 
 /** Finds a share in any generation of these rosters. */
-export function findInRosters(rosters: readonly Roster[], share: Share): ListedShare | undefined {
+export function findShareInRosters(rosters: readonly Roster[], share: Share): RosterShareMatch | undefined {
   for (const roster of rosters) {
     const found = identifyShare(roster, share);
     if (found.kind === 'unknown') continue;
@@ -94,8 +94,12 @@ export function findInRosters(rosters: readonly Roster[], share: Share): ListedS
   return undefined;
 }
 
-export async function saveListedShare(home: string, listed: ListedShare, message: Uint8Array): Promise<StoredShare> {
-  const stored = await saveShare(home, listed.facts, message);
-  await markListedShares(home, listed.roster);
+export async function saveMatchedShare(
+  home: string,
+  listed: RosterShareMatch,
+  message: Uint8Array,
+): Promise<StoredCustodianShare> {
+  const stored = await saveCustodianShare(home, listed.facts, message);
+  await markSharesInEffect(home, listed.roster);
   return stored;
 }

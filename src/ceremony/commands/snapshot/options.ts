@@ -1,19 +1,19 @@
 import { resolve } from 'node:path';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 
 /** The options that name a snapshot's shares. */
-export const generationOptions = {
+export const snapshotRosterOptions = {
   generation: { value: 'N', description: "the roster generation of the snapshot's shares, if it is not detected" },
   roster: { value: 'FILE', description: "the roster of the snapshot's shares, if the current one does not list them" },
 } as const;
 
 /** Returns the script entries that name a snapshot and its shares. @throws QuorateError `usage`. */
-export function snapshotEntries(
-  { cwd }: Pick<Context, 'cwd'>,
+export function buildSnapshotScriptFields(
+  { cwd }: Pick<CommandContext, 'cwd'>,
   file: string,
-  { generation, roster }: OptionValues<typeof generationOptions>,
+  { generation, roster }: OptionValues<typeof snapshotRosterOptions>,
 ): Readonly<Record<string, unknown>> {
   if (generation !== undefined && !/^[1-9]\d{0,5}$/.test(generation)) {
     throw new QuorateError('usage', '--generation takes a generation number from the roster');

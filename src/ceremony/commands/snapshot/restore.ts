@@ -1,7 +1,7 @@
 import { defineCommand } from '../../../cli/command.ts';
-import { clusterChoice, loginOption } from '../../../cli/cluster-options.ts';
-import { conductShort, wholeClusterOptions } from '../short-ceremony.ts';
-import { generationOptions, snapshotEntries } from './options.ts';
+import { pickClusterOptions, loginOption } from '../../../cli/cluster-options.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from '../short-ceremony.ts';
+import { snapshotRosterOptions, buildSnapshotScriptFields } from './options.ts';
 
 /** `quorate snapshot restore`: onto empty servers, or in place. */
 export const command = defineCommand({
@@ -15,8 +15,8 @@ export const command = defineCommand({
       value: 'COMMAND',
       description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',
     },
-    ...generationOptions,
-    ...wholeClusterOptions,
+    ...snapshotRosterOptions,
+    ...clusterWideCeremonyOptions,
     ...loginOption,
   },
   examples: [
@@ -28,13 +28,13 @@ export const command = defineCommand({
     { command: 'quorate ceremony new restore-snapshot', text: 'creates a script to review first' },
   ],
   async run(context, values, [file = '']) {
-    const entries = snapshotEntries(context, file, values);
+    const entries = buildSnapshotScriptFields(context, file, values);
     if (values['in-place'] === true && values.yes !== true) {
-      const { name } = await context.cluster(clusterChoice(values));
+      const { name } = await context.cluster(pickClusterOptions(values));
       const question = `All data written to ${name} after the snapshot will be lost.`;
       await context.prompts.typed(question, name, { instead: '--yes' });
     }
-    return conductShort(context, 'restore-snapshot', values, {
+    return runCeremonyCommand(context, 'restore-snapshot', values, {
       flags: (cluster) => ({
         'title': `Restore of ${cluster} from a snapshot`,
         ...entries,

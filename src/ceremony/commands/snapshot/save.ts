@@ -1,14 +1,14 @@
 import { resolve } from 'node:path';
-import { clusterChoice, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
+import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { shownPath, tableLines } from '../../../core/layout.ts';
+import { formatRelativePath, formatTable } from '../../../core/layout.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { describeQuorum } from '../../snapshot/inspect.ts';
-import { type Manifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
+import { type SnapshotManifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
 import { pruneSnapshots, saveSnapshot } from '../../snapshot/save.ts';
-import { endLogin } from '../ceremony/conduct.ts';
-import { ceremonyPlace } from '../ceremony/place.ts';
+import { revokeCeremonyToken } from '../ceremony/conduct.ts';
+import { resolveCeremonyTarget } from '../ceremony/place.ts';
 
 const { cluster: clusterOption, address, ca, pin } = clusterOptions;
 
@@ -30,13 +30,13 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--keep takes a positive whole number');
     }
     const folder = resolve(cwd, directory);
-    const cluster = await context.cluster(clusterChoice(values));
+    const cluster = await context.cluster(pickClusterOptions(values));
     const held = context.heldLogin(cluster);
-    const place = await ceremonyPlace(context, cluster, undefined, held.login);
+    const place = await resolveCeremonyTarget(context, cluster, undefined, held.login);
     const save = (): ReturnType<typeof saveSnapshot> => saveSnapshot({ ...place, signal }, folder);
     // cron mails everything that a job writes to standard error.
     const saving = context.prompts.interactive ? output.progress(`saving a snapshot of ${cluster.name}`, save) : save();
-    const saved = await saving.finally(() => endLogin(context, held));
+    const saved = await saving.finally(() => revokeCeremonyToken(context, held));
     const { path, manifest } = saved;
     const warning = checkRoster(manifest, place.roster);
     // Older snapshots may be the only ones whose shares are known.
@@ -45,14 +45,14 @@ export const command = defineCommand({
     const { roster, ...facts } = manifest;
     const generation = warning === undefined ? (roster?.generation ?? null) : null;
     output.result({ ...facts, file: path, manifest: `${path}${MANIFEST_SUFFIX}`, generation, deleted, warning }, () =>
-      tableLines([
-        ['saved', shownPath(cwd, path)],
+      formatTable([
+        ['saved', formatRelativePath(cwd, path)],
         ['size', `${manifest.size} bytes, Raft index ${manifest['raft-index']}`],
         [
           'shares',
           `${describeQuorum(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`,
         ],
-        ...deleted.map((one) => ['deleted', shownPath(cwd, one)]),
+        ...deleted.map((one) => ['deleted', formatRelativePath(cwd, one)]),
       ]),
     );
     if (warning === undefined) return EXIT.done;
@@ -61,7 +61,7 @@ export const command = defineCommand({
   },
 });
 
-function checkRoster(manifest: Manifest, roster: Roster | undefined): string | undefined {
+function checkRoster(manifest: SnapshotManifest, roster: Roster | undefined): string | undefined {
   const kept = 'The snapshot is saved, and no older one was deleted.';
   if (manifest['roster-in-doubt'] === true) {
     return `The cluster's keys have changed, but the roster has not. ${kept} Copy the roster of the latest rotation or drill to this machine.`;

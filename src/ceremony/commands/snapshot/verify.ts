@@ -1,18 +1,18 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { minuteOf, shownPath, tableLines, wrapLines } from '../../../core/layout.ts';
-import { FLAVOUR_NAMES } from '../../../vault/flavour.ts';
+import { formatUtcMinute, formatRelativePath, formatTable, wrapLines } from '../../../core/layout.ts';
+import { SERVER_PRODUCT_NAMES } from '../../../vault/flavour.ts';
 import { describeQuorum } from '../../snapshot/inspect.ts';
 import { loadSnapshot } from '../../snapshot/load.ts';
-import { conductShort, wholeClusterOptions } from '../short-ceremony.ts';
-import { generationOptions, snapshotEntries } from './options.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from '../short-ceremony.ts';
+import { snapshotRosterOptions, buildSnapshotScriptFields } from './options.ts';
 
-const { remote: _, ...roomOptions } = wholeClusterOptions;
+const { remote: _, ...roomOptions } = clusterWideCeremonyOptions;
 
 const openOptions = {
-  ...generationOptions,
+  ...snapshotRosterOptions,
   'server': {
     value: 'SERVER',
     choices: ['openbao', 'vault'],
@@ -42,10 +42,10 @@ export const command = defineCommand({
   async run(context, values, [file = '']) {
     if (values.open === true) {
       const sealConfig = values['seal-config'];
-      return conductShort(context, 'verify-snapshot', values, {
+      return runCeremonyCommand(context, 'verify-snapshot', values, {
         flags: (cluster) => ({
           'title': `Verification of a snapshot of ${cluster}`,
-          ...snapshotEntries(context, file, values),
+          ...buildSnapshotScriptFields(context, file, values),
           'server': values.server,
           'seal-config': sealConfig === undefined ? undefined : resolve(context.cwd, sealConfig),
           'seal-env': values['seal-env'],
@@ -58,8 +58,8 @@ export const command = defineCommand({
   },
 });
 
-async function checkFile({ output, cwd }: Context, path: string): Promise<undefined> {
-  const snapshot = await output.progress(`reading ${shownPath(cwd, path)}`, () => loadSnapshot(path));
+async function checkFile({ output, cwd }: CommandContext, path: string): Promise<undefined> {
+  const snapshot = await output.progress(`reading ${formatRelativePath(cwd, path)}`, () => loadSnapshot(path));
   const { manifest, digest, size, taken, entries, flavour, version, seal, quorum } = snapshot;
   const generation = manifest?.['roster-in-doubt'] === true ? undefined : manifest?.roster?.generation;
   const result = {
@@ -79,11 +79,11 @@ async function checkFile({ output, cwd }: Context, path: string): Promise<undefi
     'checked': manifest === undefined ? ['checksums'] : ['checksums', 'manifest'],
   };
   output.result(result, () => [
-    ...tableLines([
+    ...formatTable([
       ['checksums', output.paint.good('ok')],
       ['manifest', manifest === undefined ? 'none' : `${output.paint.good('ok')}, cluster ${manifest.cluster}`],
       ...(manifest?.['cluster-id'] === undefined ? [] : [['cluster id', manifest['cluster-id']]]),
-      ['taken', `${minuteOf(taken)} UTC, by ${FLAVOUR_NAMES[flavour]} ${version ?? ''}`],
+      ['taken', `${formatUtcMinute(taken)} UTC, by ${SERVER_PRODUCT_NAMES[flavour]} ${version ?? ''}`],
       ['contents', `${entries} entries, ${size} bytes, Raft index ${snapshot.raftIndex}`],
       ['seal', seal],
       ['shares', `${describeQuorum(quorum)}, generation ${generation ?? 'unknown'}`],

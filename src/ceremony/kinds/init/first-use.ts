@@ -1,27 +1,29 @@
 import { QuorateError } from '../../../core/errors.ts';
 import { apiCall } from '../../../vault/api/commands.ts';
-import { applyWrites } from '../../first-writes.ts';
-import type { Run, Step } from '../../kind.ts';
+import { applyReviewedWrites } from '../../first-writes.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
 import { recordAuditHashes } from '../../record/audit/hashes.ts';
-import { REMOTE_POLICY, TICKET_ROLE } from '../../remote/ticket-role.ts';
-import { countRootTokens, proveWayBack, revokeAndProve, wayBackProved } from '../../way-back.ts';
-import type { CeremonyLogin } from './login.ts';
-import { type KnownPassword, loginAs, makeLogin } from './login-session.ts';
-import { listTicketWrites, withRemotePolicy } from './remote.ts';
-import type { RootAccess } from './root-access.ts';
+import { REMOTE_CEREMONY_POLICY, TICKET_ROLE } from '../../remote/ticket-role.ts';
+import { countRootTokens, verifyBreakGlassAccess, revokeTokenAndVerify, isBreakGlassVerified } from '../../way-back.ts';
+import type { CeremonyAuthConfig } from './login.ts';
+import { type CachedPassword, logInWithCeremonyCredentials, createCeremonyCredentials } from './login-session.ts';
+import { listTicketRoleWrites, addRemoteCustodianPolicy } from './remote.ts';
+import type { RootTokenSession } from './root-access.ts';
 import type { InitScript } from './script.ts';
-import { checksOf } from '../../record/events.ts';
-import { askAuditHashes } from '../../../vault/audit/hashes.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { fetchAuditHashes } from '../../../vault/audit/hashes.ts';
 
 const ROOT_TOKENS = 'root-tokens';
 
 /** The writes that reviewers approved, and the login that remains. */
-export function writesStep(script: InitScript, root: RootAccess, known: KnownPassword): Step {
+export function initialWritesStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
   const count = script['first-writes'].length;
   const login = script['ceremony-login'];
-  const ticketWrites = listTicketWrites(script);
+  const ticketWrites = listTicketRoleWrites(script);
   const tickets =
-    ticketWrites.length === 0 ? '' : `, the ticket role and policy ${TICKET_ROLE}, the policy ${REMOTE_POLICY}`;
+    ticketWrites.length === 0
+      ? ''
+      : `, the ticket role and policy ${TICKET_ROLE}, the policy ${REMOTE_CEREMONY_POLICY}`;
   return {
     id: 'writes',
     title: `apply ${count} reviewed writes${tickets}${login === undefined ? '' : `, and create the ceremony's ${login.method} credentials`}`,
@@ -30,14 +32,15 @@ export function writesStep(script: InitScript, root: RootAccess, known: KnownPas
     done: (run) => root.finished(run),
     async run(run) {
       const session = await root.session(run);
-      await applyWrites(run, session, [...script['first-writes'], ...ticketWrites]);
-      if (login !== undefined) await makeLogin(run, session, withRemotePolicy(script, login), known);
+      await applyReviewedWrites(run, session, [...script['first-writes'], ...ticketWrites]);
+      if (login !== undefined)
+        await createCeremonyCredentials(run, session, addRemoteCustodianPolicy(script, login), known);
     },
   };
 }
 
 /** An audit device takes entries: one that the server lists and can hash with. */
-export function auditStep(script: InitScript, root: RootAccess): Step {
+export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession): CeremonyStep {
   return {
     id: 'audit',
     title:
@@ -48,7 +51,7 @@ export function auditStep(script: InitScript, root: RootAccess): Step {
     done: (run) => root.finished(run),
     async run(run) {
       const session = await root.session(run);
-      const { hashes, missing } = await askAuditHashes(session, 'quorate', { signal: run.signal });
+      const { hashes, missing } = await fetchAuditHashes(session, 'quorate', { signal: run.signal });
       const fault = missing === 'no audit device' ? 'the server has no audit device' : 'an audit device does not work';
       const ok = missing === undefined || script.audit === 'none';
       await run.record({
@@ -69,7 +72,7 @@ export function auditStep(script: InitScript, root: RootAccess): Step {
 }
 
 /** A login that is not root can start a rotation and a root generation: the way back in. */
-export function wayBackStep(script: InitScript, root: RootAccess, known: KnownPassword): Step {
+export function verifyBreakGlassStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
   return {
     id: 'way-back',
     title: 'verify that the ceremony credentials can start and cancel a key rotation and a root token generation',
@@ -84,10 +87,10 @@ export function wayBackStep(script: InitScript, root: RootAccess, known: KnownPa
             'Generate a script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
         });
       }
-      const session = await loginAs(run, login, known);
+      const session = await logInWithCeremonyCredentials(run, login, known);
       try {
         const { recoverySeal } = await session.peer.sealStatus({ signal: run.signal });
-        await proveWayBack(run, session, recoverySeal);
+        await verifyBreakGlassAccess(run, session, recoverySeal);
       } finally {
         await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
         session.close();
@@ -97,22 +100,22 @@ export function wayBackStep(script: InitScript, root: RootAccess, known: KnownPa
 }
 
 /** The root token goes, and that it is gone is proved. */
-export function revokeStep(script: InitScript, root: RootAccess, known: KnownPassword): Step {
+export function revokeRootTokenStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
   return {
     id: 'revoke',
     title: 'revoke the root token, and verify that it is invalid',
     who: 'administrator',
-    done: (run) => revoked(run) && counted(run),
+    done: (run) => isRootTokenRevoked(run) && areRootTokensCounted(run),
     async run(run) {
-      if (!revoked(run)) await revoke(run, root);
+      if (!isRootTokenRevoked(run)) await revoke(run, root);
       const login = script['ceremony-login'];
       if (login !== undefined) await countRoots(run, login, known);
     },
   };
 }
 
-async function revoke(run: Run, root: RootAccess): Promise<void> {
-  if (!wayBackProved(run.events)) {
+async function revoke(run: CeremonyContext, root: RootTokenSession): Promise<void> {
+  if (!isBreakGlassVerified(run.events)) {
     throw new QuorateError(
       'no-way-back',
       'the root token was not revoked, because access without it has not been verified',
@@ -129,13 +132,13 @@ async function revoke(run: Run, root: RootAccess): Promise<void> {
   const session = await root.session(run);
   const { accessor } = root;
   await recordAuditHashes(run, { accessor }, () => session.at(session.peer));
-  await revokeAndProve(run, session, accessor);
+  await revokeTokenAndVerify(run, session, accessor);
   root.close();
 }
 
 /** A root token that somebody else made lives on when this ceremony's own is gone. */
-async function countRoots(run: Run, login: CeremonyLogin, known: KnownPassword): Promise<void> {
-  const session = await loginAs(run, login, known);
+async function countRoots(run: CeremonyContext, login: CeremonyAuthConfig, known: CachedPassword): Promise<void> {
+  const session = await logInWithCeremonyCredentials(run, login, known);
   try {
     const roots = await countRootTokens(session);
     await run.record({
@@ -160,12 +163,12 @@ async function countRoots(run: Run, login: CeremonyLogin, known: KnownPassword):
   }
 }
 
-function revoked(run: Run): boolean {
+function isRootTokenRevoked(run: CeremonyContext): boolean {
   return run.events.some(({ event }) => event === 'token.revoked');
 }
 
 /** Counted, with none left, or not to be counted by this login. */
-function counted(run: Run): boolean {
-  const last = checksOf(run.events, ROOT_TOKENS).at(-1);
+function areRootTokensCounted(run: CeremonyContext): boolean {
+  const last = findRecordedChecks(run.events, ROOT_TOKENS).at(-1);
   return last !== undefined && (last.facts?.['left'] ?? 0) === 0;
 }

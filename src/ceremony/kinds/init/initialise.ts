@@ -1,24 +1,24 @@
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { createExclusive, ifThere, readBounded } from '../../../core/files/files.ts';
-import type { InitReply, Peer } from '../../../vault/peer.ts';
-import type { Run, Step } from '../../kind.ts';
-import { issuedMessage, placeIssued } from '../../issuing.ts';
-import { type ScriptKeys, usableKey } from '../../keys.ts';
-import { fileNameOf } from '../../script.ts';
-import { type InitScript, ROOT_TOKEN } from './script.ts';
+import { createExclusive, ignoreMissingFile, readFileWithLimit } from '../../../core/files/files.ts';
+import type { InitResponse, Peer } from '../../../vault/peer.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { decodeEncryptedShare, placeIssued } from '../../issuing.ts';
+import { type PgpKeysByHolder, requirePgpKey } from '../../keys.ts';
+import { slugifyPersonName } from '../../script.ts';
+import { type InitScript, ROOT_TOKEN_HOLDER_NAME } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 const REPLY_FILE = 'init-reply.json';
-const SHARES_KNOWN = 'Treat all shares of this init as compromised: wipe the storage and start over.';
+const SHARES_COMPROMISED_HINT = 'Treat all shares of this init as compromised: wipe the storage and start over.';
 /** Milliseconds. The shares come once: whoever gives up on a slow server loses them. */
-export const INIT_TIMEOUT = 300_000;
-const APPEARS = 3000;
-const POLL = 300;
+export const INIT_TIMEOUT_MS = 300_000;
+const INIT_VISIBLE_TIMEOUT_MS = 3000;
+const POLL_INTERVAL_MS = 300;
 
 /** Where the share of a custodian lies in the ceremony's folder: an OpenPGP message, or in a lab's init the share. */
-export function shareFile(script: InitScript, name: string): string {
-  return join('issued', `${fileNameOf(name)}.${script['insecure-plain-shares'] ? 'share' : 'pgp'}`);
+export function getIssuedSharePath(script: InitScript, name: string): string {
+  return join('issued', `${slugifyPersonName(name)}.${script['insecure-plain-shares'] ? 'share' : 'pgp'}`);
 }
 
 function rootTokenFile(script: InitScript): string {
@@ -26,15 +26,15 @@ function rootTokenFile(script: InitScript): string {
 }
 
 /** The root token as the server sent it: an OpenPGP message, or in a lab's init the token. */
-export async function readRootToken(script: InitScript, run: Pick<Run, 'folder'>): Promise<Uint8Array> {
-  return readBounded(join(run.folder, rootTokenFile(script)));
+export async function readRootToken(script: InitScript, run: Pick<CeremonyContext, 'folder'>): Promise<Uint8Array> {
+  return readFileWithLimit(join(run.folder, rootTokenFile(script)));
 }
 
 /**
  * The one call whose reply exists only once. Its sink is on disk, exclusive and synced, before the call is made,
  * and the reply is in it before anybody looks at it. What it holds is encrypted to the custodians.
  */
-export function initialiseStep(script: InitScript, keys: ScriptKeys): Step {
+export function initialiseClusterStep(script: InitScript, keys: PgpKeysByHolder): CeremonyStep {
   return {
     id: 'initialise',
     title: `${script.namespace === undefined ? 'initialise one peer' : `create the namespace ${script.namespace}`} with ${script.shares} key shares, threshold ${script.threshold}, ${script['insecure-plain-shares'] ? 'all IN PLAINTEXT, for testing only' : 'each encrypted to its custodian'}`,
@@ -43,9 +43,9 @@ export function initialiseStep(script: InitScript, keys: ScriptKeys): Step {
     async done(run) {
       const peer = firstPeer(run);
       const { initialised } = await peer.sealStatus({ signal: run.signal });
-      const reply = await ifThere(readBounded(join(run.folder, REPLY_FILE)));
+      const reply = await ignoreMissingFile(readFileWithLimit(join(run.folder, REPLY_FILE)));
       if (!initialised && (reply === undefined || reply.length === 0)) return false;
-      if (reply === undefined || reply.length === 0) throw replyLost(peer);
+      if (reply === undefined || reply.length === 0) throw responseLostError(peer);
       if (!initialised) {
         const what =
           peer.namespace === '' ? `${peer.name} is not initialised` : `there is no namespace ${peer.namespace}`;
@@ -64,22 +64,24 @@ export function initialiseStep(script: InitScript, keys: ScriptKeys): Step {
       const encryption = script['insecure-plain-shares']
         ? {}
         : {
-            pgpKeys: script.custodians.map(({ name }) => usableKey(keys, name).binaryBase64),
-            ...(script.namespace === undefined ? { rootTokenPgpKey: usableKey(keys, ROOT_TOKEN).binaryBase64 } : {}),
+            pgpKeys: script.custodians.map(({ name }) => requirePgpKey(keys, name).binaryBase64),
+            ...(script.namespace === undefined
+              ? { rootTokenPgpKey: requirePgpKey(keys, ROOT_TOKEN_HOLDER_NAME).binaryBase64 }
+              : {}),
           };
       const sink = await createExclusive(join(run.folder, REPLY_FILE)).catch((error: unknown) => {
         // Left empty by an attempt whose call never left; `done` has seen that nothing is initialised.
         if (isQuorateError(error, 'file-exists')) return reopenEmpty(join(run.folder, REPLY_FILE));
         throw error;
       });
-      let reply: InitReply;
+      let reply: InitResponse;
       try {
         const request = { shares: script.shares, threshold: script.threshold, ...encryption, recovery };
-        reply = await peer.initialise(request, { timeout: INIT_TIMEOUT });
+        reply = await peer.initialise(request, { timeout: INIT_TIMEOUT_MS });
         await reply.raw.expose((bytes) => sink.writeFile(bytes));
         await sink.sync();
       } catch (error) {
-        throw await whatIsLeft(peer, error);
+        throw await diagnoseFailedInit(peer, error);
       } finally {
         await sink.close();
       }
@@ -101,7 +103,7 @@ export function initialiseStep(script: InitScript, keys: ScriptKeys): Step {
 
 /** One file a custodian, so that each can be handed over on its own. What is there already stays. */
 async function issueFiles(
-  run: Run,
+  run: CeremonyContext,
   script: InitScript,
   reply: { shares: readonly string[]; rootToken: string },
 ): Promise<void> {
@@ -110,7 +112,7 @@ async function issueFiles(
       'server-response',
       `requested ${script.shares} shares, but the server returned ${reply.shares.length}`,
       {
-        hint: `Nothing was unsealed yet. The response is in ${REPLY_FILE}. ${wipe(run.cluster.namespace)}`,
+        hint: `Nothing was unsealed yet. The response is in ${REPLY_FILE}. ${formatStartOverHint(run.cluster.namespace)}`,
       },
     );
   }
@@ -119,11 +121,11 @@ async function issueFiles(
     ...script.custodians.map(({ name, pgp }, index) => ({
       who: name,
       pgp: pgp?.fingerprint,
-      file: shareFile(script, name),
+      file: getIssuedSharePath(script, name),
       text: reply.shares[index] ?? '',
     })),
     {
-      who: ROOT_TOKEN,
+      who: ROOT_TOKEN_HOLDER_NAME,
       pgp: script['root-token']?.pgp.fingerprint,
       file: rootTokenFile(script),
       text: reply.rootToken,
@@ -132,7 +134,7 @@ async function issueFiles(
   ].filter(({ text }) => text !== '');
   const issued = files.map(({ text, ...one }) => ({
     ...one,
-    content: plain ? new TextEncoder().encode(text) : issuedMessage(text, one.who, SHARES_KNOWN),
+    content: plain ? new TextEncoder().encode(text) : decodeEncryptedShare(text, one.who, SHARES_COMPROMISED_HINT),
   }));
   await placeIssued(run, issued);
   if (!plain || run.events.some(({ event }) => event === 'exception')) return;
@@ -167,7 +169,7 @@ function parseReply(bytes: Uint8Array): { shares: readonly string[]; rootToken: 
 }
 
 /** How to start over when the shares exist nowhere. A sealed namespace cannot be deleted in the usual way. */
-function wipe(namespace = ''): string {
+function formatStartOverHint(namespace = ''): string {
   if (namespace === '') {
     return (
       'The shares are lost, but the cluster holds no data yet. Stop all peers, wipe their storage, start them and ' +
@@ -182,43 +184,46 @@ function wipe(namespace = ''): string {
   );
 }
 
-function replyLost({ name, namespace }: Peer, why = ''): QuorateError {
+function responseLostError({ name, namespace }: Peer, why = ''): QuorateError {
   const what = namespace === '' ? `${name} may have been initialised` : `the namespace ${namespace} exists`;
   return new QuorateError(
     'init-reply-lost',
     `${what}, but the response with the shares was not received${why === '' ? '' : ` (${why})`}`,
-    { hint: wipe(namespace) },
+    { hint: formatStartOverHint(namespace) },
   );
 }
 
 /** Whether it is there after all: a namespace shows on a standby a moment later, and a call may still be on its way. */
-function appears(peer: Peer): Promise<boolean | undefined> {
+function waitUntilInitialised(peer: Peer): Promise<boolean | undefined> {
   const look = (): Promise<boolean | undefined> =>
     peer.sealStatus().then(
       (status) => status.initialised,
       () => undefined,
     );
-  return pollUntil(look, (initialised) => initialised === true, { timeoutMs: APPEARS, intervalMs: POLL });
+  return pollUntil(look, (initialised) => initialised === true, {
+    timeoutMs: INIT_VISIBLE_TIMEOUT_MS,
+    intervalMs: POLL_INTERVAL_MS,
+  });
 }
 
 /**
  * The error for an init that failed, by what the peer says afterwards. A server can refuse and be initialised all the
  * same: its first entry in a broken audit device comes after its keys are made (OpenBao 2.7.2).
  */
-async function whatIsLeft(peer: Peer, error: unknown): Promise<unknown> {
+async function diagnoseFailedInit(peer: Peer, error: unknown): Promise<unknown> {
   if (!isQuorateError(error) || (error.code !== 'init-reply-lost' && error.code !== 'server-error')) return error;
   const lost = error.code === 'init-reply-lost';
-  const initialised = await appears(peer);
+  const initialised = await waitUntilInitialised(peer);
   if (lost && initialised === false) {
     const what = peer.namespace === '' ? peer.name : peer.namespace;
     return new QuorateError('init-reply-lost', `the init of ${what} was interrupted, and it is not initialised`, {
       hint: "Resume the ceremony: it checks the peer's state before retrying.",
     });
   }
-  if (lost) return replyLost(peer, error.message);
+  if (lost) return responseLostError(peer, error.message);
   if (initialised !== true) return error;
   return new QuorateError('init-reply-lost', `${error.message}. Despite this error, it is now initialised`, {
-    hint: `Fix this error first. ${wipe(peer.namespace)}`,
+    hint: `Fix this error first. ${formatStartOverHint(peer.namespace)}`,
   });
 }
 
@@ -231,12 +236,12 @@ async function reopenEmpty(path: string): ReturnType<typeof createExclusive> {
   throw new QuorateError('file-exists', `${path} already contains an init response`);
 }
 
-function firstPeer(run: Run): Peer {
+function firstPeer(run: CeremonyContext): Peer {
   const [peer] = run.cluster.peers;
   if (peer === undefined) throw new QuorateError('bug', 'the cluster has no peers');
   return peer;
 }
 
-function asText(secret: InitReply['rootToken']): string {
+function asText(secret: InitResponse['rootToken']): string {
   return secret.exposeText();
 }

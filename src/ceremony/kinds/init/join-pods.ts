@@ -1,10 +1,10 @@
-import { assertFault, isQuorateError, type QuorateError } from '../../../core/errors.ts';
+import { rethrowUnexpected, isQuorateError, type QuorateError } from '../../../core/errors.ts';
 import { systemClock } from '../../../core/retry.ts';
 import { joinRaftCluster } from '../../../vault/raft-join.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { note } from '../../acts.ts';
-import type { Run } from '../../kind.ts';
-import { surveyCluster } from '../../survey.ts';
+import { recordAndShowNote } from '../../acts.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { fetchClusterStatus } from '../../survey.ts';
 
 /* The Helm charts configure no retry_join, so quorate joins empty pods itself. */
 
@@ -21,11 +21,14 @@ interface JoinOutcome {
  * Joins the empty pods among `peers` to the active pod, if there is one. Does nothing outside Kubernetes.
  * @throws QuorateError `cancelled`.
  */
-export async function joinEmptyPods(run: Run, peers: readonly Peer[] = run.cluster.peers): Promise<JoinOutcome> {
+export async function joinEmptyPods(
+  run: CeremonyContext,
+  peers: readonly Peer[] = run.cluster.peers,
+): Promise<JoinOutcome> {
   if (run.cluster.namespace !== undefined || peers.every(({ settings }) => settings.pod === undefined)) {
     return { isComplete: true, failures: [] };
   }
-  const surveys = await surveyCluster(run, SURVEY_TIMEOUT_MS);
+  const surveys = await fetchClusterStatus(run, SURVEY_TIMEOUT_MS);
   const pending = surveys.filter(({ peer, seal }) => peers.includes(peer) && seal?.initialised !== true);
   const [active, rival] = surveys.filter(({ state }) => state === 'active');
   const expectedId = run.roster?.['cluster-id'];
@@ -36,10 +39,10 @@ export async function joinEmptyPods(run: Run, peers: readonly Peer[] = run.clust
   const empty = pending.filter(({ state }) => state === 'uninitialised');
   for (const { peer } of empty) {
     const hasJoined = await joinRaftCluster(peer, active.peer, { signal: run.signal }).catch((error: unknown) => {
-      assertFault(error);
+      rethrowUnexpected(error);
       failures.push(error);
     });
-    if (hasJoined === true) await note(run, `Sent ${peer.name} a request to join ${active.peer.name}.`);
+    if (hasJoined === true) await recordAndShowNote(run, `Sent ${peer.name} a request to join ${active.peer.name}.`);
   }
   return { isComplete: failures.length === 0 && empty.length === pending.length, failures };
 }
@@ -48,7 +51,7 @@ export async function joinEmptyPods(run: Run, peers: readonly Peer[] = run.clust
  * Runs `unseal`, and meanwhile joins empty pods as soon as one pod is active, as retry_join would.
  * @throws as `unseal`; where that ends in `not-ready` after a failed join, the join's error.
  */
-export async function whileJoiningPods(run: Run, unseal: () => Promise<void>): Promise<void> {
+export async function whileJoiningPods(run: CeremonyContext, unseal: () => Promise<void>): Promise<void> {
   const finished = new AbortController();
   const reported = new Set<string>();
   const keepJoining = async (): Promise<QuorateError | undefined> => {

@@ -1,19 +1,19 @@
 import { join, resolve } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readSecretFile, readText, replaceFile } from '../../../core/files/files.ts';
+import { readSecretFile, readTextFile, replaceFile } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { apiCall, writePath } from '../../../vault/api/commands.ts';
-import { loginAt } from '../../../vault/login/outcome.ts';
-import { MAX_TYPED_PASSWORDS } from '../../../vault/login/method.ts';
-import type { Session } from '../../../vault/peer.ts';
-import { keepSecretId, roleData, TOKEN_TTL } from '../../approle.ts';
-import { applyWrites } from '../../first-writes.ts';
-import type { Run } from '../../kind.ts';
-import { activePeer } from '../../leadership.ts';
-import { type CeremonyLogin, ROLE_ID_FILE } from './login.ts';
+import { sendLoginRequest } from '../../../vault/login/outcome.ts';
+import { MAX_PASSWORD_ATTEMPTS } from '../../../vault/login/method.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import { ensureSecretIdFile, buildAppRoleSettings, CEREMONY_TOKEN_TTL } from '../../approle.ts';
+import { applyReviewedWrites } from '../../first-writes.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { requireActivePeer } from '../../leadership.ts';
+import { type CeremonyAuthConfig, ROLE_ID_FILE } from './login.ts';
 
 /** The password of a ceremony login, kept from when it was chosen or first asked for until the ceremony needs it no more. */
-export class KnownPassword {
+export class CachedPassword {
   #password: Secret | undefined;
 
   isKnown(): boolean {
@@ -26,7 +26,7 @@ export class KnownPassword {
   }
 
   /** A copy, which the caller wipes. */
-  async get(run: Pick<Run, 'people'>, username: string): Promise<Secret> {
+  async get(run: Pick<CeremonyContext, 'people'>, username: string): Promise<Secret> {
     this.#password ??= await run.people.password(`Password of the ceremony user ${username}`);
     return this.#password.clone();
   }
@@ -42,10 +42,15 @@ export class KnownPassword {
  * Done again after an interruption it makes no second secret id while the first one's file is there.
  * @throws QuorateError `no-way-back` when the server does not make it, `file-exists` for a secret id of another cluster.
  */
-export async function makeLogin(run: Run, root: Session, login: CeremonyLogin, known: KnownPassword): Promise<void> {
+export async function createCeremonyCredentials(
+  run: CeremonyContext,
+  root: PeerSession,
+  login: CeremonyAuthConfig,
+  known: CachedPassword,
+): Promise<void> {
   try {
-    if (login.method === 'approle') await makeRole(run, root, login);
-    else await makeUser(run, root, login, known);
+    if (login.method === 'approle') await createAppRole(run, root, login);
+    else await createUser(run, root, login, known);
   } catch (error) {
     if (!isQuorateError(error, 'server-error')) throw error;
     throw new QuorateError('no-way-back', `cannot create the ceremony credentials: ${error.message}`, {
@@ -55,7 +60,11 @@ export async function makeLogin(run: Run, root: Session, login: CeremonyLogin, k
 }
 
 /** A session of the ceremony login on the active peer. The caller revokes it. @throws `no-way-back` when it cannot log in. */
-export async function loginAs(run: Run, login: CeremonyLogin, known: KnownPassword): Promise<Session> {
+export async function logInWithCeremonyCredentials(
+  run: CeremonyContext,
+  login: CeremonyAuthConfig,
+  known: CachedPassword,
+): Promise<PeerSession> {
   const isTyped = login.method === 'userpass' && !known.isKnown();
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -63,17 +72,17 @@ export async function loginAs(run: Run, login: CeremonyLogin, known: KnownPasswo
     } catch (error) {
       // A refusal forgets the password, so that the next attempt asks for it.
       const isMistyped = isTyped && !known.isKnown() && isQuorateError(error, 'no-way-back');
-      if (!isMistyped || attempt === MAX_TYPED_PASSWORDS) throw error;
+      if (!isMistyped || attempt === MAX_PASSWORD_ATTEMPTS) throw error;
       run.people.say(`  ${error.message}`);
     }
   }
 }
 
-async function loginOnce(run: Run, login: CeremonyLogin, known: KnownPassword): Promise<Session> {
-  const peer = await activePeer(run);
+async function loginOnce(run: CeremonyContext, login: CeremonyAuthConfig, known: CachedPassword): Promise<PeerSession> {
+  const peer = await requireActivePeer(run);
   const { path, body, secrets } = await credentials(run, login, known);
   try {
-    const { session, policies } = await loginAt(peer, path, body, { signal: run.signal }, ({ status }) => {
+    const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
       known.forget();
       return new QuorateError('no-way-back', `login with the ceremony credentials failed (${status})`, {
         hint: 'Check that first-writes enables the auth method. The root token was not revoked.',
@@ -98,24 +107,32 @@ async function loginOnce(run: Run, login: CeremonyLogin, known: KnownPassword): 
   }
 }
 
-async function makeRole(run: Run, root: Session, login: CeremonyLogin & { method: 'approle' }): Promise<void> {
+async function createAppRole(
+  run: CeremonyContext,
+  root: PeerSession,
+  login: CeremonyAuthConfig & { method: 'approle' },
+): Promise<void> {
   const role = `auth/${login.mount}/role/${login.role}`;
-  await applyWrites(run, root, [{ path: role, data: roleData(login.policies) }]);
+  await applyReviewedWrites(run, root, [{ path: role, data: buildAppRoleSettings(login.policies) }]);
   const file = resolve(run.scriptFolder, login['secret-id-file']);
-  const roleId = await keepSecretId(root, role, file, { signal: run.signal, onlyOne: true });
+  const roleId = await ensureSecretIdFile(root, role, file, { signal: run.signal, onlyOne: true });
   await replaceFile(join(run.folder, ROLE_ID_FILE), `${roleId}\n`);
 }
 
-async function makeUser(
-  run: Run,
-  root: Session,
-  login: CeremonyLogin & { method: 'userpass' },
-  known: KnownPassword,
+async function createUser(
+  run: CeremonyContext,
+  root: PeerSession,
+  login: CeremonyAuthConfig & { method: 'userpass' },
+  known: CachedPassword,
 ): Promise<void> {
   const path = `auth/${login.mount}/users/${login.username}`;
   const password = await run.people.newPassword(`New password of the ceremony user ${login.username}`);
   try {
-    await root.write(path, { password, token_policies: login.policies, token_ttl: TOKEN_TTL }, { signal: run.signal });
+    await root.write(
+      path,
+      { password, token_policies: login.policies, token_ttl: CEREMONY_TOKEN_TTL },
+      { signal: run.signal },
+    );
     known.learn(password);
   } finally {
     password.wipe();
@@ -135,14 +152,18 @@ interface Credentials {
   readonly secrets: readonly Secret[];
 }
 
-async function credentials(run: Run, login: CeremonyLogin, known: KnownPassword): Promise<Credentials> {
+async function credentials(
+  run: CeremonyContext,
+  login: CeremonyAuthConfig,
+  known: CachedPassword,
+): Promise<Credentials> {
   if (login.method === 'userpass') {
     const password = await known.get(run, login.username);
     const path = writePath('userpassLogin', { mount_point: login.mount, username: login.username });
     return { path, body: { password }, secrets: [password] };
   }
   const secretId = await readSecretFile(resolve(run.scriptFolder, login['secret-id-file']), { form: 'word' });
-  const roleId = (await readText(join(run.folder, ROLE_ID_FILE))).trim();
+  const roleId = (await readTextFile(join(run.folder, ROLE_ID_FILE))).trim();
   const path = writePath('approleLogin', { mount_point: login.mount });
   return { path, body: { role_id: roleId, secret_id: secretId }, secrets: [secretId] };
 }

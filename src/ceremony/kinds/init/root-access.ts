@@ -1,10 +1,10 @@
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readPath } from '../../../vault/api/commands.ts';
-import type { Session } from '../../../vault/peer.ts';
-import { readLookup } from '../../../vault/responses.ts';
-import type { Run } from '../../kind.ts';
-import { activePeer } from '../../leadership.ts';
-import { wayBackProved } from '../../way-back.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import { parseTokenLookup } from '../../../vault/responses.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { requireActivePeer } from '../../leadership.ts';
+import { isBreakGlassVerified } from '../../way-back.ts';
 import { readRootToken } from './initialise.ts';
 import type { InitScript } from './script.ts';
 
@@ -12,9 +12,9 @@ import type { InitScript } from './script.ts';
  * The root token for one session: decrypted by the administrator when it is first needed, held until it is revoked.
  * After a resume it may be revoked already, which only the server can tell.
  */
-export class RootAccess {
+export class RootTokenSession {
   readonly #script: InitScript;
-  #session: Session | undefined;
+  #session: PeerSession | undefined;
   #accessor = '';
   #gone = false;
 
@@ -31,16 +31,16 @@ export class RootAccess {
    * A session with the root token on the active peer.
    * @throws QuorateError `denied` when the token is gone: see `gone` for asking.
    */
-  async session(run: Run): Promise<Session> {
+  async session(run: CeremonyContext): Promise<PeerSession> {
     if (this.#session !== undefined) return this.#session;
     if (this.#gone) throw new QuorateError('denied', 'the root token has already been revoked');
-    const peer = await activePeer(run);
+    const peer = await requireActivePeer(run);
     const message = await readRootToken(this.#script, run);
     const token = await run.people.decrypt('the root token', message, this.#script['root-token']?.pgp.fingerprint);
     try {
       const session = peer.session(token);
       const look = await session.read(readPath('tokenLookupSelf'), { signal: run.signal });
-      this.#accessor = readLookup(peer.name, look).accessor;
+      this.#accessor = parseTokenLookup(peer.name, look).accessor;
       this.#session = session;
       return session;
     } catch (error) {
@@ -52,7 +52,7 @@ export class RootAccess {
   }
 
   /** Whether the server no longer knows the token. */
-  async gone(run: Run): Promise<boolean> {
+  async gone(run: CeremonyContext): Promise<boolean> {
     if (this.#gone) return true;
     if (run.events.some((event) => event.event === 'token.revoked')) return true;
     try {
@@ -68,9 +68,9 @@ export class RootAccess {
    * Whether nothing is left to do with the token: it is gone, after another login had shown the way back in.
    * @throws QuorateError `no-way-back` when it is gone and none has.
    */
-  async finished(run: Run): Promise<boolean> {
+  async finished(run: CeremonyContext): Promise<boolean> {
     if (!(await this.gone(run))) return false;
-    if (wayBackProved(run.events)) return true;
+    if (isBreakGlassVerified(run.events)) return true;
     throw new QuorateError(
       'no-way-back',
       'the root token is no longer valid, and access without it has not been verified',

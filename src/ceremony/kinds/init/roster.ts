@@ -1,40 +1,40 @@
 import { join } from 'node:path';
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { ifThere, readText } from '../../../core/files/files.ts';
-import type { Run, Step } from '../../kind.ts';
-import { keepRoster, ROSTER_FILE } from '../../roster/keep.ts';
+import { ignoreMissingFile, readTextFile } from '../../../core/files/files.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { saveRosterWithRecord, ROSTER_FILE } from '../../roster/keep.ts';
 import { parseRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { provedEntries, provedShares } from '../../proving.ts';
+import { buildRosterEntries, readRecordedShareProofs } from '../../proving.ts';
 import type { InitScript } from './script.ts';
 
 /** The roster's first generation, from the custodians' proofs; `clusterId` is known once a peer is unsealed. */
-export function rosterOfProofs(
+export function buildInitialRoster(
   script: InitScript,
-  run: Pick<Run, 'events' | 'cluster'>,
+  run: Pick<CeremonyContext, 'events' | 'cluster'>,
   recovery: boolean,
   clusterId?: string,
 ): Roster {
   return {
     cluster: run.cluster.name,
-    ...defined({ 'cluster-id': clusterId }),
+    ...omitUndefined({ 'cluster-id': clusterId }),
     generation: 1,
     threshold: script.threshold,
     seal: recovery ? 'recovery' : 'shamir',
-    shares: [...provedEntries(script.custodians, provedShares(run.events))],
+    shares: [...buildRosterEntries(script.custodians, readRecordedShareProofs(run.events))],
     previous: [],
   };
 }
 
 /** Writes the roster that people review, commit and sign. */
-export function rosterStep(script: InitScript): Step {
+export function writeInitialRosterStep(script: InitScript): CeremonyStep {
   return {
     id: 'roster',
     title: "write the roster, which lists each custodian and their share's fingerprint",
     who: 'administrator',
     async done(run) {
-      const text = await ifThere(readText(join(run.folder, ROSTER_FILE)));
+      const text = await ignoreMissingFile(readTextFile(join(run.folder, ROSTER_FILE)));
       if (text === undefined) return false;
       const roster = parseRoster(text, ROSTER_FILE);
       if (!run.events.some(({ event }) => event === 'roster')) return false;
@@ -46,7 +46,7 @@ export function rosterStep(script: InitScript): Step {
       const seal = await peer?.sealStatus({ signal: run.signal });
       if (seal?.sealed !== false)
         throw new QuorateError('sealed', 'cannot read the cluster id: the first peer is sealed');
-      await keepRoster(run, rosterOfProofs(script, run, seal.recoverySeal, seal.clusterId));
+      await saveRosterWithRecord(run, buildInitialRoster(script, run, seal.recoverySeal, seal.clusterId));
     },
   };
 }

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
-import { looksSecret } from '../../../core/secret-shapes.ts';
-import { COMMON, filePath, line } from '../../script.ts';
+import { mayContainSecret } from '../../../core/secret-shapes.ts';
+import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, textLineSchema } from '../../script.ts';
 
 /** As `seal-status` names it: `shamir`, or the name in the seal stanza. */
 const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a seal type, such as shamir or pkcs11'));
@@ -14,28 +14,33 @@ const stanza = v.pipe(
   v.minLength(1),
   v.maxLength(4000),
   v.check(
-    (text) => !looksSecret(text.replaceAll(DIGEST, '')),
+    (text) => !mayContainSecret(text.replaceAll(DIGEST, '')),
     'this appears to contain a key or a token; refer to a file or a variable instead',
   ),
 );
 
-export const migrateSealScript = v.strictObject({
+export const migrateSealScriptSchema = v.strictObject({
   'ceremony': v.literal('migrate-seal'),
-  ...COMMON,
+  ...COMMON_SCRIPT_FIELDS,
   'from': type,
   'to': type,
   /** Printed when it is wanted; without them only the types are named. */
   'stanza': v.optional(stanza),
   'old-stanza': v.optional(stanza),
   /** The token of the new transit seal, and the CA of its key service, for a trial from this machine. */
-  'try-seal': v.optional(v.strictObject({ 'token-file': filePath, 'ca': v.optional(filePath) })),
+  'try-seal': v.optional(
+    v.strictObject({ 'token-file': scriptFilePathSchema, 'ca': v.optional(scriptFilePathSchema) }),
+  ),
   /** Where the snapshot from before the migration goes, and what becomes of it. */
-  'snapshot': v.optional(v.strictObject({ folder: v.optional(filePath), kept: line, destroyed: line })),
+  'snapshot': v.optional(
+    v.strictObject({ folder: v.optional(scriptFilePathSchema), kept: textLineSchema, destroyed: textLineSchema }),
+  ),
 });
 
-export type MigrateSealScript = v.InferOutput<typeof migrateSealScript>;
+export type MigrateSealScript = v.InferOutput<typeof migrateSealScriptSchema>;
 
-export const SHAMIR = 'shamir';
+export const SHAMIR_SEAL_TYPE = 'shamir';
 
 /** What the shares are called before the seal is changed, and after. */
-export const sharesOf = (seal: string): 'unseal' | 'recovery' => (seal === SHAMIR ? 'unseal' : 'recovery');
+export const getShareTypeForSeal = (seal: string): 'unseal' | 'recovery' =>
+  seal === SHAMIR_SEAL_TYPE ? 'unseal' : 'recovery';

@@ -1,18 +1,18 @@
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
-import { defined } from '../../../core/defined.ts';
-import { blocksOf, parseHcl } from '../../../core/documents/hcl.ts';
-import { assertFault, QuorateError } from '../../../core/errors.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { findHclBlocks, parseHcl } from '../../../core/documents/hcl.ts';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile } from '../../../core/files/files.ts';
 import { connectPeer } from '../../../vault/connect.ts';
 import { isRecord } from '../../../vault/fields.ts';
-import type { Session } from '../../../vault/peer.ts';
-import { failed, type Finding, passed } from '../../findings.ts';
-import type { Run } from '../../kind.ts';
-import { type MigrateSealScript, SHAMIR } from './script.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../../findings.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from './script.ts';
 
 /** The code of this check. */
-export const NEW_SEAL = 'new-seal';
+export const NEW_SEAL_CHECK = 'new-seal';
 
 const TRANSIT = 'transit';
 const TIMEOUT_MS = 15_000;
@@ -20,14 +20,14 @@ const REQUIRED_SETTINGS = ['address', 'mount_path', 'key_name'];
 
 /** The text settings of the script's transit stanza. @throws QuorateError `document-invalid`. */
 function transitSettings({ stanza = '' }: MigrateSealScript): ReadonlyMap<string, string> {
-  const seal = blocksOf(parseHcl(stanza, 'stanza'), 'seal', 1).find(({ labels }) => labels[0] === TRANSIT);
+  const seal = findHclBlocks(parseHcl(stanza, 'stanza'), 'seal', 1).find(({ labels }) => labels[0] === TRANSIT);
   return new Map(
     seal?.body.entries.flatMap(({ keys: [key = ''], value }) => (typeof value === 'string' ? [[key, value]] : [])),
   );
 }
 
 /** The reasons why `try-seal` cannot be used with this script, whose stanza is valid HCL. */
-export function trySealFaults(script: MigrateSealScript): readonly string[] {
+export function validateSealTestSettings(script: MigrateSealScript): readonly string[] {
   if (script['try-seal'] === undefined) return [];
   if (script.to !== TRANSIT)
     return ['try-seal: only a transit seal can be tested from this machine; remove this setting'];
@@ -37,8 +37,8 @@ export function trySealFaults(script: MigrateSealScript): readonly string[] {
 }
 
 /** The warning for a new seal that this machine cannot try; undefined where it can, or where there is none. */
-export function untriedSealWarning({ to, 'try-seal': trial }: MigrateSealScript): string | undefined {
-  if (to === SHAMIR || trial !== undefined) return undefined;
+export function formatUntestedSealWarning({ to, 'try-seal': trial }: MigrateSealScript): string | undefined {
+  if (to === SHAMIR_SEAL_TYPE || trial !== undefined) return undefined;
   const how =
     to === TRANSIT
       ? 'Add try-seal to the script to test it.'
@@ -51,10 +51,10 @@ export function untriedSealWarning({ to, 'try-seal': trial }: MigrateSealScript)
  * migration to a seal whose token may not decrypt, and no peer opens after a restart.
  * @returns no finding where the script has no `try-seal`.
  */
-export async function trySeal(
+export async function checkTransitSeal(
   script: MigrateSealScript,
-  { scriptFolder, signal }: Pick<Run, 'scriptFolder' | 'signal'>,
-): Promise<readonly Finding[]> {
+  { scriptFolder, signal }: Pick<CeremonyContext, 'scriptFolder' | 'signal'>,
+): Promise<readonly PreflightFinding[]> {
   const trial = script['try-seal'];
   if (trial === undefined) return [];
   const settings = transitSettings(script);
@@ -66,7 +66,7 @@ export async function trySeal(
       name: 'the key service',
       address,
       timeout: TIMEOUT_MS,
-      ...defined({
+      ...omitUndefined({
         ca: trial.ca === undefined ? undefined : resolve(scriptFolder, trial.ca),
         serverName: settings.get('tls_server_name'),
         namespace: settings.get('namespace'),
@@ -88,15 +88,17 @@ export async function trySeal(
       service.close();
     }
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     const fix = `Check address and key_name in the stanza, and try-seal. The seal's token needs update on ${path('encrypt')} and ${path('decrypt')}.`;
-    return [failed(NEW_SEAL, `the new seal (transit) cannot ${action}: ${error.message}`, fix)];
+    return [failedCheck(NEW_SEAL_CHECK, `the new seal (transit) cannot ${action}: ${error.message}`, fix)];
   }
-  return [passed(NEW_SEAL, `the new seal (transit, key ${key}) encrypts and decrypts, tested from this machine`)];
+  return [
+    passedCheck(NEW_SEAL_CHECK, `the new seal (transit, key ${key}) encrypts and decrypts, tested from this machine`),
+  ];
 }
 
 async function transit(
-  session: Session,
+  session: PeerSession,
   path: string,
   body: object,
   field: string,

@@ -1,20 +1,20 @@
-import type { Session } from '../../../vault/peer.ts';
-import type { Run, Step } from '../../kind.ts';
-import { releaseLock } from '../../lock.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { releaseCeremonyLock } from '../../lock.ts';
 import { RotationOperation } from '../../rotation/operation.ts';
-import { chosenPeer, type RestorePlan } from '../restore/plan.ts';
-import { remainsStep } from '../restore/remains.ts';
+import { selectRestorePeer, type RestorePlan } from '../restore/plan.ts';
+import { postRestoreCleanupStep } from '../restore/remains.ts';
 import type { RecoverScript } from './script.ts';
-import { type FailedRotation, failedRotation } from './source.ts';
+import { type FailedRotation, readFailedRotation } from './source.ts';
 
 /** Removes what the failed rotation has left in its snapshot. */
-export function rotationRemainsStep(script: RecoverScript, plan: RestorePlan): Step {
-  return remainsStep(plan, {
+export function cleanUpFailedRotationStep(script: RecoverScript, plan: RestorePlan): CeremonyStep {
+  return postRestoreCleanupStep(plan, {
     title: "count restored root tokens, remove the rotation's lock and share backup, and report the lost data",
-    notes: async (run) => notes(chosenPeer(run, plan).name, await failedRotation(run, script)),
+    notes: async (run) => notes(selectRestorePeer(run, plan).name, await readFailedRotation(run, script)),
     cleanUps: [
-      async (run, session) => freeLock(run, session, (await failedRotation(run, script)).id),
-      async (run, session) => deleteBackup(run, session, await failedRotation(run, script)),
+      async (run, session) => freeLock(run, session, (await readFailedRotation(run, script)).id),
+      async (run, session) => deleteBackup(run, session, await readFailedRotation(run, script)),
     ],
   });
 }
@@ -37,8 +37,8 @@ function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRota
 }
 
 /** The snapshot was taken while the rotation held the lock. */
-async function freeLock(run: Run, session: Session, ceremony: string): Promise<void> {
-  if (!(await releaseLock(session, { ceremony }))) return;
+async function freeLock(run: CeremonyContext, session: PeerSession, ceremony: string): Promise<void> {
+  if (!(await releaseCeremonyLock(session, { ceremony }))) return;
   await run.record({
     event: 'note',
     text: `released the ceremony lock of ${ceremony}, which was restored with the snapshot`,
@@ -46,7 +46,7 @@ async function freeLock(run: Run, session: Session, ceremony: string): Promise<v
 }
 
 /** A snapshot taken during a rotation brings its encrypted copy of the new shares back. */
-async function deleteBackup(run: Run, session: Session, { purpose }: FailedRotation): Promise<void> {
+async function deleteBackup(run: CeremonyContext, session: PeerSession, { purpose }: FailedRotation): Promise<void> {
   const operation = await RotationOperation.on(session, purpose);
   if ((await operation.backup()) === undefined) return;
   await operation.deleteBackup();

@@ -1,12 +1,12 @@
 import * as v from 'valibot';
-import { COMMON } from '../../script.ts';
+import { COMMON_SCRIPT_FIELDS } from '../../script.ts';
 
 const path = v.pipe(v.string(), v.minLength(1), v.maxLength(1000));
 
 /** The script of a recovery: which rotation failed, and which peer starts anew. */
-export const recoverScript = v.strictObject({
+export const recoverScriptSchema = v.strictObject({
   ceremony: v.literal('recover'),
-  ...COMMON,
+  ...COMMON_SCRIPT_FIELDS,
   /** The folder of the rotation that failed; its record names the snapshot and the snapshot's hash. */
   record: path,
   /** Where the snapshot is now, when it was moved since. */
@@ -17,4 +17,4 @@ export const recoverScript = v.strictObject({
   peer: v.optional(v.pipe(v.string(), v.minLength(1), v.maxLength(80))),
 });
 
-export type RecoverScript = v.InferOutput<typeof recoverScript>;
+export type RecoverScript = v.InferOutput<typeof recoverScriptSchema>;

@@ -1,17 +1,17 @@
 import { createHash } from 'node:crypto';
 import { basename, resolve } from 'node:path';
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { Run, Step } from '../../kind.ts';
-import { linesOf } from '../../record/events.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { filterRecordLines } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
-import { readRecord, unsound } from '../../record/read.ts';
-import { foundNoLiveSet } from '../../rotation/attempt.ts';
+import { readRecord, createInvalidRecordError } from '../../record/read.ts';
+import { foundNoValidShares } from '../../rotation/attempt.ts';
 import type { RotationPurpose } from '../../rotation/operation.ts';
 import { loadRoster } from '../../roster/roster.ts';
-import { type Roster, shareCount } from '../../roster/schema.ts';
-import { readChunks } from '../../snapshot/inspect.ts';
-import { isRestored, type RestorePlan } from '../restore/plan.ts';
+import { type Roster, countShares } from '../../roster/schema.ts';
+import { readFileChunks } from '../../snapshot/inspect.ts';
+import { isSnapshotRestored, type RestorePlan } from '../restore/plan.ts';
 import type { RecoverScript } from './script.ts';
 
 const PURPOSES: readonly RotationPurpose[] = ['rotate-root-key', 'rotate-recovery-key'];
@@ -38,28 +38,28 @@ export interface FailedRotation {
 }
 
 /** A recovery is a restore into an empty peer, of the snapshot that the rotation's record names. */
-export function recoveryPlan(script: RecoverScript): RestorePlan {
+export function createRecoveryPlan(script: RecoverScript): RestorePlan {
   return {
     peer: script.peer,
     allowsNewServers: false,
     async source(run) {
-      const rotation = await failedRotation(run, script);
+      const rotation = await readFailedRotation(run, script);
       const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
-      const quorum = roster && { shares: shareCount(roster), threshold: roster.threshold };
-      return { ...rotation, roster, quorum, set: { name: 'the old shares', ...defined({ roster }) } };
+      const quorum = roster && { shares: countShares(roster), threshold: roster.threshold };
+      return { ...rotation, roster, quorum, set: { name: 'the old shares', ...omitUndefined({ roster }) } };
     },
   };
 }
 
 /** Before anybody stops a server: the snapshot is the one that the rotation recorded, and the roster is that of the shares it brings back. */
-export function checkStep(script: RecoverScript): Step {
+export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep {
   return {
     id: 'check',
     title: "verify the snapshot's hash against the rotation's record and, for a Shamir seal, the old roster",
     who: 'administrator',
-    done: isRestored,
+    done: isSnapshotRestored,
     async run(run) {
-      const rotation = await failedRotation(run, script);
+      const rotation = await readFailedRotation(run, script);
       // Before the file, which may be large.
       const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
       const { size, digest } = await hashSnapshot(rotation.path);
@@ -83,7 +83,7 @@ export function checkStep(script: RecoverScript): Step {
         code: 'old-roster',
         ok: true,
         finding: `the shares of generation ${roster.generation} will unseal the cluster again`,
-        facts: { generation: roster.generation, threshold: roster.threshold, shares: shareCount(roster) },
+        facts: { generation: roster.generation, threshold: roster.threshold, shares: countShares(roster) },
       });
     },
   };
@@ -94,23 +94,23 @@ export function checkStep(script: RecoverScript): Step {
  * @throws QuorateError `record-invalid` when it is not sound (but for a partly written last line, which a crash leaves), of another
  *   cluster, no rotation of the root or recovery key, or has no snapshot; `file-missing`.
  */
-export async function failedRotation(
-  run: Pick<Run, 'cluster' | 'scriptFolder'>,
+export async function readFailedRotation(
+  run: Pick<CeremonyContext, 'cluster' | 'scriptFolder'>,
   script: RecoverScript,
 ): Promise<FailedRotation> {
   const place = await locateRecord(resolve(run.scriptFolder, script.record));
   const { lines, faults } = await readRecord(place.record);
   const real = faults.filter(({ kind }) => kind !== 'torn');
-  if (real.length > 0) throw unsound(place.record, real);
+  if (real.length > 0) throw createInvalidRecordError(place.record, real);
   const opened = lines.find((one) => one.event === 'ceremony.opened');
   const purpose = PURPOSES.find((one) => one === opened?.kind);
   if (opened === undefined || purpose === undefined) {
-    throw notOf(place.record, 'of a rotation of the root key or the recovery key');
+    throw wrongRecordError(place.record, 'of a rotation of the root key or the recovery key');
   }
-  if (opened.cluster !== run.cluster.name) throw notOf(place.record, `of ${run.cluster.name}`);
-  const snapshot = linesOf(lines, 'snapshot').at(-1);
-  if (snapshot === undefined) throw notOf(place.record, 'of a rotation that took a snapshot');
-  const issued = linesOf(lines, 'share.proved').at(-1)?.generation;
+  if (opened.cluster !== run.cluster.name) throw wrongRecordError(place.record, `of ${run.cluster.name}`);
+  const snapshot = filterRecordLines(lines, 'snapshot').at(-1);
+  if (snapshot === undefined) throw wrongRecordError(place.record, 'of a rotation that took a snapshot');
+  const issued = filterRecordLines(lines, 'share.proved').at(-1)?.generation;
   const path = script.snapshot === undefined ? snapshot.file : resolve(run.scriptFolder, script.snapshot);
   return {
     id: opened.id,
@@ -118,18 +118,18 @@ export async function failedRotation(
     digest: snapshot.digest,
     size: snapshot.size,
     taken: snapshot.time,
-    clusterId: linesOf(lines, 'peer').findLast(({ clusterId }) => clusterId !== undefined)?.clusterId,
+    clusterId: filterRecordLines(lines, 'peer').findLast(({ clusterId }) => clusterId !== undefined)?.clusterId,
     purpose,
     // Every new share of a root key is proved before the snapshot is taken; under such a seal there are none.
     opensItself: purpose === 'rotate-recovery-key' || issued === undefined,
     issued,
-    hopeless: foundNoLiveSet(lines),
+    hopeless: foundNoValidShares(lines),
   };
 }
 
 /** The roster of the shares that the snapshot brings back. @throws QuorateError `roster-invalid`, and as `loadRoster`. */
 async function oldRoster(
-  run: Pick<Run, 'roster' | 'cluster' | 'scriptFolder'>,
+  run: Pick<CeremonyContext, 'roster' | 'cluster' | 'scriptFolder'>,
   script: RecoverScript,
   rotation: Pick<FailedRotation, 'issued'>,
 ): Promise<Roster> {
@@ -168,14 +168,14 @@ async function oldRoster(
 async function hashSnapshot(path: string): Promise<{ readonly size: number; readonly digest: string }> {
   const hash = createHash('sha256');
   let size = 0;
-  for await (const chunk of readChunks(path)) {
+  for await (const chunk of readFileChunks(path)) {
     hash.update(chunk);
     size += chunk.length;
   }
   return { size, digest: `sha256:${hash.digest('hex')}` };
 }
 
-function notOf(path: string, what: string): QuorateError {
+function wrongRecordError(path: string, what: string): QuorateError {
   return new QuorateError('record-invalid', `${path} is not the record ${what}`, {
     hint: "Pass the failed rotation's folder with --record FOLDER.",
   });

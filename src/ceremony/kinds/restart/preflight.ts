@@ -1,47 +1,52 @@
 import { endpointPath } from '../../../vault/api/commands.ts';
-import { compareVersions, isOlderThan } from '../../../vault/flavour.ts';
+import { compareVersions, isVersionOlderThan } from '../../../vault/flavour.ts';
 import type { PolicyRule } from '../../../vault/setup/resource.ts';
-import { failed, type Finding, notice, passed } from '../../findings.ts';
-import type { PreflightRun } from '../../kind.ts';
-import { withLogin } from '../../leadership.ts';
-import { purposeOf, quorumCanSign, rotationPreflight } from '../../rotation/preflight.ts';
-import { sealEncrypts } from '../../rotation/seal-encrypts.ts';
-import { type PeerSurvey, surveyCluster } from '../../survey.ts';
-import { isVersion, type RestartScript } from './script.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../findings.ts';
+import type { PreflightContext } from '../../kind.ts';
+import { withPeerSession } from '../../leadership.ts';
+import { detectRotationPurpose, checkQuorumHasSshKeys, runRotationPreflight } from '../../rotation/preflight.ts';
+import { checkSealCanEncrypt } from '../../rotation/seal-encrypts.ts';
+import { type PeerStatus, fetchClusterStatus } from '../../survey.ts';
+import { isSameRelease, type RestartScript } from './script.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
 
 /** Checks everything that can be known before the first peer is stopped. Changes nothing. */
-export async function restartPreflight(script: RestartScript, run: PreflightRun): Promise<readonly Finding[]> {
-  const surveys = await surveyCluster(run);
+export async function runRestartPreflight(
+  script: RestartScript,
+  run: PreflightContext,
+): Promise<readonly PreflightFinding[]> {
+  const surveys = await fetchClusterStatus(run);
   const target = script['to-version'];
-  const isShamir = purposeOf(surveys) === 'rotate-root-key';
+  const isShamir = detectRotationPurpose(surveys) === 'rotate-root-key';
   // A restart needs no audit device. Its drill proves the shares, with or without a roster.
   const irrelevant = [
     'audit',
     ...(target === undefined ? [] : ['version']),
     ...(isShamir && (run.roster ?? run.remote) !== undefined ? [] : ['roster']),
   ];
-  const common = await rotationPreflight(run, { takesEffect: false, also: neededRules(surveys, target) });
+  const common = await runRotationPreflight(run, { takesEffect: false, also: neededRules(surveys, target) });
   const active = surveys.find(({ state }) => state === 'active');
   const canLogIn = common.some(({ code }) => code === 'rights');
   return [
     ...checkPeerNames(script, run),
     ...common.filter(({ code }) => !irrelevant.includes(code)).map(withoutRotationAdvice),
-    ...(isShamir ? quorumCanSign(run) : []),
-    ...(isShamir || active === undefined || !canLogIn ? [] : [await withLogin(run, active.peer, sealEncrypts)]),
+    ...(isShamir ? checkQuorumHasSshKeys(run) : []),
+    ...(isShamir || active === undefined || !canLogIn
+      ? []
+      : [await withPeerSession(run, active.peer, checkSealCanEncrypt)]),
     ...checkStorage(surveys),
     ...(target === undefined ? [] : checkUpgrade(surveys, target)),
     ...listNotices(script, run, surveys),
   ];
 }
 
-function withoutRotationAdvice(finding: Finding): Finding {
+function withoutRotationAdvice(finding: PreflightFinding): PreflightFinding {
   if (!isErrorFinding(finding)) return finding;
   if (finding.code === 'version') return { ...finding, fix: 'Set the target version for all peers with --to-version.' };
   return finding.code === 'unsealed' ? { ...finding, fix: 'Run quorate status for the next step.' } : finding;
 }
 
-function neededRules(surveys: readonly PeerSurvey[], target: string | undefined): readonly PolicyRule[] {
+function neededRules(surveys: readonly PeerStatus[], target: string | undefined): readonly PolicyRule[] {
   const rules: PolicyRule[] = surveys.length > 1 ? [[endpointPath('stepDownLeader'), 'update', 'sudo']] : [];
   if (target === undefined) return rules;
   rules.push([endpointPath('downloadSnapshot'), 'read']);
@@ -50,28 +55,32 @@ function neededRules(surveys: readonly PeerSurvey[], target: string | undefined)
   return rules;
 }
 
-const reachesVault2 = (surveys: readonly PeerSurvey[], target: string): boolean =>
-  !isOlderThan(target, '2.0') &&
-  surveys.some(({ seal }) => seal?.flavour === 'vault' && isOlderThan(seal.version, '2.0'));
+const reachesVault2 = (surveys: readonly PeerStatus[], target: string): boolean =>
+  !isVersionOlderThan(target, '2.0') &&
+  surveys.some(({ seal }) => seal?.flavour === 'vault' && isVersionOlderThan(seal.version, '2.0'));
 
-function checkPeerNames({ peers = [] }: RestartScript, { cluster }: PreflightRun): readonly Finding[] {
+function checkPeerNames({ peers = [] }: RestartScript, { cluster }: PreflightContext): readonly PreflightFinding[] {
   const names = cluster.peers.map(({ name }) => name);
   return peers
     .filter((name) => !names.includes(name))
-    .map((name) => failed('peer', `the cluster has no peer called ${name}`, `Peers: ${names.join(', ')}.`));
+    .map((name) => failedCheck('peer', `the cluster has no peer called ${name}`, `Peers: ${names.join(', ')}.`));
 }
 
-function checkStorage(surveys: readonly PeerSurvey[]): readonly Finding[] {
+function checkStorage(surveys: readonly PeerStatus[]): readonly PreflightFinding[] {
   return surveys
     .filter(({ seal }) => seal?.storageType.startsWith('inmem') === true)
     .map(({ peer }) =>
-      failed('storage', `${peer.name} keeps its data in memory, and would lose it`, 'Do not restart a dev server.'),
+      failedCheck(
+        'storage',
+        `${peer.name} keeps its data in memory, and would lose it`,
+        'Do not restart a dev server.',
+      ),
     );
 }
 
-function checkUpgrade(surveys: readonly PeerSurvey[], target: string): readonly Finding[] {
+function checkUpgrade(surveys: readonly PeerStatus[], target: string): readonly PreflightFinding[] {
   const versions = surveys.flatMap(({ peer, seal }) => (seal === undefined ? [] : [{ peer, version: seal.version }]));
-  const fail = (finding: string, fix: string): readonly Finding[] => [failed('upgrade', finding, fix)];
+  const fail = (finding: string, fix: string): readonly PreflightFinding[] => [failedCheck('upgrade', finding, fix)];
   const hidden = versions.find(({ version }) => version === '');
   if (hidden !== undefined) {
     return fail(
@@ -79,7 +88,7 @@ function checkUpgrade(surveys: readonly PeerSurvey[], target: string): readonly 
       'Use a listener without redact_version, or omit --to-version.',
     );
   }
-  const pending = versions.filter(({ version }) => !isVersion(version, target));
+  const pending = versions.filter(({ version }) => !isSameRelease(version, target));
   const newer = pending.find(({ version }) => compareVersions(version, target) > 0);
   if (newer !== undefined) {
     return fail(
@@ -90,10 +99,14 @@ function checkUpgrade(surveys: readonly PeerSurvey[], target: string): readonly 
   if (pending.length === 0 && versions.length > 0) {
     return fail(`all peers run ${target} already`, 'To restart them, omit --to-version.');
   }
-  return [passed('upgrade', `to be upgraded to ${target}: ${pending.map(({ peer }) => peer.name).join(', ')}`)];
+  return [passedCheck('upgrade', `to be upgraded to ${target}: ${pending.map(({ peer }) => peer.name).join(', ')}`)];
 }
 
-function listNotices(script: RestartScript, run: PreflightRun, surveys: readonly PeerSurvey[]): readonly Finding[] {
+function listNotices(
+  script: RestartScript,
+  run: PreflightContext,
+  surveys: readonly PeerStatus[],
+): readonly PreflightFinding[] {
   const { 'restart-command': command, 'to-version': target } = script;
   const { peers, namespaces = [] } = run.cluster;
   const notices: readonly (readonly [isRelevant: boolean, code: string, text: string])[] = [
@@ -110,5 +123,5 @@ function listNotices(script: RestartScript, run: PreflightRun, surveys: readonly
       'Vault 2 requires a token for generate-root and rekey. Keep the ceremony credentials, or set enable_unauthenticated_access.',
     ],
   ];
-  return notices.flatMap(([isRelevant, code, text]) => (isRelevant ? [notice(code, text)] : []));
+  return notices.flatMap(([isRelevant, code, text]) => (isRelevant ? [preflightNotice(code, text)] : []));
 }

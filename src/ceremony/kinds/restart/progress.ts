@@ -1,6 +1,6 @@
 import type { Peer, SealStatus } from '../../../vault/peer.ts';
-import type { Run } from '../../kind.ts';
-import { checksOf } from '../../record/events.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 
 /* The checks by which a resumed restart knows how far it got. */
 
@@ -8,27 +8,31 @@ const STOPPING = 'stopping';
 const RESTARTED = 'restarted';
 
 /** What a peer reported before its first restart. A field is empty where it reported nothing. */
-export interface Baseline {
+export interface PreRestartState {
   readonly version: string;
   readonly seal: string;
   readonly clusterId: string;
 }
 
-type Recorded = Pick<Run, 'events'>;
+type Recorded = Pick<CeremonyContext, 'events'>;
 
-export const hasBegun = ({ events }: Recorded): boolean => checksOf(events, STOPPING).length > 0;
+export const hasRestartBegun = ({ events }: Recorded): boolean => findRecordedChecks(events, STOPPING).length > 0;
 
-export const isRestarted = ({ events }: Recorded, { name }: Peer): boolean =>
-  checksOf(events, RESTARTED).some(({ facts }) => facts?.['peer'] === name);
+export const isPeerRestarted = ({ events }: Recorded, { name }: Peer): boolean =>
+  findRecordedChecks(events, RESTARTED).some(({ facts }) => facts?.['peer'] === name);
 
 /** Returns undefined until the ceremony has asked for the peer's restart. */
-export function readBaseline({ events }: Recorded, { name }: Peer): Baseline | undefined {
-  const facts = checksOf(events, STOPPING).find((check) => check.facts?.['peer'] === name)?.facts;
+export function readPreRestartState({ events }: Recorded, { name }: Peer): PreRestartState | undefined {
+  const facts = findRecordedChecks(events, STOPPING).find((check) => check.facts?.['peer'] === name)?.facts;
   if (facts === undefined) return undefined;
   return { version: String(facts['version']), seal: String(facts['seal']), clusterId: String(facts['cluster id']) };
 }
 
-export async function recordStopping(run: Run, { name }: Peer, seal: SealStatus | undefined): Promise<Baseline> {
+export async function recordPeerStopping(
+  run: CeremonyContext,
+  { name }: Peer,
+  seal: SealStatus | undefined,
+): Promise<PreRestartState> {
   const baseline = { version: seal?.version ?? '', seal: seal?.type ?? '', clusterId: seal?.clusterId ?? '' };
   await run.record({
     event: 'check',
@@ -40,7 +44,12 @@ export async function recordStopping(run: Run, { name }: Peer, seal: SealStatus 
   return baseline;
 }
 
-export async function recordRestarted(run: Run, { name }: Peer, version: string, index?: number): Promise<void> {
+export async function recordPeerRestarted(
+  run: CeremonyContext,
+  { name }: Peer,
+  version: string,
+  index?: number,
+): Promise<void> {
   const running = version === '' ? '' : ` with version ${version}`;
   const caughtUp = index === undefined ? '' : `, and has applied Raft index ${index}`;
   const finding = `${name} is back${running}, unsealed${caughtUp}`;

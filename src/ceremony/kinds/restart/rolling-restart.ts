@@ -1,19 +1,25 @@
 import { QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { restartByHand } from '../../by-hand.ts';
-import { assertQuorumWithout, assertSpare, readLeader, STEP_DOWN_TIMEOUT_MS, stepDown } from '../../cluster/rolling.ts';
-import { isAccepted, toCheckFields } from '../../findings.ts';
-import type { Run } from '../../kind.ts';
-import { activePeer, electedPeer, withActive } from '../../leadership.ts';
-import { takeLock } from '../../lock-steps.ts';
-import { tookLock } from '../../lock.ts';
-import { HeldShares } from '../../quorum/held-shares.ts';
-import { sealEncrypts } from '../../rotation/seal-encrypts.ts';
-import { isOpen, type PeerSurvey, surveyCluster, surveyPeer } from '../../survey.ts';
-import { bringBack, findProblem } from './bring-back.ts';
-import { isRestarted, readBaseline, recordStopping } from './progress.ts';
-import { proveShares } from './prove-shares.ts';
-import { isVersion, type RestartScript } from './script.ts';
+import { requestPeerRestart } from '../../by-hand.ts';
+import {
+  assertQuorumWithoutPeer,
+  assertPeerSafeToStop,
+  readLeaderStatus,
+  STEP_DOWN_TIMEOUT_MS,
+  stepDownActiveNode,
+} from '../../cluster/rolling.ts';
+import { isFindingAccepted, toCheckFields } from '../../findings.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../../leadership.ts';
+import { acquireAndRecordLock } from '../../lock-steps.ts';
+import { isLockRecordedAsHeld } from '../../lock.ts';
+import { InMemoryShares } from '../../quorum/held-shares.ts';
+import { checkSealCanEncrypt } from '../../rotation/seal-encrypts.ts';
+import { isPeerUnsealed, type PeerStatus, fetchClusterStatus, fetchPeerStatus } from '../../survey.ts';
+import { unsealRestartedPeer, findRestartProblem } from './bring-back.ts';
+import { isPeerRestarted, readPreRestartState, recordPeerStopping } from './progress.ts';
+import { verifyUnsealShares } from './prove-shares.ts';
+import { isSameRelease, type RestartScript } from './script.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
@@ -23,7 +29,7 @@ const POLL_INTERVAL_MS = 250;
 
 /** One session of a rolling restart. A resumed ceremony is a new session, which proves the shares again. */
 export class RollingRestart {
-  readonly held = new HeldShares();
+  readonly held = new InMemoryShares();
   readonly #script: RestartScript;
   #areSharesProved = false;
 
@@ -32,25 +38,25 @@ export class RollingRestart {
   }
 
   /** Lists the peers that are still to be restarted: first the ones that are down, the active node last. */
-  async listPending(run: Run): Promise<readonly PeerSurvey[]> {
+  async listPending(run: CeremonyContext): Promise<readonly PeerStatus[]> {
     const { peers, 'to-version': target } = this.#script;
-    const rank = (survey: PeerSurvey): number => {
-      if (!isOpen(survey)) return 0;
+    const rank = (survey: PeerStatus): number => {
+      if (!isPeerUnsealed(survey)) return 0;
       if (survey.state === 'active') return 3;
       // The restart that an interrupted session asked for may still be on its way.
-      return readBaseline(run, survey.peer) === undefined ? 2 : 1;
+      return readPreRestartState(run, survey.peer) === undefined ? 2 : 1;
     };
-    return (await surveyCluster(run, REQUEST_TIMEOUT_MS))
+    return (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS))
       .filter(({ peer, seal }) => {
-        if (isRestarted(run, peer) || peers?.includes(peer.name) === false) return false;
-        const isUpgraded = target !== undefined && seal?.sealed === false && isVersion(seal.version, target);
-        return !isUpgraded || readBaseline(run, peer) !== undefined;
+        if (isPeerRestarted(run, peer) || peers?.includes(peer.name) === false) return false;
+        const isUpgraded = target !== undefined && seal?.sealed === false && isSameRelease(seal.version, target);
+        return !isUpgraded || readPreRestartState(run, peer) !== undefined;
       })
       .toSorted((one, other) => rank(one) - rank(other));
   }
 
   /** Restarts pending peers until only the active node is left, or with `includeActive` until none is. */
-  async restartPending(run: Run, { includeActive }: { readonly includeActive: boolean }): Promise<void> {
+  async restartPending(run: CeremonyContext, { includeActive }: { readonly includeActive: boolean }): Promise<void> {
     for (let stepDowns = 0; ;) {
       const [next] = await this.listPending(run);
       if (next === undefined || (next.state === 'active' && !includeActive)) return;
@@ -72,63 +78,64 @@ export class RollingRestart {
    * Proves that a stopped peer can be unsealed again. Shares are proved once. An auto-unseal seal
    * is tried every time, because its key service may fail at any moment.
    */
-  async proveUnseal(run: Run): Promise<void> {
+  async proveUnseal(run: CeremonyContext): Promise<void> {
     if (this.#areSharesProved) return;
-    const seal = await (await activePeer(run)).sealStatus({ signal: run.signal });
+    const seal = await (await requireActivePeer(run)).sealStatus({ signal: run.signal });
     if (seal.recoverySeal) return assertSealEncrypts(run);
-    await proveShares(run, this.held, seal.threshold);
+    await verifyUnsealShares(run, this.held, seal.threshold);
     this.#areSharesProved = true;
   }
 
-  async #handOver(run: Run, peer: Peer): Promise<void> {
+  async #handOver(run: CeremonyContext, peer: Peer): Promise<void> {
     await this.#prepareStop(run, peer);
     const hasSuccessor = async (): Promise<boolean> => {
       const others = run.cluster.peers.filter((one) => one !== peer);
-      return (await Promise.all(others.map((one) => readLeader(run, one)))).some((one) => one?.isSelf === true);
+      return (await Promise.all(others.map((one) => readLeaderStatus(run, one)))).some((one) => one?.isSelf === true);
     };
-    await stepDown(run, hasSuccessor, peer);
+    await stepDownActiveNode(run, hasSuccessor, peer);
     const polling = { timeoutMs: STEP_DOWN_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
     await run.people.progress(`${peer.name} steps down`, () => pollUntil(hasSuccessor, Boolean, polling));
   }
 
-  async #prepareStop(run: Run, peer: Peer): Promise<void> {
+  async #prepareStop(run: CeremonyContext, peer: Peer): Promise<void> {
     // Reads the lock as well: another ceremony may have taken it over while this one was interrupted.
-    if (!tookLock(run) || run.events.some(({ event }) => event === 'ceremony.resumed')) await takeLock(run);
+    if (!isLockRecordedAsHeld(run) || run.events.some(({ event }) => event === 'ceremony.resumed'))
+      await acquireAndRecordLock(run);
     await this.proveUnseal(run);
     await run.people.progress(`checking that the cluster keeps its quorum without ${peer.name}`, async () => {
-      await assertSpare(run, peer);
-      await assertQuorumWithout(run, peer);
+      await assertPeerSafeToStop(run, peer);
+      await assertQuorumWithoutPeer(run, peer);
     });
   }
 
-  async #restart(run: Run, survey: PeerSurvey): Promise<void> {
+  async #restart(run: CeremonyContext, survey: PeerStatus): Promise<void> {
     const { peer, seal } = survey;
     const script = this.#script;
-    let baseline = readBaseline(run, peer);
+    let baseline = readPreRestartState(run, peer);
     const isRestartedAlready =
       baseline !== undefined &&
       seal !== undefined &&
-      findProblem(seal, baseline, script) === undefined &&
+      findRestartProblem(seal, baseline, script) === undefined &&
       (seal.sealed ? !seal.recoverySeal : seal.version !== baseline.version);
     if (baseline === undefined || !isRestartedAlready) {
-      if (isOpen(survey)) {
+      if (isPeerUnsealed(survey)) {
         await this.#prepareStop(run, peer);
         // The checks take time, in which this peer may have been elected.
-        if (run.cluster.peers.length > 1 && (await electedPeer(run)) === peer) return;
+        if (run.cluster.peers.length > 1 && (await waitForActivePeer(run)) === peer) return;
       }
-      const current = await recordStopping(run, peer, (await surveyPeer(peer, { signal: run.signal })).seal);
+      const current = await recordPeerStopping(run, peer, (await fetchPeerStatus(peer, { signal: run.signal })).seal);
       baseline ??= current;
       const upgrade = script['to-version'] === undefined ? '' : `Install version ${script['to-version']}. `;
       const say = `${upgrade}Restart the server of ${peer.name}, and no other.`;
-      await restartByHand(run, peer, say, { command: script['restart-command'] });
+      await requestPeerRestart(run, peer, say, { command: script['restart-command'] });
     }
-    await bringBack(run, peer, { script, baseline, held: this.held });
+    await unsealRestartedPeer(run, peer, { script, baseline, held: this.held });
   }
 }
 
-async function assertSealEncrypts(run: Run): Promise<void> {
-  const finding = await withActive(run, sealEncrypts);
-  if (finding.severity === 'note' || isAccepted(run, finding.code)) return;
+async function assertSealEncrypts(run: CeremonyContext): Promise<void> {
+  const finding = await withActivePeerSession(run, checkSealCanEncrypt);
+  if (finding.severity === 'note' || isFindingAccepted(run, finding.code)) return;
   await run.record({ event: 'check', ...toCheckFields(finding) });
   if (!isErrorFinding(finding)) return;
   throw new QuorateError('not-ready', finding.message, {

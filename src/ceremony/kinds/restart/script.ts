@@ -1,27 +1,36 @@
 import * as v from 'valibot';
-import { COMMON, filePath, line, peerName, restartCommand } from '../../script.ts';
+import {
+  COMMON_SCRIPT_FIELDS,
+  scriptFilePathSchema,
+  textLineSchema,
+  peerNameSchema,
+  restartCommandSchema,
+} from '../../script.ts';
 
-export const DEFAULT_TIMEOUT_SECONDS = 300;
+export const DEFAULT_RESTART_TIMEOUT_SECONDS = 300;
 
-export const restartScript = v.strictObject({
+export const restartScriptSchema = v.strictObject({
   'ceremony': v.literal('restart'),
-  ...COMMON,
+  ...COMMON_SCRIPT_FIELDS,
   /** Without one, an operator restarts each server when asked to. */
-  'restart-command': v.optional(restartCommand),
+  'restart-command': v.optional(restartCommandSchema),
   /** The version that every peer must run afterwards. Without one, no peer may change its version. */
   'to-version': v.optional(v.pipe(v.string(), v.regex(/^\d+\.\d+\.\d+(?:-[\w.]{1,30})?$/, 'a version such as 2.0.1'))),
   /** Default: all peers. */
-  'peers': v.optional(v.pipe(v.array(peerName), v.minLength(1))),
+  'peers': v.optional(v.pipe(v.array(peerNameSchema), v.minLength(1))),
   /** How long a restarted peer may take to answer, and again to catch up. */
   'timeout-seconds': v.optional(
     v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(86_400)),
-    DEFAULT_TIMEOUT_SECONDS,
+    DEFAULT_RESTART_TIMEOUT_SECONDS,
   ),
   /** Where the snapshot from before an upgrade goes, and what becomes of it. */
-  'snapshot': v.optional(v.strictObject({ folder: v.optional(filePath), kept: line, destroyed: line })),
+  'snapshot': v.optional(
+    v.strictObject({ folder: v.optional(scriptFilePathSchema), kept: textLineSchema, destroyed: textLineSchema }),
+  ),
 });
 
-export type RestartScript = v.InferOutput<typeof restartScript>;
+export type RestartScript = v.InferOutput<typeof restartScriptSchema>;
 
 /** Whether a server's version, such as `1.21.4+ent`, is the release `wanted`. */
-export const isVersion = (version: string, wanted: string): boolean => version.split('+')[0] === wanted.split('+')[0];
+export const isSameRelease = (version: string, wanted: string): boolean =>
+  version.split('+')[0] === wanted.split('+')[0];

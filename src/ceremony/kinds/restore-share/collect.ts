@@ -1,19 +1,19 @@
 import { join } from 'node:path';
-import { assertFault, QuorateError } from '../../../core/errors.ts';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import type { Secret } from '../../../core/secret.ts';
-import { createRecipient } from '../../../wallet/backup/hand-over.ts';
-import { pieceFile, readBackupFile, type SignedManifest } from '../../../wallet/backup/manifest.ts';
-import { identifyPiece } from '../../../wallet/backup/pieces.ts';
-import type { Node } from '../../../wallet/shares/ports.ts';
-import type { Run } from '../../kind.ts';
+import { createPieceRecipient } from '../../../wallet/backup/hand-over.ts';
+import { getBackupPiecePath, readBackupFile, type SignedBackupManifest } from '../../../wallet/backup/manifest.ts';
+import { identifyBackupPiece } from '../../../wallet/backup/pieces.ts';
+import type { MpcNode } from '../../../wallet/shares/ports.ts';
+import type { CeremonyContext } from '../../kind.ts';
 import type { RemoteCustodians } from '../../remote/custodians.ts';
-import { gather } from '../../remote/gather.ts';
-import { missingParticipants } from '../../taking-part.ts';
+import { collectRemoteShares } from '../../remote/gather.ts';
+import { findUnrecordedParticipants } from '../../taking-part.ts';
 
-export interface Source {
+export interface ShareBackupSource {
   readonly folder: string;
-  readonly signed: SignedManifest;
-  readonly node: Node;
+  readonly signed: SignedBackupManifest;
+  readonly node: MpcNode;
 }
 
 /** The pieces that were accepted, by custodian. The caller wipes them. */
@@ -21,10 +21,14 @@ type Pieces = Map<string, Secret>;
 
 const WANTED = 'the backup pieces';
 /** Asking again does not help with these. */
-const FINAL = new Set<string>(['terminal-needed', 'deadline-passed']);
+const FATAL_ERROR_CODES = new Set<string>(['terminal-needed', 'deadline-passed']);
 
 /** Fills `pieces` up to the backup's threshold. @throws QuorateError `ceremony-interrupted` when too few come. */
-export async function collectPieces(run: Run, source: Source, pieces: Pieces): Promise<void> {
+export async function collectBackupPieces(
+  run: CeremonyContext,
+  source: ShareBackupSource,
+  pieces: Pieces,
+): Promise<void> {
   const { threshold } = source.signed.manifest;
   await (run.remote === undefined
     ? collectHere(run, source, pieces)
@@ -39,7 +43,7 @@ export async function collectPieces(run: Run, source: Source, pieces: Pieces): P
   );
 }
 
-async function collectHere(run: Run, source: Source, pieces: Pieces): Promise<void> {
+async function collectHere(run: CeremonyContext, source: ShareBackupSource, pieces: Pieces): Promise<void> {
   const { header, threshold, custodians } = source.signed.manifest;
   while (pieces.size < threshold) {
     let who: string | undefined;
@@ -53,36 +57,41 @@ async function collectHere(run: Run, source: Source, pieces: Pieces): Promise<vo
         peers: [],
         wanted: WANTED,
         holders: custodians.map(({ name }) => name),
-        issued: new Map(custodians.map(({ name }) => [name, join(source.folder, pieceFile(name))])),
+        issued: new Map(custodians.map(({ name }) => [name, join(source.folder, getBackupPiecePath(name))])),
       });
       if (given === null) return;
       who = given.who;
       run.people.say(`  accepted from ${await accept(run, source, pieces, given.text, who)}`);
     } catch (error) {
-      assertFault(error);
-      if (FINAL.has(error.code)) throw error;
+      rethrowUnexpected(error);
+      if (FATAL_ERROR_CODES.has(error.code)) throw error;
       await run.record({ event: 'share.refused', who, reason: error.code });
       await run.people.refused(error);
     }
   }
 }
 
-async function collectRemotely(run: Run, remote: RemoteCustodians, source: Source, pieces: Pieces): Promise<void> {
+async function collectRemotely(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  source: ShareBackupSource,
+  pieces: Pieces,
+): Promise<void> {
   const { folder, signed, node } = source;
   const { threshold, custodians } = signed.manifest;
-  const { request, open } = await createRecipient(node, signed);
+  const { request, open } = await createPieceRecipient(node, signed);
   const messages = [];
   for (const { name, encrypted } of custodians) {
     try {
-      const bytes = await readBackupFile(folder, pieceFile(name), encrypted);
+      const bytes = await readBackupFile(folder, getBackupPiecePath(name), encrypted);
       messages.push({ holder: name, ciphertext: Buffer.from(bytes).toString('base64'), single: false });
     } catch (error) {
       // The other custodians may be enough, and this one can bring their file from another copy.
-      assertFault(error);
+      rethrowUnexpected(error);
       run.people.say(`  ${error.message}`);
     }
   }
-  await gather(run, remote, {
+  await collectRemoteShares(run, remote, {
     task: { give: 'backup-piece', ...request, manifest: { text: signed.text, signature: signed.signature }, messages },
     set: { name: WANTED },
     signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
@@ -95,20 +104,20 @@ async function collectRemotely(run: Run, remote: RemoteCustodians, source: Sourc
   });
 }
 
-/** Takes over `piece`. @returns its custodian. @throws QuorateError `share-duplicate`, and as `identifyPiece`. */
+/** Takes over `piece`. @returns its custodian. @throws QuorateError `share-duplicate`, and as `identifyBackupPiece`. */
 async function accept(
-  run: Run,
-  source: Source,
+  run: CeremonyContext,
+  source: ShareBackupSource,
   pieces: Pieces,
   piece: Secret,
   who: string | undefined,
 ): Promise<string> {
   try {
-    const { custodian, x } = identifyPiece(source.signed.manifest, piece, who);
+    const { custodian, x } = identifyBackupPiece(source.signed.manifest, piece, who);
     const { name, pgp, ssh } = custodian;
     if (pieces.has(name))
       throw new QuorateError('share-duplicate', `the backup piece of ${name} was already submitted`);
-    for (const event of missingParticipants(
+    for (const event of findUnrecordedParticipants(
       [{ event: 'participant', role: 'custodian', name, pgp, ssh }],
       run.events,
     )) {

@@ -1,19 +1,19 @@
 import * as v from 'valibot';
-import { shareName } from '../../../config/wallets.ts';
-import { COMMON, filePath } from '../../script.ts';
+import { walletIdentifierSchema } from '../../../config/wallets.ts';
+import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema } from '../../script.ts';
 
-export const restoreShareScript = v.strictObject({
+export const restoreShareScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-share'),
-  ...COMMON,
-  'wallet': shareName,
-  'node': shareName,
+  ...COMMON_SCRIPT_FIELDS,
+  'wallet': walletIdentifierSchema,
+  'node': walletIdentifierSchema,
   /** The node's folder, where it is not the usual one. */
-  'home': v.optional(filePath),
-  'backup': filePath,
+  'home': v.optional(scriptFilePathSchema),
+  'backup': scriptFilePathSchema,
   /** The backup is of an earlier epoch, to which all nodes go back. */
   'go-back': v.optional(v.boolean(), false),
   /** Opens and checks the backup, and stores nothing. */
   'trial': v.optional(v.boolean(), false),
 });
 
-export type RestoreShareScript = v.InferOutput<typeof restoreShareScript>;
+export type RestoreShareScript = v.InferOutput<typeof restoreShareScriptSchema>;

@@ -1,31 +1,42 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertFault, EXIT, isUnanswered, QuorateError } from '../../../core/errors.ts';
+import { rethrowUnexpected, EXIT, isNoResponseError, QuorateError } from '../../../core/errors.ts';
 import { writeExclusive } from '../../../core/files/files.ts';
 import { writePath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { haveDone, note } from '../../acts.ts';
-import { isAccepted } from '../../findings.ts';
-import type { Run, Step } from '../../kind.ts';
-import { activePeer, withLogin } from '../../leadership.ts';
-import { freeingOnError, holdsLock, lockStep, takeLock } from '../../lock-steps.ts';
-import type { HeldShares } from '../../quorum/held-shares.ts';
-import { checksOf, linesOf } from '../../record/events.ts';
-import { takeSnapshot } from '../../rotation/snapshot.ts';
-import { VOTERS } from '../../rotation/voters.ts';
-import { describeSilence } from '../../snapshot/applied.ts';
-import { chooseSnapshot, recordChoice, recordedChoice, resumeChoice } from '../../snapshot/choice.ts';
-import { inspectSnapshot, readChunks } from '../../snapshot/inspect.ts';
-import { createManifest, MANIFEST_SUFFIX, renderManifest } from '../../snapshot/manifest.ts';
-import { TEMPORARY_SERVER, withOpenSnapshot } from '../../snapshot/recovery-mode.ts';
-import { uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
-import { isOpen, surveyCluster } from '../../survey.ts';
-import { proveShares } from '../restart/prove-shares.ts';
-import { readLockTime } from '../restore/lock-time.ts';
-import { isInFlight, isRestored, recordRestored, type RestorePlan, SENDING } from '../restore/plan.ts';
-import { restartOutdated, unsealRestored } from './peers.ts';
-import { needsForce } from './preflight.ts';
+import { performManualStep, recordAndShowNote } from '../../acts.ts';
+import { isFindingAccepted } from '../../findings.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { requireActivePeer, withPeerSession } from '../../leadership.ts';
+import { withLockReleaseOnError, holdsCeremonyLock, acquireLockStep, acquireAndRecordLock } from '../../lock-steps.ts';
+import type { InMemoryShares } from '../../quorum/held-shares.ts';
+import { findRecordedChecks, filterRecordLines } from '../../record/events.ts';
+import { takeCeremonySnapshot } from '../../rotation/snapshot.ts';
+import { VOTERS_CHECK_CODE } from '../../rotation/voters.ts';
+import { describeUnresponsivePeer } from '../../snapshot/applied.ts';
+import {
+  chooseSnapshot,
+  recordChosenSnapshot,
+  getRecordedSnapshotFacts,
+  reloadChosenSnapshot,
+} from '../../snapshot/choice.ts';
+import { inspectSnapshot, readFileChunks } from '../../snapshot/inspect.ts';
+import { createSnapshotManifest, MANIFEST_SUFFIX, renderSnapshotManifest } from '../../snapshot/manifest.ts';
+import { TEMPORARY_SERVER_CHECK_CODE, withOpenSnapshot } from '../../snapshot/recovery-mode.ts';
+import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../../survey.ts';
+import { verifyUnsealShares } from '../restart/prove-shares.ts';
+import { readLockTimestamp } from '../restore/lock-time.ts';
+import {
+  isRestorePending,
+  isSnapshotRestored,
+  recordRestoreResult,
+  type RestorePlan,
+  SNAPSHOT_UPLOAD_CHECK,
+} from '../restore/plan.ts';
+import { restartPeersWithStaleSealConfig, unsealRestoredPeers } from './peers.ts';
+import { needsForcedRestore } from './preflight.ts';
 import type { RestoreSnapshotScript } from './script.ts';
-import { keepsStaleStandbys } from './standbys.ts';
+import { needsStandbyRestart } from './standbys.ts';
 
 /*
  * A server answers a restore before it applies it, and never reports the result. The ceremony lock is the witness: it
@@ -42,13 +53,17 @@ const APPLY_TIMEOUT_MS = 30 * 60_000;
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;
 
-export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, held: HeldShares): readonly Step[] {
-  const steps: readonly Step[] = [
+export function inPlaceRestoreSteps(
+  script: RestoreSnapshotScript,
+  plan: RestorePlan,
+  held: InMemoryShares,
+): readonly CeremonyStep[] {
+  const steps: readonly CeremonyStep[] = [
     {
       id: 'safety',
       title: "save the cluster's current state, and check the snapshot against it",
       who: 'administrator',
-      done: isInFlight,
+      done: isRestorePending,
       async run(run) {
         await confirmIfResumed(run);
         await saveCurrentState(run, script);
@@ -58,24 +73,27 @@ export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, h
       id: 'prove',
       title: 'verify the shares that will be needed; shares from before a rotation are tested on a temporary server',
       who: 'custodians',
-      done: isInFlight,
+      done: isRestorePending,
       run: (run) => prepareUnseal(run, script, plan, held),
     },
     {
       id: 'restore',
       title: "replace the cluster's data with the snapshot; unseal any sealed peers with the snapshot's shares",
       who: 'administrator, custodians',
-      done: isRestored,
+      done: isSnapshotRestored,
       run: (run) => restore(run, script, plan),
     },
   ];
-  return [{ ...lockStep, done: isInFlight }, ...steps.map((step) => freeingOnError(step, (run) => !isInFlight(run)))];
+  return [
+    { ...acquireLockStep, done: isRestorePending },
+    ...steps.map((step) => withLockReleaseOnError(step, (run) => !isRestorePending(run))),
+  ];
 }
 
 /** The cluster may have served for days since this ceremony was confirmed, and nothing of it has taken effect yet. */
-async function confirmIfResumed(run: Run): Promise<void> {
+async function confirmIfResumed(run: CeremonyContext): Promise<void> {
   const session = run.events.findLastIndex(({ event }) => event === 'ceremony.resumed');
-  if (session < 0 || checksOf(run.events.slice(session), CONFIRMED).length > 0) return;
+  if (session < 0 || findRecordedChecks(run.events.slice(session), CONFIRMED).length > 0) return;
   const question = `The snapshot has not been restored. Doing it now discards everything written to ${run.cluster.name} since it was taken.`;
   if (!(await run.people.acceptException(question, 'restore'))) {
     throw new QuorateError(
@@ -91,46 +109,46 @@ async function confirmIfResumed(run: Run): Promise<void> {
 
 /** Makes sure that the peers which have to be restarted after the restore can be restarted, and unsealed. */
 async function prepareUnseal(
-  run: Run,
+  run: CeremonyContext,
   script: RestoreSnapshotScript,
   plan: RestorePlan,
-  held: HeldShares,
+  held: InMemoryShares,
 ): Promise<void> {
-  const { snapshot } = await resumeChoice(run, script);
-  const seal = await (await activePeer(run)).sealStatus({ signal: run.signal });
-  const restartsStandbys = keepsStaleStandbys(seal, run.cluster);
+  const { snapshot } = await reloadChosenSnapshot(run, script);
+  const seal = await (await requireActivePeer(run)).sealStatus({ signal: run.signal });
+  const restartsStandbys = needsStandbyRestart(seal, run.cluster);
   if (restartsStandbys && plan.restartCommand === undefined) {
     const say = 'Be ready to restart each standby right after the restore. Without a terminal, use --restart-command.';
-    await haveDone(run, say);
+    await performManualStep(run, say);
   }
-  if (recordedChoice(run)?.[FORCED] !== true) {
-    if (restartsStandbys && !seal.recoverySeal) await proveShares(run, held, seal.threshold);
-  } else if (!isAccepted(run, TEMPORARY_SERVER)) {
+  if (getRecordedSnapshotFacts(run)?.[FORCED] !== true) {
+    if (restartsStandbys && !seal.recoverySeal) await verifyUnsealShares(run, held, seal.threshold);
+  } else if (!isFindingAccepted(run, TEMPORARY_SERVER_CHECK_CODE)) {
     const { set } = await plan.source(run);
     await withOpenSnapshot(run, { snapshot, flavour: snapshot.flavour, set, held }, () => Promise.resolve());
   }
 }
 
-async function saveCurrentState(run: Run, script: RestoreSnapshotScript): Promise<void> {
-  await takeSnapshot(run, {});
-  const file = linesOf(run.events, 'snapshot').at(-1)?.file;
+async function saveCurrentState(run: CeremonyContext, script: RestoreSnapshotScript): Promise<void> {
+  await takeCeremonySnapshot(run, {});
+  const file = filterRecordLines(run.events, 'snapshot').at(-1)?.file;
   if (file === undefined) throw new QuorateError('server-unsupported', 'a snapshot needs storage "raft"');
-  const live = await inspectSnapshot(readChunks(file), file);
-  const seal = await (await activePeer(run)).sealStatus({ signal: run.signal });
-  const manifest = createManifest(live, { cluster: run.cluster, seal, roster: run.roster });
-  await writeExclusive(`${file}${MANIFEST_SUFFIX}`, renderManifest(manifest));
+  const live = await inspectSnapshot(readFileChunks(file), file);
+  const seal = await (await requireActivePeer(run)).sealStatus({ signal: run.signal });
+  const manifest = createSnapshotManifest(live, { cluster: run.cluster, seal, roster: run.roster });
+  await writeExclusive(`${file}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
   const choice = await chooseSnapshot(run, script, live);
-  await recordChoice(run, choice, {
-    [FORCED]: needsForce(choice.snapshot, live),
+  await recordChosenSnapshot(run, choice, {
+    [FORCED]: needsForcedRestore(choice.snapshot, live),
     'current keys': choice.snapshot.keyId === live.keyId,
   });
 }
 
-async function restore(run: Run, script: RestoreSnapshotScript, plan: RestorePlan): Promise<void> {
+async function restore(run: CeremonyContext, script: RestoreSnapshotScript, plan: RestorePlan): Promise<void> {
   const wait = (isFresh: boolean): Promise<boolean> => waitUntilApplied(run, plan, isFresh);
-  let isApplied = isInFlight(run) && (await wait(false));
+  let isApplied = isRestorePending(run) && (await wait(false));
   for (let uploads = 0; !isApplied; uploads += 1) {
-    if (isInFlight(run)) {
+    if (isRestorePending(run)) {
       await recordSending(run, 'the cluster has not applied the snapshot');
       if (uploads === MAX_UPLOADS) {
         throw new QuorateError('not-ready', 'the cluster accepts the snapshot, but does not apply it', {
@@ -145,31 +163,37 @@ async function restore(run: Run, script: RestoreSnapshotScript, plan: RestorePla
     isApplied = await wait(true);
   }
   const { taken } = await plan.source(run);
-  await recordRestored(run, true, `the cluster has applied the snapshot of ${taken}`);
+  await recordRestoreResult(run, true, `the cluster has applied the snapshot of ${taken}`);
   await run.record({ event: 'lock', state: 'released' });
 }
 
 /** Records a snapshot that is about to leave, or with `failure` that it has had no effect. */
-function recordSending(run: Run, failure?: string, lockTime = ''): Promise<void> {
+function recordSending(run: CeremonyContext, failure?: string, lockTime = ''): Promise<void> {
   const finding = (failure ?? 'the snapshot is sent to the active node').slice(0, 390);
-  return run.record({ event: 'check', code: SENDING, ok: failure === undefined, finding, facts: { lock: lockTime } });
+  return run.record({
+    event: 'check',
+    code: SNAPSHOT_UPLOAD_CHECK,
+    ok: failure === undefined,
+    finding,
+    facts: { lock: lockTime },
+  });
 }
 
-async function send(run: Run, plan: RestorePlan): Promise<void> {
+async function send(run: CeremonyContext, plan: RestorePlan): Promise<void> {
   const source = await plan.source(run);
-  const closed = (await surveyCluster(run, REQUEST_TIMEOUT_MS)).filter((one) => !isOpen(one));
-  if (closed.length > 0 && !isAccepted(run, VOTERS)) {
+  const closed = (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS)).filter((one) => !isPeerUnsealed(one));
+  if (closed.length > 0 && !isFindingAccepted(run, VOTERS_CHECK_CODE)) {
     const names = closed.map(({ peer }) => peer.name).join(', ');
     throw new QuorateError('not-ready', `a peer is sealed or unreachable, and would miss the restore: ${names}`, {
       hint: 'Nothing was changed. Start it, run quorate unseal, and resume the ceremony.',
     });
   }
-  await takeLock(run);
-  const path = writePath(recordedChoice(run)?.[FORCED] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot');
-  const peer = await activePeer(run);
-  await withLogin(run, peer, async (session) => {
-    const lockTime = await readLockTime(session);
-    if (lockTime === undefined || !(await holdsLock(run, session))) {
+  await acquireAndRecordLock(run);
+  const path = writePath(getRecordedSnapshotFacts(run)?.[FORCED] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot');
+  const peer = await requireActivePeer(run);
+  await withPeerSession(run, peer, async (session) => {
+    const lockTime = await readLockTimestamp(session);
+    if (lockTime === undefined || !(await holdsCeremonyLock(run, session))) {
       throw new QuorateError('server-unsupported', 'an in-place restore cannot be verified without the ceremony lock', {
         hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
       });
@@ -181,7 +205,7 @@ async function send(run: Run, plan: RestorePlan): Promise<void> {
         uploadSnapshot(run, session, path, source),
       );
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       return handleFailedUpload(run, peer, error, Date.now() - started);
     }
     const [expected, actual] = [{ status: 204 }, { status: 204, digest: source.digest }];
@@ -190,11 +214,17 @@ async function send(run: Run, plan: RestorePlan): Promise<void> {
 }
 
 /** Throws after a plain refusal. After any other failure the server may have the snapshot, which the caller finds out. */
-async function handleFailedUpload(run: Run, peer: Peer, error: QuorateError, elapsedMs: number): Promise<void> {
+async function handleFailedUpload(
+  run: CeremonyContext,
+  peer: Peer,
+  error: QuorateError,
+  elapsedMs: number,
+): Promise<void> {
   const isOtherSeal = error.message.includes('could not verify hash file');
-  const isCutOff = wasCutOff(error, elapsedMs) && !isUnanswered(error);
+  const isCutOff = didUploadTimeOut(error, elapsedMs) && !isNoResponseError(error);
   if (error.code === 'record-invalid') throw error;
-  if (!isOtherSeal && !isCutOff && error.code !== 'denied') return note(run, `${error.message}. Checking the cluster.`);
+  if (!isOtherSeal && !isCutOff && error.code !== 'denied')
+    return recordAndShowNote(run, `${error.message}. Checking the cluster.`);
   await recordSending(run, error.message);
   if (error.code === 'denied') throw error;
   throw new QuorateError(
@@ -212,7 +242,7 @@ async function handleFailedUpload(run: Run, peer: Peer, error: QuorateError, ela
  * @param isFresh the token worked a moment ago, so that a denial shows that the snapshot has replaced it.
  * @returns false if the cluster goes on serving its own data.
  */
-async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): Promise<boolean> {
+async function waitUntilApplied(run: CeremonyContext, plan: RestorePlan, isFresh: boolean): Promise<boolean> {
   const source = await plan.source(run);
   const deadline = Date.now() + APPLY_TIMEOUT_MS;
   let unchangedSince = Date.now();
@@ -220,22 +250,22 @@ async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): 
   let reportSilenceAt = Date.now() + SILENCE_MS;
   run.people.say('  waiting until the cluster has applied the snapshot: do not restart any server');
   while (Date.now() < deadline) {
-    const surveys = await surveyCluster(run, REQUEST_TIMEOUT_MS);
+    const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
     const active = surveys.find(({ state }) => state === 'active');
-    const state = active === undefined ? undefined : await readWitness(run, active.peer, isFresh);
+    const state = active === undefined ? undefined : await detectRestoreByLock(run, active.peer, isFresh);
     if (state === 'applied') return true;
     if (state === undefined) unchangedSince = Date.now();
     else if (Date.now() - unchangedSince > BEGIN_TIMEOUT_MS) return false;
     if (state === undefined && Date.now() > reportSilenceAt) {
       reportSilenceAt = Infinity;
-      for (const one of surveys) if (one.state === 'unreachable') run.people.say(describeSilence(one.peer));
+      for (const one of surveys) if (one.state === 'unreachable') run.people.say(describeUnresponsivePeer(one.peer));
     }
     const sealed = surveys.filter((one) => one.state === 'sealed');
     if (active !== undefined || sealed.length === 0) sealedSince = Date.now();
     const isDown = sealed.length === surveys.length || Date.now() - sealedSince > BEGIN_TIMEOUT_MS;
     if (isDown && !source.opensItself) {
-      await restartOutdated(run, plan, source);
-      await unsealRestored(run, plan, source);
+      await restartPeersWithStaleSealConfig(run, plan, source);
+      await unsealRestoredPeers(run, plan, source);
       sealedSince = Date.now();
     }
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
@@ -246,13 +276,17 @@ async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): 
 }
 
 /** Returns undefined while the peer cannot answer. */
-async function readWitness(run: Run, peer: Peer, isFresh: boolean): Promise<'applied' | 'unchanged' | undefined> {
-  const before = String(checksOf(run.events, SENDING).at(-1)?.facts?.['lock']);
+async function detectRestoreByLock(
+  run: CeremonyContext,
+  peer: Peer,
+  isFresh: boolean,
+): Promise<'applied' | 'unchanged' | undefined> {
+  const before = String(findRecordedChecks(run.events, SNAPSHOT_UPLOAD_CHECK).at(-1)?.facts?.['lock']);
   let time: string | undefined;
   try {
-    time = await withLogin(run, peer, readLockTime);
+    time = await withPeerSession(run, peer, readLockTimestamp);
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     if (error.exit !== EXIT.denied) return undefined;
     if (isFresh) return 'applied';
     throw new QuorateError(error.code, error.message, {

@@ -1,16 +1,22 @@
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
 import { joinRaftCluster } from '../../../vault/raft-join.ts';
-import { note } from '../../acts.ts';
-import { askUntil, restartByHand } from '../../by-hand.ts';
+import { recordAndShowNote } from '../../acts.ts';
+import { promptUntilDone, requestPeerRestart } from '../../by-hand.ts';
 import { waitForReplication } from '../../cluster/rolling.ts';
-import { type Run, runWith, type Step } from '../../kind.ts';
-import { activePeer } from '../../leadership.ts';
+import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../kind.ts';
+import { requireActivePeer } from '../../leadership.ts';
 import { describeQuorum, isSameQuorum } from '../../snapshot/inspect.ts';
 import { collectSnapshotShares } from '../../snapshot/shares.ts';
-import { describeState, isOpen, type PeerSurvey, sealOf, surveyPeers } from '../../survey.ts';
-import { assertOneCluster } from '../../unseal/identity.ts';
-import { named } from '../../unseal/target.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  type PeerStatus,
+  tryFetchSealStatus,
+  fetchPeerStatuses,
+} from '../../survey.ts';
+import { assertSameClusterId } from '../../unseal/identity.ts';
+import { prefixWithPeerName } from '../../unseal/target.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
 import type { RestorePlan, RestoreSource } from '../restore/plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
@@ -19,14 +25,14 @@ const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;
 const START_TIMEOUT_MS = 120_000;
 
-const survey = (run: Run, peers: readonly Peer[]): Promise<readonly PeerSurvey[]> =>
-  surveyPeers(peers, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+const survey = (run: CeremonyContext, peers: readonly Peer[]): Promise<readonly PeerStatus[]> =>
+  fetchPeerStatuses(peers, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
 
 function waitForAll(
-  run: Run,
+  run: CeremonyContext,
   peers: readonly Peer[],
-  isReady: (one: PeerSurvey) => boolean,
-): Promise<readonly PeerSurvey[]> {
+  isReady: (one: PeerStatus) => boolean,
+): Promise<readonly PeerStatus[]> {
   const polling = { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   return pollUntil(
     () => survey(run, peers),
@@ -36,7 +42,7 @@ function waitForAll(
 }
 
 /** The other peers join the restored one, or are unsealed again, and catch up. */
-export function peersStep(plan: RestorePlan, { isInPlace }: { readonly isInPlace: boolean }): Step {
+export function rejoinPeersStep(plan: RestorePlan, { isInPlace }: { readonly isInPlace: boolean }): CeremonyStep {
   return {
     id: 'peers',
     title: 'join every peer to the restored cluster, unseal it, and wait until it has caught up',
@@ -47,36 +53,38 @@ export function peersStep(plan: RestorePlan, { isInPlace }: { readonly isInPlace
       const { peers } = run.cluster;
       for (const { peer, state } of await survey(run, peers))
         if (state === 'unreachable') await startPeer(run, peer, isInPlace);
-      await restartOutdated(run, plan, source);
+      await restartPeersWithStaleSealConfig(run, plan, source);
       for (const { peer, state } of await survey(run, peers)) {
         if (state !== 'uninitialised') continue;
-        const active = await activePeer(run);
+        const active = await requireActivePeer(run);
         if (await joinRaftCluster(peer, active, { signal: run.signal }))
-          await note(run, `${peer.name} joins ${active.name}`);
+          await recordAndShowNote(run, `${peer.name} joins ${active.name}`);
       }
-      await unsealRestored(run, plan, source);
+      await unsealRestoredPeers(run, plan, source);
       const surveys = await run.people.progress('waiting until all peers are unsealed', () =>
-        waitForAll(run, peers, isOpen),
+        waitForAll(run, peers, isPeerUnsealed),
       );
-      const closed = surveys.filter((one) => !isOpen(one));
-      if (closed.length > 0) throw notBack(closed.map((one) => named(one.peer.name, describeState(one))));
+      const closed = surveys.filter((one) => !isPeerUnsealed(one));
+      if (closed.length > 0)
+        throw peersNotReadyError(closed.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))));
       const { behind } = await run.people.progress('waiting until all peers have caught up', () =>
         waitForReplication(run, peers),
       );
-      if (behind.length > 0) throw notBack(behind.map(({ name }) => `${name} does not catch up with the active node`));
-      await assertOneCluster(run, peers, source.clusterId);
+      if (behind.length > 0)
+        throw peersNotReadyError(behind.map(({ name }) => `${name} does not catch up with the active node`));
+      await assertSameClusterId(run, peers, source.clusterId);
     },
   };
 }
 
-async function startPeer(run: Run, peer: Peer, hasData: boolean): Promise<void> {
-  await askUntil(run, {
+async function startPeer(run: CeremonyContext, peer: Peer, hasData: boolean): Promise<void> {
+  await promptUntilDone(run, {
     say: hasData
       ? `Start the servers that are down: ${peer.name}.`
       : `Start the server of ${peer.name}, and no other, with a new empty data folder. It joins the restored cluster.`,
     task: { action: hasData ? 'restart' : 'start-empty', peer: peer.name },
     why: async () => {
-      const seal = await sealOf(peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+      const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
       return seal === undefined ? `${peer.name} is unreachable` : undefined;
     },
   });
@@ -86,27 +94,31 @@ async function startPeer(run: Run, peer: Peer, hasData: boolean): Promise<void> 
  * Restarts the sealed peers that want another number of shares than the snapshot has. A server keeps the numbers from
  * before a restore in memory, and a peer with `retry_join` may have begun to join the throwaway cluster.
  */
-export async function restartOutdated(
-  run: Run,
+export async function restartPeersWithStaleSealConfig(
+  run: CeremonyContext,
   plan: RestorePlan,
   { quorum, opensItself }: RestoreSource,
 ): Promise<void> {
   if (quorum === undefined || opensItself) return;
-  const isOutdated = ({ state, seal }: PeerSurvey): boolean =>
+  const isOutdated = ({ state, seal }: PeerStatus): boolean =>
     state === 'sealed' && seal !== undefined && !isSameQuorum(seal, quorum);
   for (const { peer } of (await survey(run, run.cluster.peers)).filter(isOutdated)) {
     const isBack = async (): Promise<boolean> =>
       (await survey(run, [peer])).every((one) => one.state !== 'unreachable' && !isOutdated(one));
     const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
-    await restartByHand(run, peer, say, { isBack, command: plan.restartCommand });
+    await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
     const [after] = await waitForAll(run, [peer], ({ state }) => state !== 'unreachable');
-    if (after?.seal === undefined) throw notBack([`${peer.name} is unreachable after its restart`]);
+    if (after?.seal === undefined) throw peersNotReadyError([`${peer.name} is unreachable after its restart`]);
     if (isOutdated(after)) throw missedRestore(`${peer.name} expects ${describeQuorum(after.seal)} shares`);
   }
 }
 
 /** Gives the snapshot's shares to every sealed peer. */
-export async function unsealRestored(run: Run, plan: RestorePlan, source: RestoreSource): Promise<void> {
+export async function unsealRestoredPeers(
+  run: CeremonyContext,
+  plan: RestorePlan,
+  source: RestoreSource,
+): Promise<void> {
   const sealed = (await survey(run, run.cluster.peers)).flatMap(({ peer, state, seal }) =>
     state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],
   );
@@ -114,11 +126,11 @@ export async function unsealRestored(run: Run, plan: RestorePlan, source: Restor
   const { set } = source;
   const held = run.remote === undefined ? plan.held : undefined;
   if (held !== undefined) await collectSnapshotShares(run, held, set, source.quorum?.threshold ?? 0);
-  const refused: Run['people']['refused'] = (error) =>
+  const refused: CeremonyContext['people']['refused'] = (error) =>
     isQuorateError(error, 'shares-wrong') ? Promise.reject(missedRestore(error.message)) : run.people.refused(error);
   const options = held === undefined ? { set } : { set, kept: held.list };
-  const left = await unsealPeers(runWith(run, { people: { refused } }), sealed, options);
-  if (left.length > 0) throw notBack(left.map(({ peer, why }) => named(peer, why)));
+  const left = await unsealPeers(overrideCeremonyContext(run, { people: { refused } }), sealed, options);
+  if (left.length > 0) throw peersNotReadyError(left.map(({ peer, why }) => prefixWithPeerName(peer, why)));
 }
 
 function missedRestore(evidence: string): QuorateError {
@@ -127,7 +139,7 @@ function missedRestore(evidence: string): QuorateError {
   });
 }
 
-function notBack(reasons: readonly string[]): QuorateError {
+function peersNotReadyError(reasons: readonly string[]): QuorateError {
   return new QuorateError('not-ready', reasons.join('; ').slice(0, 390), {
     hint: "Check that peer's log, and that the active node can reach its cluster port. If it has missed the restore, start it with an empty data folder. Then resume the ceremony.",
   });

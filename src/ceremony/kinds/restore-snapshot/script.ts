@@ -1,18 +1,18 @@
 import * as v from 'valibot';
-import { COMMON, peerName, restartCommand } from '../../script.ts';
-import { SNAPSHOT_ENTRIES } from '../../snapshot/choice.ts';
+import { COMMON_SCRIPT_FIELDS, peerNameSchema, restartCommandSchema } from '../../script.ts';
+import { SNAPSHOT_SCRIPT_FIELDS } from '../../snapshot/choice.ts';
 
-export const restoreSnapshotScript = v.strictObject({
+export const restoreSnapshotScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-snapshot'),
-  ...COMMON,
-  ...SNAPSHOT_ENTRIES,
+  ...COMMON_SCRIPT_FIELDS,
+  ...SNAPSHOT_SCRIPT_FIELDS,
   /** Replaces the data of the cluster that serves now. Otherwise the snapshot goes into an empty peer. */
   'in-place': v.optional(v.boolean(), false),
   /** The peer that starts empty; the cluster's first one by default. */
-  'peer': v.optional(peerName),
+  'peer': v.optional(peerNameSchema),
   /** Whether the other peers join in this ceremony. */
   'join': v.optional(v.boolean(), true),
-  'restart-command': v.optional(restartCommand),
+  'restart-command': v.optional(restartCommandSchema),
 });
 
-export type RestoreSnapshotScript = v.InferOutput<typeof restoreSnapshotScript>;
+export type RestoreSnapshotScript = v.InferOutput<typeof restoreSnapshotScriptSchema>;

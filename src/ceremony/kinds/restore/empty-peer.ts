@@ -1,50 +1,60 @@
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { haveDone, note } from '../../acts.ts';
-import { askUntil } from '../../by-hand.ts';
-import type { Run, Step } from '../../kind.ts';
-import { activePeer } from '../../leadership.ts';
-import { linesOf } from '../../record/events.ts';
-import { appliesSnapshot } from '../../snapshot/applied.ts';
-import { type Throwaway, type ThrowawayKeys, throwawaySize } from '../../snapshot/throwaway.ts';
-import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
-import { type PeerSurvey, surveyCluster, surveyPeer, surveyPeers } from '../../survey.ts';
-import { chosenPeer, isRestored, recordRestored, type RestorePlan, type RestoreSource } from './plan.ts';
+import { performManualStep, recordAndShowNote } from '../../acts.ts';
+import { promptUntilDone } from '../../by-hand.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { requireActivePeer } from '../../leadership.ts';
+import { filterRecordLines } from '../../record/events.ts';
+import { waitForSnapshotApplied } from '../../snapshot/applied.ts';
+import {
+  type ThrowawayInitialisation,
+  type ThrowawayKeys,
+  chooseThrowawayShareCount,
+} from '../../snapshot/throwaway.ts';
+import { FORCE_RESTORE_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
+import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../survey.ts';
+import {
+  selectRestorePeer,
+  isSnapshotRestored,
+  recordRestoreResult,
+  type RestorePlan,
+  type RestoreSource,
+} from './plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
-const ASIDE = 'where the old data folders are';
+const OLD_DATA_FIELD = 'where the old data folders are';
 
 /** How often a snapshot is sent to a peer that took it and then did not apply it. */
-const TRIES = 3;
+const MAX_UPLOADS = 3;
 const REQUEST_TIMEOUT_MS = 5000;
 /** `retry_join` tries every 2 s. */
 const SELF_JOIN_MS = 6000;
 const POLL_INTERVAL_MS = 500;
 
 /** People lay the old data aside and start one peer with none; quorate sees that it is so. */
-export function emptyStep(plan: RestorePlan): Step {
+export function startEmptyPeerStep(plan: RestorePlan): CeremonyStep {
   return {
     id: 'empty',
     title: 'stop the peers that have data, set their data aside, and start one peer with an empty data folder',
     who: 'administrator',
     done: async (run) => {
-      if (isRestored(run)) return true;
+      if (isSnapshotRestored(run)) return true;
       return (await whyNotEmpty(run, plan)) === undefined;
     },
     async run(run) {
-      const peer = chosenPeer(run, plan);
+      const peer = selectRestorePeer(run, plan);
       const source = await plan.source(run);
       if (plan.allowsNewServers && (await whyNotEmpty(run, plan)) === undefined) return recordEmpty(run, peer);
-      if (!run.events.some((one) => one.event === 'people' && Object.hasOwn(one.fields, ASIDE))) {
+      if (!run.events.some((one) => one.event === 'people' && Object.hasOwn(one.fields, OLD_DATA_FIELD))) {
         const say =
           'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +
           'copy of what was written since the snapshot.';
-        await haveDone(run, say, { fields: [ASIDE], task: { action: 'set-data-aside' } });
+        await performManualStep(run, say, { fields: [OLD_DATA_FIELD], task: { action: 'set-data-aside' } });
       }
-      if (linesOf(run.events, 'request').some(({ request }) => request === 'PUT sys/init')) {
+      if (filterRecordLines(run.events, 'request').some(({ request }) => request === 'PUT sys/init')) {
         run.people.say(`  ${peer.name} holds only temporary data from the interrupted attempt, which can be deleted.`);
       }
-      await askUntil(run, {
+      await promptUntilDone(run, {
         say:
           `Start the server of ${peer.name}, and no other, with a new empty data folder. In the listener of its ` +
           `configuration, set http_read_timeout = "1h": by default, an upload of more than 30 s is cut off, and the ` +
@@ -57,7 +67,7 @@ export function emptyStep(plan: RestorePlan): Step {
   };
 }
 
-function recordEmpty(run: Run, { name }: Peer): Promise<void> {
+function recordEmpty(run: CeremonyContext, { name }: Peer): Promise<void> {
   const finding = `${name} is not initialised, and no other reachable peer has data`;
   return run.record({ event: 'check', code: 'empty', ok: true, finding });
 }
@@ -67,11 +77,11 @@ function sizeOf({ size }: RestoreSource): string {
 }
 
 /** What is still in the way of an empty cluster of one peer. */
-async function whyNotEmpty(run: Run, plan: RestorePlan): Promise<string | undefined> {
-  const peer = chosenPeer(run, plan);
+async function whyNotEmpty(run: CeremonyContext, plan: RestorePlan): Promise<string | undefined> {
+  const peer = selectRestorePeer(run, plan);
   const { opensItself } = await plan.source(run);
   const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
-  const surveys = await surveyCluster(run, REQUEST_TIMEOUT_MS);
+  const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
   const others = surveys.filter((one) => one.peer !== peer && !harmless.includes(one.state));
   if (others.length > 0) return `${others.map((one) => one.peer.name).join(', ')} is still running`;
   const own = surveys.find((one) => one.peer === peer);
@@ -87,17 +97,21 @@ async function whyNotEmpty(run: Run, plan: RestorePlan): Promise<string | undefi
 }
 
 /** A cluster that lives for some seconds, so that it can be told to become the old one. */
-export function initialiseStep(plan: RestorePlan, throwaway: Throwaway, check?: (run: Run) => Promise<void>): Step {
+export function initialiseEmptyPeerStep(
+  plan: RestorePlan,
+  throwaway: ThrowawayInitialisation,
+  check?: (run: CeremonyContext) => Promise<void>,
+): CeremonyStep {
   return {
     id: 'initialise',
     title: 'initialise the empty peer with a temporary key, which is never shown and which the restore replaces',
     who: 'administrator',
-    done: isRestored,
+    done: isSnapshotRestored,
     async run(run) {
-      const peer = chosenPeer(run, plan);
+      const peer = selectRestorePeer(run, plan);
       const { opensItself, quorum } = await plan.source(run);
       await check?.(run);
-      const size = throwawaySize(quorum);
+      const size = chooseThrowawayShareCount(quorum);
       await throwaway.initialise(run, peer, { size, opensItself });
       const facts = { status: 200, shares: size };
       await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
@@ -111,13 +125,13 @@ export function initialiseStep(plan: RestorePlan, throwaway: Throwaway, check?: 
  * cluster left peers behind that never caught up, voters too (OpenBao 2.7.2, Vault 2.0.1).
  * @throws QuorateError `not-ready`.
  */
-async function assertAlone(run: Run, peer: Peer): Promise<void> {
+async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
   const others = run.cluster.peers.filter((one) => one !== peer);
-  const listAnswering = async (): Promise<readonly PeerSurvey[]> => {
-    const surveys = await surveyPeers(others, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+  const listAnswering = async (): Promise<readonly PeerStatus[]> => {
+    const surveys = await fetchPeerStatuses(others, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
     return surveys.filter(({ state }) => state !== 'unreachable');
   };
-  const isSettled = (surveys: readonly PeerSurvey[]): boolean => surveys.length === 0 || surveys.some(hasData);
+  const isSettled = (surveys: readonly PeerStatus[]): boolean => surveys.length === 0 || surveys.some(hasData);
   const polling = { timeoutMs: SELF_JOIN_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
   const joined = (await pollUntil(listAnswering, isSettled, polling)).find(hasData);
   if (joined === undefined) return;
@@ -126,35 +140,35 @@ async function assertAlone(run: Run, peer: Peer): Promise<void> {
   });
 }
 
-const hasData = ({ state }: PeerSurvey): boolean => state !== 'uninitialised';
+const hasData = ({ state }: PeerStatus): boolean => state !== 'uninitialised';
 
 /** The snapshot replaces everything that the peer holds, its seal too. */
-export function restoreStep(plan: RestorePlan, throwaway: Throwaway): Step {
+export function forceRestoreStep(plan: RestorePlan, throwaway: ThrowawayInitialisation): CeremonyStep {
   return {
     id: 'restore',
     title: 'force-restore the snapshot on the peer, which restores its data, tokens and keys',
     who: 'administrator',
-    done: isRestored,
+    done: isSnapshotRestored,
     async run(run) {
       const { held } = throwaway;
       if (held === undefined) throw new QuorateError('bug', 'no peer was initialised to restore the snapshot into');
       try {
-        const peer = chosenPeer(run, plan);
+        const peer = selectRestorePeer(run, plan);
         const source = await plan.source(run);
         for (let tries = 1; ; tries += 1) {
           await send(run, peer, source, held);
           const title = `waiting until ${peer.name} has applied the snapshot: do not restart it yet`;
-          if (await run.people.progress(title, () => appliesSnapshot(run, peer, held))) break;
+          if (await run.people.progress(title, () => waitForSnapshotApplied(run, peer, held))) break;
           const finding = `${peer.name} accepted the snapshot but did not apply it: it was restarted too early, or its log shows the reason`;
-          await note(run, finding);
-          if (tries === TRIES) {
+          await recordAndShowNote(run, finding);
+          if (tries === MAX_UPLOADS) {
             throw new QuorateError('not-ready', `${peer.name} has not applied the snapshot`, {
               hint: "Check the peer's log and free disk space. Then resume the ceremony, which starts again with an empty data folder.",
             });
           }
-          await activePeer({ cluster: { name: run.cluster.name, peers: [peer] }, signal: run.signal });
+          await requireActivePeer({ cluster: { name: run.cluster.name, peers: [peer] }, signal: run.signal });
         }
-        await recordRestored(run, true, `${peer.name} has applied the snapshot of ${source.taken}`);
+        await recordRestoreResult(run, true, `${peer.name} has applied the snapshot of ${source.taken}`);
       } finally {
         throwaway.close();
       }
@@ -162,11 +176,16 @@ export function restoreStep(plan: RestorePlan, throwaway: Throwaway): Step {
   };
 }
 
-async function send(run: Run, peer: Peer, source: RestoreSource, { session }: ThrowawayKeys): Promise<void> {
+async function send(
+  run: CeremonyContext,
+  peer: Peer,
+  source: RestoreSource,
+  { session }: ThrowawayKeys,
+): Promise<void> {
   const start = Date.now();
   await run.people.progress(`sending the snapshot to ${peer.name}`, () =>
     uploadSnapshot(run, session, FORCE_RESTORE_PATH, source).catch(async (error: unknown) => {
-      throw await notTaken(run, peer, error, Date.now() - start);
+      throw await uploadFailedError(run, peer, error, Date.now() - start);
     }),
   );
   const { digest, size } = source;
@@ -175,12 +194,12 @@ async function send(run: Run, peer: Peer, source: RestoreSource, { session }: Th
 }
 
 /** Whatever the server made of it: nothing that anybody needs is on that peer. */
-async function notTaken(run: Run, peer: Peer, error: unknown, lasted: number): Promise<unknown> {
+async function uploadFailedError(run: CeremonyContext, peer: Peer, error: unknown, lasted: number): Promise<unknown> {
   if (!isQuorateError(error) || ['cancelled', 'bug', 'record-invalid'].includes(error.code)) return error;
-  const { state } = await surveyPeer(peer, { signal: run.signal });
+  const { state } = await fetchPeerStatus(peer, { signal: run.signal });
   const again = `resume the ceremony, which starts again with an empty data folder on ${peer.name}.`;
   return new QuorateError(error.code, `${error.message}; the peer is ${state}`.slice(0, 390), {
-    hint: wasCutOff(error, lasted)
+    hint: didUploadTimeOut(error, lasted)
       ? `The upload took longer than the listener's http_read_timeout (30s by default). Set http_read_timeout = "1h" in the listener of ${peer.name}, and ${again}`
       : `Nothing is lost: ${again}`,
   });

@@ -1,9 +1,9 @@
 import { QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import type { Run } from '../../kind.ts';
-import type { HeldShares } from '../../quorum/held-shares.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import type { InMemoryShares } from '../../quorum/held-shares.ts';
 import type { ShareSet } from '../../quorum/share-set.ts';
-import { checksOf } from '../../record/events.ts';
+import { findRecordedChecks } from '../../record/events.ts';
 import type { Roster } from '../../roster/schema.ts';
 import type { Quorum } from '../../snapshot/inspect.ts';
 
@@ -34,16 +34,16 @@ export interface RestorePlan {
   /** Whether the servers may be new ones, which run without data and have none to set aside. */
   readonly allowsNewServers: boolean;
   /** Keeps the shares for the peers that are unsealed later. */
-  readonly held?: HeldShares;
-  source(run: Run): Promise<RestoreSource>;
+  readonly held?: InMemoryShares;
+  source(run: CeremonyContext): Promise<RestoreSource>;
 }
 
 const RESTORED = 'restored';
 /** The code of the check that is recorded before a snapshot is sent to a serving cluster. */
-export const SENDING = 'restore-sending';
+export const SNAPSHOT_UPLOAD_CHECK = 'restore-sending';
 
 /** Returns the peer that starts empty. @throws QuorateError `usage` when the cluster has no such peer. */
-export function chosenPeer(run: Pick<Run, 'cluster'>, plan: Pick<RestorePlan, 'peer'>): Peer {
+export function selectRestorePeer(run: Pick<CeremonyContext, 'cluster'>, plan: Pick<RestorePlan, 'peer'>): Peer {
   const { peers, name } = run.cluster;
   const peer = plan.peer === undefined ? peers[0] : peers.find((one) => one.name === plan.peer);
   if (peer !== undefined) return peer;
@@ -53,11 +53,13 @@ export function chosenPeer(run: Pick<Run, 'cluster'>, plan: Pick<RestorePlan, 'p
 }
 
 /** Whether the record says that the snapshot was applied. */
-export const isRestored = (run: Pick<Run, 'events'>): boolean => checksOf(run.events, RESTORED).at(-1)?.ok === true;
+export const isSnapshotRestored = (run: Pick<CeremonyContext, 'events'>): boolean =>
+  findRecordedChecks(run.events, RESTORED).at(-1)?.ok === true;
 
 /** Whether a snapshot has left that the cluster may still apply. */
-export const isInFlight = (run: Pick<Run, 'events'>): boolean => checksOf(run.events, SENDING).at(-1)?.ok === true;
+export const isRestorePending = (run: Pick<CeremonyContext, 'events'>): boolean =>
+  findRecordedChecks(run.events, SNAPSHOT_UPLOAD_CHECK).at(-1)?.ok === true;
 
 /** @param ok false where the peer turned out to have been restarted too early, so that the restore begins again. */
-export const recordRestored = (run: Run, ok: boolean, finding: string): Promise<void> =>
+export const recordRestoreResult = (run: CeremonyContext, ok: boolean, finding: string): Promise<void> =>
   run.record({ event: 'check', code: RESTORED, ok, finding });

@@ -1,39 +1,42 @@
-import { assertFault } from '../../../core/errors.ts';
-import { counted } from '../../../core/layout.ts';
-import type { Session } from '../../../vault/peer.ts';
-import { note } from '../../acts.ts';
-import type { Run, Step } from '../../kind.ts';
-import { activePeer } from '../../leadership.ts';
-import { checksOf } from '../../record/events.ts';
-import { rootTokens } from '../../root-generation/tokens.ts';
-import { keepRoster } from '../../roster/keep.ts';
+import { rethrowUnexpected } from '../../../core/errors.ts';
+import { formatCount } from '../../../core/layout.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import { recordAndShowNote } from '../../acts.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { requireActivePeer } from '../../leadership.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { listRootTokens } from '../../root-generation/tokens.ts';
+import { saveRosterWithRecord } from '../../roster/keep.ts';
 import type { RestorePlan } from './plan.ts';
 
-const REMAINS = 'root-tokens';
+const ROOT_TOKENS_CHECK = 'root-tokens';
 
-interface Remains {
+interface CleanupOptions {
   readonly title: string;
   /** Whether the source's roster may replace the cluster's. Default: it may. */
-  readonly mayReplaceRoster?: (run: Run) => Promise<boolean>;
+  readonly mayReplaceRoster?: (run: CeremonyContext) => Promise<boolean>;
   /** What people must know about the restored cluster. */
-  readonly notes: (run: Run) => Promise<readonly string[]>;
+  readonly notes: (run: CeremonyContext) => Promise<readonly string[]>;
   /** Each removes something that came back with the snapshot. A failure is reported, and stops nothing. */
-  readonly cleanUps: readonly ((run: Run, session: Session) => Promise<void>)[];
+  readonly cleanUps: readonly ((run: CeremonyContext, session: PeerSession) => Promise<void>)[];
 }
 
 /** What came back with the snapshot and should not have, and what did not come back. */
-export function remainsStep(plan: RestorePlan, { title, notes, cleanUps, mayReplaceRoster }: Remains): Step {
+export function postRestoreCleanupStep(
+  plan: RestorePlan,
+  { title, notes, cleanUps, mayReplaceRoster }: CleanupOptions,
+): CeremonyStep {
   return {
     id: 'remains',
     title,
     who: 'administrator',
-    done: (run) => checksOf(run.events, REMAINS).length > 0,
+    done: (run) => findRecordedChecks(run.events, ROOT_TOKENS_CHECK).length > 0,
     async run(run) {
       const { roster } = await plan.source(run);
       // quorate.yaml may name the roster of later shares.
-      if (roster !== undefined && (await mayReplaceRoster?.(run)) !== false) await keepRoster(run, roster);
-      for (const text of await notes(run)) await note(run, text);
-      const leader = await activePeer(run);
+      if (roster !== undefined && (await mayReplaceRoster?.(run)) !== false) await saveRosterWithRecord(run, roster);
+      for (const text of await notes(run)) await recordAndShowNote(run, text);
+      const leader = await requireActivePeer(run);
       const session = await attempt(run, () => run.login(leader));
       if (session === undefined) {
         await recordTokens(run, undefined);
@@ -41,7 +44,7 @@ export function remainsStep(plan: RestorePlan, { title, notes, cleanUps, mayRepl
       }
       try {
         for (const cleanUp of cleanUps) await attempt(run, () => cleanUp(run, session));
-        await recordTokens(run, await attempt(run, () => rootTokens(session)));
+        await recordTokens(run, await attempt(run, () => listRootTokens(session)));
       } finally {
         session.close();
       }
@@ -49,15 +52,18 @@ export function remainsStep(plan: RestorePlan, { title, notes, cleanUps, mayRepl
   };
 }
 
-async function recordTokens(run: Run, tokens: Awaited<ReturnType<typeof rootTokens>> | undefined): Promise<void> {
+async function recordTokens(
+  run: CeremonyContext,
+  tokens: Awaited<ReturnType<typeof listRootTokens>> | undefined,
+): Promise<void> {
   const count = tokens?.length;
   const finding =
     count === undefined
       ? 'root tokens were not counted: no token with access to them was available'
-      : `${counted(count, 'root token', 'root tokens')} restored with the snapshot`;
+      : `${formatCount(count, 'root token', 'root tokens')} restored with the snapshot`;
   await run.record({
     event: 'check',
-    code: REMAINS,
+    code: ROOT_TOKENS_CHECK,
     ok: count === 0,
     finding,
     ...(count === 0
@@ -75,11 +81,11 @@ async function recordTokens(run: Run, tokens: Awaited<ReturnType<typeof rootToke
 }
 
 /** The cluster is open again: what this login may not do is said, and stops nothing. */
-async function attempt<T>(run: Run, work: () => Promise<T>): Promise<T | undefined> {
+async function attempt<T>(run: CeremonyContext, work: () => Promise<T>): Promise<T | undefined> {
   try {
     return await work();
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     run.people.say(`  ${error.message}`);
     await run.record({ event: 'note', text: `a clean-up task failed: ${error.code}` });
     return undefined;

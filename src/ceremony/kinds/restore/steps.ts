@@ -1,15 +1,22 @@
-import type { Run, Step } from '../../kind.ts';
-import { Throwaway } from '../../snapshot/throwaway.ts';
-import { emptyStep, initialiseStep, restoreStep } from './empty-peer.ts';
+import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
+import { ThrowawayInitialisation } from '../../snapshot/throwaway.ts';
+import { startEmptyPeerStep, initialiseEmptyPeerStep, forceRestoreStep } from './empty-peer.ts';
 import type { RestorePlan } from './plan.ts';
-import { identityStep, restartStep, unsealStep } from './reopen.ts';
+import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } from './reopen.ts';
 
 /**
  * Returns the steps that restore a snapshot into one empty peer, and unseal it.
  * @param check runs before the peer is initialised, and may refuse.
  */
-export function emptyPeerSteps(plan: RestorePlan, check?: (run: Run) => Promise<void>): readonly Step[] {
-  const throwaway = new Throwaway();
-  const load = [emptyStep(plan), initialiseStep(plan, throwaway, check), restoreStep(plan, throwaway)];
-  return [...load, restartStep(plan, load), unsealStep(plan), identityStep(plan)];
+export function restoreToEmptyPeerSteps(
+  plan: RestorePlan,
+  check?: (run: CeremonyContext) => Promise<void>,
+): readonly CeremonyStep[] {
+  const throwaway = new ThrowawayInitialisation();
+  const load = [
+    startEmptyPeerStep(plan),
+    initialiseEmptyPeerStep(plan, throwaway, check),
+    forceRestoreStep(plan, throwaway),
+  ];
+  return [...load, restartRestoredPeerStep(plan, load), unsealRestoredPeerStep(plan), verifyClusterIdStep(plan)];
 }

@@ -1,15 +1,19 @@
 import { QuorateError } from '../../../core/errors.ts';
-import type { Session } from '../../../vault/peer.ts';
-import type { Finding } from '../../findings.ts';
-import type { Run } from '../../kind.ts';
-import { isDone } from '../../plan/apply.ts';
-import { planFindings } from '../../plan/diff.ts';
-import type { Plan } from '../../plan/schema.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import type { PreflightFinding } from '../../findings.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { isPlanActionDone } from '../../plan/apply.ts';
+import { diffPlanAgainstServer } from '../../plan/diff.ts';
+import type { RootTokenPlan } from '../../plan/schema.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
 
 /** Shows and records the comparison of the plan with the server. @returns the first mismatch. */
-export async function comparePlan(run: Run, session: Session, plan: Plan): Promise<Finding | undefined> {
-  const findings = await planFindings(session, plan, (index) => isDone(run, index));
+export async function comparePlanWithServer(
+  run: CeremonyContext,
+  session: PeerSession,
+  plan: RootTokenPlan,
+): Promise<PreflightFinding | undefined> {
+  const findings = await diffPlanAgainstServer(session, plan, (index) => isPlanActionDone(run, index));
   for (const finding of findings) {
     run.people.say(finding.message);
     await run.record({ event: 'check', code: 'plan', ok: !isErrorFinding(finding), finding: finding.message });
@@ -17,7 +21,7 @@ export async function comparePlan(run: Run, session: Session, plan: Plan): Promi
   return findings.find(isErrorFinding);
 }
 
-export function planMismatch({ message: finding }: Finding): QuorateError {
+export function planMismatchError({ message: finding }: PreflightFinding): QuorateError {
   return new QuorateError('preflight-failed', `the server's state does not match the plan: ${finding}`, {
     hint: 'Nothing was changed. Review the plan.',
   });

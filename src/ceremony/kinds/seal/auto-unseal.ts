@@ -1,10 +1,10 @@
-import { assertFault, QuorateError } from '../../../core/errors.ts';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { SEAL_FAILURE_HINT } from '../../../vault/seal-failure.ts';
-import type { Run } from '../../kind.ts';
-import { withLogin } from '../../leadership.ts';
+import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/seal-failure.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { withPeerSession } from '../../leadership.ts';
 import { trySealEncryption } from '../../rotation/seal-encrypts.ts';
-import type { PeerSurvey } from '../../survey.ts';
+import type { PeerStatus } from '../../survey.ts';
 
 const OVERRIDE = 'quorate seal --without-quorum';
 const SEVERAL_HSMS =
@@ -16,7 +16,7 @@ const SEVERAL_HSMS =
  * @returns the name of the peer that was asked.
  * @throws QuorateError `preflight-failed` when the seal fails or cannot be tested.
  */
-export async function assertSealAnswers(run: Run, surveys: readonly PeerSurvey[]): Promise<string> {
+export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: readonly PeerStatus[]): Promise<string> {
   const active = surveys.find(({ state }) => state === 'active');
   if (active === undefined) throw untested('there is no active node');
   const { peer, seal } = active;
@@ -27,8 +27,8 @@ export async function assertSealAnswers(run: Run, surveys: readonly PeerSurvey[]
   if (trial.result === 'unknown') throw untested(trial.why);
   const risk =
     seal?.type === 'quorate-kms'
-      ? `${SEVERAL_HSMS} If too few respond: ${SEAL_FAILURE_HINT} To seal it anyway`
-      : `${SEAL_FAILURE_HINT} To seal it at the risk of losing its data`;
+      ? `${SEVERAL_HSMS} If too few respond: ${AUTO_UNSEAL_FAILURE_HINT} To seal it anyway`
+      : `${AUTO_UNSEAL_FAILURE_HINT} To seal it at the risk of losing its data`;
   throw new QuorateError(
     'preflight-failed',
     `nothing was sealed, because the seal of ${peer.name} does not encrypt, and may be unable to unseal it again: ${trial.why}`,
@@ -37,9 +37,9 @@ export async function assertSealAnswers(run: Run, surveys: readonly PeerSurvey[]
 }
 
 /** A key service that does not answer makes the request time out. */
-function tryOn(run: Run, peer: Peer): ReturnType<typeof trySealEncryption> {
-  return withLogin(run, peer, trySealEncryption).catch((error: unknown) => {
-    assertFault(error);
+function tryOn(run: CeremonyContext, peer: Peer): ReturnType<typeof trySealEncryption> {
+  return withPeerSession(run, peer, trySealEncryption).catch((error: unknown) => {
+    rethrowUnexpected(error);
     throw untested(error.message);
   });
 }

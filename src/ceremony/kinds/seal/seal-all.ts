@@ -1,29 +1,35 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertFault, isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Peer, Session } from '../../../vault/peer.ts';
-import { askUntil } from '../../by-hand.ts';
-import type { Run } from '../../kind.ts';
-import { isOpen, type PeerSurvey, sealOf, surveyCluster, surveyPeer } from '../../survey.ts';
+import { rethrowUnexpected, isQuorateError, QuorateError } from '../../../core/errors.ts';
+import type { Peer, PeerSession } from '../../../vault/peer.ts';
+import { promptUntilDone } from '../../by-hand.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import {
+  isPeerUnsealed,
+  type PeerStatus,
+  tryFetchSealStatus,
+  fetchClusterStatus,
+  fetchPeerStatus,
+} from '../../survey.ts';
 
 /** Vault seals only the active node, so an election follows each. With Raft's default timing one takes up to 10 s. */
 const ELECTION_MS = 30_000;
 /** OpenBao needs no election. */
 const RETRY_MS = 15_000;
-const POLL = 500;
+const POLL_INTERVAL_MS = 500;
 /**
  * One that has stopped leading since it started now and then never answers a seal, nor anything after it (OpenBao 2.7.2).
  * The others must not stay open for it.
  */
-const ANSWERS_WITHIN = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Logins on all peers, made while a leader is there that can make them. */
-export async function openSessions(run: Run): Promise<ReadonlyMap<Peer, Session>> {
-  const sessions = new Map<Peer, Session>();
-  for (const { peer } of (await surveySeals(run)).filter(isOpen)) {
+export async function logInToAllPeers(run: CeremonyContext): Promise<ReadonlyMap<Peer, PeerSession>> {
+  const sessions = new Map<Peer, PeerSession>();
+  for (const { peer } of (await surveySeals(run)).filter(isPeerUnsealed)) {
     try {
       sessions.set(peer, await run.login(peer));
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       run.people.say(`${peer.name}: ${error.message}`);
     }
   }
@@ -35,12 +41,12 @@ export async function openSessions(run: Run): Promise<ReadonlyMap<Peer, Session>
  * refuses (`vault cannot seal when in standby mode`): it is tried again when it leads, or stopped by hand where too few
  * peers are left to elect it.
  */
-export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): Promise<void> {
+export async function sealAllPeers(run: CeremonyContext, sessions: ReadonlyMap<Peer, PeerSession>): Promise<void> {
   let [openBefore, sealedOneAt] = [Infinity, Date.now()];
   const why = new Map<string, string>();
   for (;;) {
     const surveys = await surveySeals(run);
-    const open = surveys.filter(isOpen);
+    const open = surveys.filter(isPeerUnsealed);
     const standbysFirst = open.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'));
     for (const { peer } of standbysFirst) {
       const session = sessions.get(peer);
@@ -48,7 +54,7 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
       if (refusal !== undefined) why.set(peer.name, refusal);
     }
     const after = await surveySeals(run);
-    const left = after.filter(isOpen);
+    const left = after.filter(isPeerUnsealed);
     if (left.length === 0) {
       await recordPeers(
         run,
@@ -69,51 +75,53 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
       (isLate || left.length <= countStandbysToStop(after))
     ) {
       await stopByHand(run, left).catch((error: unknown) => {
-        throw isQuorateError(error, 'terminal-needed') ? stillOpen(reasons) : error;
+        throw isQuorateError(error, 'terminal-needed') ? stillUnsealedError(reasons) : error;
       });
     } else if (isLate) {
-      throw stillOpen(reasons);
+      throw stillUnsealedError(reasons);
     }
-    await sleep(POLL, undefined, { signal: run.signal });
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
   }
 }
 
 /** During an election a peer may answer its health or its leader with an error. Its seal status still tells that it is unsealed. */
-async function surveySeals(run: Run): Promise<readonly PeerSurvey[]> {
-  const surveys = await surveyCluster(run, ANSWERS_WITHIN);
+async function surveySeals(run: CeremonyContext): Promise<readonly PeerStatus[]> {
+  const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
   return Promise.all(
-    surveys.map(async (survey): Promise<PeerSurvey> => {
+    surveys.map(async (survey): Promise<PeerStatus> => {
       if (survey.fault?.code !== 'server-error') return survey;
-      const seal = await sealOf(survey.peer, { signal: run.signal, timeout: ANSWERS_WITHIN });
+      const seal = await tryFetchSealStatus(survey.peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
       return seal === undefined ? survey : { peer: survey.peer, seal, state: seal.sealed ? 'sealed' : 'standby' };
     }),
   );
 }
 
 /** How many peers no call can seal: on Vault with Raft, the standbys that are left when the majority is sealed. */
-export function countStandbysToStop(surveys: readonly PeerSurvey[]): number {
+export function countStandbysToStop(surveys: readonly PeerStatus[]): number {
   const isVaultOnRaft = surveys.some(({ seal }) => seal?.flavour === 'vault' && seal.storageType === 'raft');
   return isVaultOnRaft ? Math.floor(surveys.length / 2) : 0;
 }
 
-async function stopByHand(run: Run, standbys: readonly PeerSurvey[]): Promise<void> {
+async function stopByHand(run: CeremonyContext, standbys: readonly PeerStatus[]): Promise<void> {
   for (const { peer, seal } of standbys) {
     // A restart would unseal it again.
     const action = seal?.recoverySeal === true ? 'stop' : 'restart';
-    await askUntil(run, {
+    await promptUntilDone(run, {
       say: `${action === 'stop' ? 'Stop' : 'Restart'} the server of ${peer.name}, because Vault cannot seal a standby and too few peers are left to elect it.`,
       task: { action, peer: peer.name },
       why: async () =>
-        isOpen(await surveyPeer(peer, { signal: run.signal })) ? `${peer.name} is still unsealed` : undefined,
+        isPeerUnsealed(await fetchPeerStatus(peer, { signal: run.signal }))
+          ? `${peer.name} is still unsealed`
+          : undefined,
     });
   }
 }
 
 /** @returns why the peer did not, or undefined; a lost reply is settled by what the peer says of itself afterwards. */
-async function sealPeer(run: Run, session: Session): Promise<string | undefined> {
+async function sealPeer(run: CeremonyContext, session: PeerSession): Promise<string | undefined> {
   const { peer } = session;
   try {
-    const options = { timeout: ANSWERS_WITHIN };
+    const options = { timeout: REQUEST_TIMEOUT_MS };
     const { status, errors } = await session.inNamespace('').request('POST', peer.sealPath, {}, options);
     if (status === 204 || status === 200) {
       await run.record({ event: 'write', peer: peer.name, request: `POST ${peer.sealPath}`, fields: [], status });
@@ -121,12 +129,12 @@ async function sealPeer(run: Run, session: Session): Promise<string | undefined>
     }
     return `${status}${errors.length === 0 ? '' : ` ${errors.join('; ')}`}`;
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     return error.code === 'sealed' ? undefined : error.message;
   }
 }
 
-async function recordPeers(run: Run, peers: readonly { peer: string; state: string }[]): Promise<void> {
+async function recordPeers(run: CeremonyContext, peers: readonly { peer: string; state: string }[]): Promise<void> {
   const mute = peers.filter(({ state }) => state === 'unreachable');
   await run.record({
     event: 'check',
@@ -143,7 +151,7 @@ async function recordPeers(run: Run, peers: readonly { peer: string; state: stri
 }
 
 /** A full audit disk blocks sealing too (OpenBao 2.7.2: 500 `failed to audit request`): then only ending it helps. */
-function stillOpen(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
+function stillUnsealedError(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
   const named = left.map(({ peer, why }) => `${peer} (${why})`).join('; ');
   return new QuorateError('not-ready', `not sealed: ${named}`.slice(0, 390), {
     hint:

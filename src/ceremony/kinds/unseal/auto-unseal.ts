@@ -1,23 +1,24 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { SEAL_FAILURE_HINT } from '../../../vault/seal-failure.ts';
-import { AUTO_UNSEAL_ADVICE } from '../../cluster/diagnosis.ts';
-import type { Run } from '../../kind.ts';
-import { type Left, names, type SealedPeer } from '../../unseal/target.ts';
+import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/seal-failure.ts';
+import { SEALED_AUTO_UNSEAL_HINT } from '../../cluster/diagnosis.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { type UnsealFailure, joinPeerNames, type SealedPeer } from '../../unseal/target.ts';
 
 /** Tells the custodians that their shares may not be needed, or may not be enough. */
-export function announceAutoUnseal(run: Run, peers: readonly SealedPeer[]): void {
+export function announceAutoUnseal(run: CeremonyContext, peers: readonly SealedPeer[]): void {
   run.people.say(
-    `Auto-unseal is configured on ${names(peers)}. Recovery key shares unseal such a server only while its HSM or key ` +
+    `Auto-unseal is configured on ${joinPeerNames(peers)}. Recovery key shares unseal such a server only while its HSM or key ` +
       'service works.',
   );
 }
 
 /** The error for auto-unseal peers that are still sealed. @param left what became of the shares, if any were given. */
-export function autoUnsealStillSealed(peers: readonly SealedPeer[], left: readonly Left[] = []): QuorateError {
+export function autoUnsealFailedError(peers: readonly SealedPeer[], left: readonly UnsealFailure[] = []): QuorateError {
   const types = [...new Set(peers.map(({ seal }) => seal.type))].sort().join(', ');
   const failures = left.filter(({ cause }) => cause === 'seal-failure');
-  return new QuorateError('not-ready', `still sealed, with auto-unseal (${types}): ${names(peers)}`, {
+  return new QuorateError('not-ready', `still sealed, with auto-unseal (${types}): ${joinPeerNames(peers)}`, {
     faults: failures.map(({ why }) => ({ message: why })),
-    hint: failures.length === 0 ? AUTO_UNSEAL_ADVICE : `${SEAL_FAILURE_HINT} Then run quorate unseal again.`,
+    hint:
+      failures.length === 0 ? SEALED_AUTO_UNSEAL_HINT : `${AUTO_UNSEAL_FAILURE_HINT} Then run quorate unseal again.`,
   });
 }

@@ -1,10 +1,10 @@
-import { assertFault, QuorateError } from '../../../core/errors.ts';
-import type { Run } from '../../kind.ts';
-import { isOpen, surveyCluster } from '../../survey.ts';
-import type { Left } from '../../unseal/target.ts';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
+import type { CeremonyContext } from '../../kind.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../../survey.ts';
+import type { UnsealFailure } from '../../unseal/target.ts';
 
 /** Gives shares to what is sealed in one cluster or namespace. */
-type Open = (run: Run) => Promise<readonly Left[]>;
+type Open = (run: CeremonyContext) => Promise<readonly UnsealFailure[]>;
 
 /** Parents before what lies in them: a namespace in a sealed one can be neither seen nor unsealed. */
 function parentsFirst(namespaces: readonly string[]): readonly string[] {
@@ -17,8 +17,12 @@ function parentsFirst(namespaces: readonly string[]): readonly string[] {
  * unsealed does not stop the others.
  * @returns those that are not wholly unsealed, and why.
  */
-export async function openNamespaces(run: Run, namespaces: readonly string[], open: Open): Promise<readonly Left[]> {
-  const left: Left[] = [];
+export async function unsealNamespaces(
+  run: CeremonyContext,
+  namespaces: readonly string[],
+  open: Open,
+): Promise<readonly UnsealFailure[]> {
+  const left: UnsealFailure[] = [];
   for (const namespace of parentsFirst(namespaces)) {
     try {
       const inside = await enter(run, namespace);
@@ -33,7 +37,7 @@ export async function openNamespaces(run: Run, namespaces: readonly string[], op
         ...behind.map(({ peer, why }) => ({ peer: namespace, why: peer === namespace ? why : `${peer}: ${why}` })),
       );
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       run.people.say(`${namespace}: ${error.message}`);
       left.push({ peer: namespace, why: error.message });
     }
@@ -41,22 +45,22 @@ export async function openNamespaces(run: Run, namespaces: readonly string[], op
   return left;
 }
 
-export async function allOpen(run: Run, namespaces: readonly string[]): Promise<boolean> {
+export async function areNamespacesUnsealed(run: CeremonyContext, namespaces: readonly string[]): Promise<boolean> {
   for (const namespace of namespaces) if (!(await isUnsealed(await enter(run, namespace)))) return false;
   return true;
 }
 
-async function isUnsealed(run: Run): Promise<boolean> {
-  return (await surveyCluster(run)).every(isOpen);
+async function isUnsealed(run: CeremonyContext): Promise<boolean> {
+  return (await fetchClusterStatus(run)).every(isPeerUnsealed);
 }
 
-async function enter(run: Run, namespace: string): Promise<Run> {
+async function enter(run: CeremonyContext, namespace: string): Promise<CeremonyContext> {
   if (run.enter === undefined) throw new QuorateError('bug', 'this ceremony cannot unseal namespaces');
   const { roster: _, ...rest } = run;
   const place = await run.enter(namespace);
   // Without a roster it is not the cluster's custodians who are asked by name.
   const holders = place.roster?.shares.map(({ holder }) => holder) ?? [];
-  const nextShare: Run['people']['nextShare'] = (request) => run.people.nextShare({ holders, ...request });
+  const nextShare: CeremonyContext['people']['nextShare'] = (request) => run.people.nextShare({ holders, ...request });
   return {
     ...rest,
     ...place,

@@ -2,11 +2,18 @@ import type { Dirent, Stats } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isQuorateError } from '../../../core/errors.ts';
-import { type AuditEntry, isRefused } from '../../../vault/audit/entry.ts';
+import { type AuditEntry, isRefusedRequest } from '../../../vault/audit/entry.ts';
 import { RECORD_FILE } from '../folder.ts';
 import { readRecord } from '../read.ts';
-import { type LoggedCall, loggedCall } from './logged.ts';
-import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony, recordedCeremony } from './recorded.ts';
+import { type AuditedRequest, parseAuditedRequest } from './logged.ts';
+import {
+  matchesAuditedRequest,
+  isAfterCeremony,
+  isWithinTimeWindow,
+  type RecordedRequest,
+  type RecordedCeremony,
+  summariseRecordForAudit,
+} from './recorded.ts';
 
 /** A peer makes this request itself, without a token, so no record has it. */
 const PEER_JOIN = 'sys/storage/raft/bootstrap/answer';
@@ -76,25 +83,27 @@ export class RecordedCeremonies {
   ceremonyOf(entry: AuditEntry): string | undefined {
     const deleter = this.#backupDeleterOf(entry);
     if (deleter !== undefined) return deleter;
-    const call = loggedCall(entry);
+    const call = parseAuditedRequest(entry);
     if (call === undefined) return this.#readerOf(entry);
     if (call.path === PEER_JOIN) {
-      return this.all().find(({ kind, from, to }) => JOINING_KINDS.has(kind) && isNear(call, from, to))?.id;
+      return this.all().find(({ kind, from, to }) => JOINING_KINDS.has(kind) && isWithinTimeWindow(call, from, to))?.id;
     }
     const named = [...call.nonces, ...call.accessors]
       .map((text) => this.#owners.get(text))
       .find((one) => one !== undefined);
-    if (named !== undefined) return call.opaque && isAfter(named, call) ? undefined : named.id;
+    if (named !== undefined) return call.opaque && isAfterCeremony(named, call) ? undefined : named.id;
     if (call.nonces.length > 0) return undefined;
-    return this.all().find((one) => one.calls.some((recorded) => isOf(recorded, call, one.to)))?.id;
+    return this.all().find((one) => one.calls.some((recorded) => matchesRecordedCall(recorded, call, one.to)))?.id;
   }
 
   /** A rotation deletes the server's copy of the new shares, and reads it back. A read that succeeds is not explained. */
   #backupDeleterOf(entry: AuditEntry): string | undefined {
     const { request, time } = entry;
-    if (!SHARE_BACKUP.test(request.path) || (request.operation !== 'delete' && !isRefused(entry))) return undefined;
+    if (!SHARE_BACKUP.test(request.path) || (request.operation !== 'delete' && !isRefusedRequest(entry)))
+      return undefined;
     const at = Date.parse(time);
-    return this.all().find((one) => one.backupDeletions.some((done) => isNear({ at }, done.after, done.at)))?.id;
+    return this.all().find((one) => one.backupDeletions.some((done) => isWithinTimeWindow({ at }, done.after, done.at)))
+      ?.id;
   }
 
   /** Whose root token reads, or who takes a snapshot before a rotation. */
@@ -102,22 +111,23 @@ export class RecordedCeremonies {
     const owner = this.#owners.get(auth?.accessor ?? '');
     if (owner !== undefined || request.path !== 'sys/storage/raft/snapshot') return owner?.id;
     const at = Date.parse(time);
-    return this.all().find((one) => one.snapshots.some((taken) => isNear({ at }, taken.after, taken.at)))?.id;
+    return this.all().find((one) => one.snapshots.some((taken) => isWithinTimeWindow({ at }, taken.after, taken.at)))
+      ?.id;
   }
 }
 
-function isOf(recorded: RecordedCall, call: LoggedCall, to: number): boolean {
+function matchesRecordedCall(recorded: RecordedRequest, call: AuditedRequest, to: number): boolean {
   const { nonce, accessor, ...rest } = recorded;
-  if (nonce === undefined) return accessor === undefined && fits(recorded, call);
+  if (nonce === undefined) return accessor === undefined && matchesAuditedRequest(recorded, call);
   // What was started is cancelled by a call that does not name it (OpenBao 2.7).
   const request = recorded.request.replace('PUT ', 'DELETE ');
-  return call.operation === 'delete' && fits({ ...rest, request, at: to }, call);
+  return call.operation === 'delete' && matchesAuditedRequest({ ...rest, request, at: to }, call);
 }
 
 async function read(file: string): Promise<RecordedCeremony | undefined> {
   try {
     const { lines } = await readRecord(file);
-    return lines.length === 0 ? undefined : recordedCeremony(lines);
+    return lines.length === 0 ? undefined : summariseRecordForAudit(lines);
   } catch (error) {
     if (isQuorateError(error, 'file-missing') || isQuorateError(error, 'file-invalid')) return undefined;
     throw error;

@@ -1,19 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowBug } from '../../../core/errors.ts';
-import type { Session } from '../../../vault/peer.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
 import type { RecordEvent, RecordLine } from '../events.ts';
-import { isOpenToAnybody } from '../../../vault/unauthenticated.ts';
-import { isLegacyEndpoint, type Purpose } from '../../../vault/flavour.ts';
-import { askAuditHashes, type AuditHashes, HASH_TIMEOUT_MS } from '../../../vault/audit/hashes.ts';
+import { allowsUnauthenticatedAccess } from '../../../vault/unauthenticated.ts';
+import { isLegacyEndpoint, type EndpointPurpose } from '../../../vault/flavour.ts';
+import { fetchAuditHashes, type AuditHashes, HASH_TIMEOUT_MS } from '../../../vault/audit/hashes.ts';
 
 /** What the log of an audit device has an HMAC of, where the record has the text itself. */
-type Hashed = { readonly nonce: string } | { readonly accessor: string };
+type AuditHashInput = { readonly nonce: string } | { readonly accessor: string };
 
 /**
  * The operation, or the root token, that an event shows to be this ceremony's own: it stands in audit logs as an HMAC.
  * Whoever unseals a server leaves nothing in its log.
  */
-export function hashedIn(event: RecordEvent): Hashed | undefined {
+export function findAuditHashInput(event: RecordEvent): AuditHashInput | undefined {
   switch (event.event) {
     case 'request': {
       const { started, nonce } = event.actual;
@@ -44,8 +44,8 @@ interface Recording {
  */
 export async function recordAuditHashes(
   run: Recording,
-  text: Hashed,
-  open: () => Session | Promise<Session>,
+  text: AuditHashInput,
+  open: () => PeerSession | Promise<PeerSession>,
 ): Promise<void> {
   const known = run.events.some(
     (one) =>
@@ -54,8 +54,8 @@ export async function recordAuditHashes(
       ('nonce' in text ? one.nonce === text.nonce : one.accessor !== undefined && one.accessor === text.accessor),
   );
   if (known) return;
-  const found = await askInTime(open, (session) =>
-    askAuditHashes(session, 'nonce' in text ? text.nonce : text.accessor),
+  const found = await fetchWithTimeout(open, (session) =>
+    fetchAuditHashes(session, 'nonce' in text ? text.nonce : text.accessor),
   );
   await run.record({ event: 'audit.hashes', ...text, ...found });
 }
@@ -64,26 +64,31 @@ export async function recordAuditHashes(
  * Records the HMACs of the reply that started an operation, where the server logs them in place of the nonce. Vault does
  * so for the operations that need a token, from 2.0 on. Like `recordAuditHashes`, it never stops a ceremony.
  */
-export async function recordReplyHashes(
+export async function recordResponseAuditHashes(
   run: Recording,
-  session: Session,
-  { purpose, nonce, replyText }: { readonly purpose: Purpose; readonly nonce: string; readonly replyText: string },
+  session: PeerSession,
+  {
+    purpose,
+    nonce,
+    replyText,
+  }: { readonly purpose: EndpointPurpose; readonly nonce: string; readonly replyText: string },
 ): Promise<void> {
   const { peer } = session;
   if (!isLegacyEndpoint(await peer.endpoint(purpose))) return;
-  const found = await askInTime(
+  const found = await fetchWithTimeout(
     () => session.at(peer),
-    async (copy) => ((await isOpenToAnybody(peer, purpose)) ? undefined : askAuditHashes(copy, replyText)),
+    async (copy) =>
+      (await allowsUnauthenticatedAccess(peer, purpose)) ? undefined : fetchAuditHashes(copy, replyText),
   );
   if (found !== undefined) await run.record({ event: 'audit.hashes', nonce, of: 'reply', ...found });
 }
 
-async function askInTime<T>(
-  open: () => Session | Promise<Session>,
-  ask: (session: Session) => Promise<T>,
+async function fetchWithTimeout<T>(
+  open: () => PeerSession | Promise<PeerSession>,
+  ask: (session: PeerSession) => Promise<T>,
 ): Promise<T | AuditHashes> {
   const answer = async (): Promise<T | AuditHashes> => {
-    let session: Session | undefined;
+    let session: PeerSession | undefined;
     try {
       session = await open();
       return await ask(session);

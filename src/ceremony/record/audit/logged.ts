@@ -1,13 +1,13 @@
-import { defined } from '../../../core/defined.ts';
-import { type AuditEntry, isRefused, whoIs } from '../../../vault/audit/entry.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type AuditEntry, isRefusedRequest, formatClientName } from '../../../vault/audit/entry.ts';
 import { isRecord } from '../../../vault/fields.ts';
-import { OperationTracker } from './operation-tracker.ts';
+import { AuditOperationTracker } from './operation-tracker.ts';
 
 /** Ceremonies tell their nonce there: Vault 1 logs no call of a rotation itself. */
 const LOCK = 'ceremony-lock';
 
 /** A call to a server, as its audit log has it. */
-export interface LoggedCall {
+export interface AuditedRequest {
   readonly id: string;
   /** Milliseconds since 1970, by the server's clock. */
   readonly at: number;
@@ -19,7 +19,7 @@ export interface LoggedCall {
   readonly nonces: readonly string[];
   /**
    * Vault 2 logged the reply as one HMAC, and no field of the request. The HMAC of the reply to a start stands in `nonces`,
-   * for the start and for the shares that `OperationTracker` assigns to it.
+   * for the start and for the shares that `AuditOperationTracker` assigns to it.
    */
   readonly opaque: boolean;
   /** The accessor of the token that it was made with, or that it revokes, in the same way. */
@@ -34,14 +34,14 @@ export interface LoggedCall {
 }
 
 /** Undefined for what only reads. What a standby hands on counts as refused: the log of the leader has it too. */
-export function loggedCall(entry: AuditEntry): LoggedCall | undefined {
+export function parseAuditedRequest(entry: AuditEntry): AuditedRequest | undefined {
   const { request, response, type } = entry;
   const { id } = request;
   if (id === undefined || ['read', 'list', 'help'].includes(request.operation)) return undefined;
   const given = request.data ?? {};
-  const { said, hashedReply } = replyOf(response?.data ?? {});
-  const refused = isRefused(entry) || said['errors'] !== undefined;
-  const who = whoIs(entry);
+  const { said, hashedReply } = parseLoggedResponse(response?.data ?? {});
+  const refused = isRefusedRequest(entry) || said['errors'] !== undefined;
+  const who = formatClientName(entry);
   return {
     id,
     at: Date.parse(entry.time),
@@ -64,7 +64,7 @@ export function loggedCall(entry: AuditEntry): LoggedCall | undefined {
     answered: type === 'response',
     refused,
     completed: said['complete'] === true || said['sealed'] === false,
-    ...defined({ who, from: request.remote_address }),
+    ...omitUndefined({ who, from: request.remote_address }),
   };
 }
 
@@ -76,7 +76,7 @@ type Fields = Readonly<Record<string, unknown>>;
  * The fields of a logged reply. Vault logs the replies to rekeys and root token generations as one text: an HMAC, or JSON
  * on a device with `log_raw`. Vault 1 has the errors of such calls in the body, and no `error` beside it.
  */
-function replyOf(data: Fields): { readonly said: Fields; readonly hashedReply?: string } {
+function parseLoggedResponse(data: Fields): { readonly said: Fields; readonly hashedReply?: string } {
   const body = data['http_raw_body'] ?? data['http_raw_body_error'];
   if (typeof body !== 'string') return { said: data };
   if (body.startsWith('hmac-')) return { said: {}, hashedReply: body };
@@ -103,32 +103,32 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** What people do together, or what undoes it, by the path of a call that changes something. */
-export function quorumKind(path: string): string | undefined {
+export function classifyQuorumPath(path: string): string | undefined {
   return KINDS.find(([pattern]) => pattern.test(path))?.[1];
 }
 
 /** Calls from the entries of all logs: a call has two in each, and those of two devices have HMACs with different salts. */
-export class LoggedCalls {
-  readonly #byId = new Map<string, LoggedCall>();
+export class AuditedRequestSet {
+  readonly #byId = new Map<string, AuditedRequest>();
   /** The first log that has each call. */
   readonly #logs = new Map<string, string>();
-  readonly #matters: (call: LoggedCall) => boolean;
+  readonly #matters: (call: AuditedRequest) => boolean;
 
-  constructor(matters: (call: LoggedCall) => boolean) {
+  constructor(matters: (call: AuditedRequest) => boolean) {
     this.#matters = matters;
   }
 
   add(entry: AuditEntry, log: string): void {
-    const call = loggedCall(entry);
+    const call = parseAuditedRequest(entry);
     if (call === undefined || !this.#matters(call)) return;
     const known = this.#byId.get(call.id);
     if (known === undefined) this.#logs.set(call.id, log);
-    this.#byId.set(call.id, known === undefined ? call : joined(known, call));
+    this.#byId.set(call.id, known === undefined ? call : mergeRequests(known, call));
   }
 
   /** In the order of their times. */
-  sorted(): readonly LoggedCall[] {
-    const tracker = new OperationTracker();
+  sorted(): readonly AuditedRequest[] {
+    const tracker = new AuditOperationTracker();
     return [...this.#byId.values()]
       .sort((a, b) => a.at - b.at)
       .map((call) => {
@@ -138,7 +138,7 @@ export class LoggedCalls {
   }
 }
 
-function joined(one: LoggedCall, other: LoggedCall): LoggedCall {
+function mergeRequests(one: AuditedRequest, other: AuditedRequest): AuditedRequest {
   return {
     ...other,
     ...one,
@@ -152,25 +152,25 @@ function joined(one: LoggedCall, other: LoggedCall): LoggedCall {
 }
 
 /** The calls of one operation of a quorum, in their order. */
-export interface LoggedOperation {
+export interface AuditedOperation {
   readonly kind: string;
-  readonly calls: readonly LoggedCall[];
+  readonly calls: readonly AuditedRequest[];
 }
 
 /**
  * The quorum operations among these calls: those with one nonce belong together. Cancelling one gives nobody any power,
  * and is none.
  */
-export function quorumOperations(calls: readonly LoggedCall[]): readonly LoggedOperation[] {
-  const groups = new Map<string, Set<LoggedCall>>();
+export function groupQuorumOperations(calls: readonly AuditedRequest[]): readonly AuditedOperation[] {
+  const groups = new Map<string, Set<AuditedRequest>>();
   for (const call of calls) {
     const took = call.answered || call.path.endsWith('/seal');
-    if (!took || call.refused || call.operation === 'delete' || quorumKind(call.path) === undefined) continue;
+    if (!took || call.refused || call.operation === 'delete' || classifyQuorumPath(call.path) === undefined) continue;
     const group = new Set([...call.nonces.flatMap((nonce) => [...(groups.get(nonce) ?? [])]), call]);
     for (const { id, nonces } of group) for (const key of [id, ...nonces]) groups.set(key, group);
   }
   return [...new Set(groups.values())].map((group) => {
     const [first, ...rest] = group;
-    return { kind: quorumKind(first?.path ?? '') ?? '', calls: first === undefined ? [] : [first, ...rest] };
+    return { kind: classifyQuorumPath(first?.path ?? '') ?? '', calls: first === undefined ? [] : [first, ...rest] };
   });
 }

@@ -7,7 +7,7 @@ const ANY_LOG = '';
 
 const savedStarts = v.array(v.tuple([v.string(), v.array(v.string())]));
 
-/** The fields of a `LoggedCall` that tell its operation. */
+/** The fields of a `AuditedRequest` that tell its operation. */
 interface TrackedCall {
   readonly path: string;
   readonly namespace: string;
@@ -22,7 +22,7 @@ interface TrackedCall {
  * field of its request. It runs one operation of each kind at a time and refuses a share for any other nonce, so a share
  * belongs to the last operation of its kind that was started.
  */
-export class OperationTracker {
+export class AuditOperationTracker {
   /** The HMACs of each operation's start, by kind of operation and log. */
   readonly #starts = new Map<string, readonly string[]>();
 

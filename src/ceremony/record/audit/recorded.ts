@@ -1,11 +1,11 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import type { RecordLine } from '../events.ts';
-import { hashedIn } from './hashes.ts';
-import type { LoggedCall } from './logged.ts';
+import { findAuditHashInput } from './hashes.ts';
+import type { AuditedRequest } from './logged.ts';
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hashes.ts';
 
 /** A call of a ceremony that changed something, as its record has it. */
-export interface RecordedCall {
+export interface RecordedRequest {
   /** The line of the record. */
   readonly seq: number;
   readonly peer: string;
@@ -30,13 +30,13 @@ export interface RecordedCeremony {
   readonly to: number;
   readonly closed: boolean;
   readonly peers: ReadonlySet<string>;
-  readonly calls: readonly RecordedCall[];
+  readonly calls: readonly RecordedRequest[];
   /** When it downloaded a snapshot. */
-  readonly snapshots: readonly Pick<RecordedCall, 'after' | 'at'>[];
+  readonly snapshots: readonly Pick<RecordedRequest, 'after' | 'at'>[];
   /** When a rotation deleted the server's copy of its new shares. */
-  readonly backupDeletions: readonly Pick<RecordedCall, 'after' | 'at'>[];
+  readonly backupDeletions: readonly Pick<RecordedRequest, 'after' | 'at'>[];
   /** When it was about to start an operation, and no answer says that it did: the start may be in the logs. */
-  readonly unanswered: readonly Pick<RecordedCall, 'after' | 'at'>[];
+  readonly unanswered: readonly Pick<RecordedRequest, 'after' | 'at'>[];
   /** What logs have in place of a nonce or accessor: the text itself, for devices that write raw entries, and its HMACs. */
   readonly texts: ReadonlyMap<string, readonly string[]>;
   /** Those of which the record has no HMAC. */
@@ -49,11 +49,11 @@ export interface RecordedCeremony {
   readonly unseals: readonly { readonly peer: string; readonly at: number }[];
 }
 
-export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony {
+export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedCeremony {
   const [first] = lines;
   const times = lines.map(({ time }) => Date.parse(time));
-  const calls = lines.flatMap((line, index): RecordedCall[] => {
-    const call = callIn(line);
+  const calls = lines.flatMap((line, index): RecordedRequest[] => {
+    const call = extractRequest(line);
     if (call === undefined) return [];
     // A custodian who is not in the room gives a share long before it is recorded.
     const before = line.event === 'share.accepted' ? 0 : index - 1;
@@ -88,14 +88,14 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
       if (line.event !== 'operation.starting') return [];
       const next = lines
         .slice(index + 1)
-        .find((one) => one.event.startsWith('operation.') || hashedIn(one) !== undefined);
-      const answered = next !== undefined && hashedIn(next) !== undefined;
+        .find((one) => one.event.startsWith('operation.') || findAuditHashInput(one) !== undefined);
+      const answered = next !== undefined && findAuditHashInput(next) !== undefined;
       return answered ? [] : [{ after: times[index] ?? 0, at: times[index + 1] ?? times[index] ?? 0 }];
     }),
     texts,
     unhashed: new Set([...texts].flatMap(([text, known]) => (known.length === 1 ? [text] : []))),
     loggedByReply: new Map([...replies].map(([nonce, hashes]) => [nonce, { hashed: hashes.length > 0 }])),
-    nonces: new Set(lines.flatMap((line) => nonceIn(line) ?? [])),
+    nonces: new Set(lines.flatMap((line) => extractNonce(line) ?? [])),
     unseals: lines.flatMap((line, index) =>
       line.event === 'share.accepted' && line.request.endsWith(' sys/unseal')
         ? [{ peer: line.peer, at: times[index] ?? 0 }]
@@ -120,22 +120,22 @@ function replyHashes(lines: readonly RecordLine[]): ReadonlyMap<string, readonly
   return byNonce;
 }
 
-function nonceIn(line: RecordLine): string | undefined {
+function extractNonce(line: RecordLine): string | undefined {
   const nonce = line.event === 'request' ? line.actual['nonce'] : 'nonce' in line ? line.nonce : undefined;
   return typeof nonce === 'string' && nonce !== '' ? nonce : undefined;
 }
 
 /** Sealed servers and new ones write nothing to a log. */
-const SILENT = / sys\/(?:unseal|init)$/;
+const UNAUDITED_REQUEST = / sys\/(?:unseal|init)$/;
 
-function callIn(line: RecordLine): Omit<RecordedCall, 'seq' | 'after' | 'at'> | undefined {
+function extractRequest(line: RecordLine): Omit<RecordedRequest, 'seq' | 'after' | 'at'> | undefined {
   switch (line.event) {
     case 'write':
       return { peer: line.peer, request: line.request };
     case 'request': {
       const { peer, request, actual } = line;
       const { started, nonce, status } = actual;
-      if (SILENT.test(request)) return undefined;
+      if (UNAUDITED_REQUEST.test(request)) return undefined;
       if (started === true && typeof nonce === 'string' && /\/(?:init|attempt)$/.test(request)) {
         return { peer, request, nonce };
       }
@@ -145,7 +145,7 @@ function callIn(line: RecordLine): Omit<RecordedCall, 'seq' | 'after' | 'at'> | 
     }
     case 'share.accepted': {
       const { peer, request, nonce } = line;
-      return SILENT.test(request) ? undefined : { peer, request, ...defined({ nonce }) };
+      return UNAUDITED_REQUEST.test(request) ? undefined : { peer, request, ...omitUndefined({ nonce }) };
     }
     case 'capability.proved': {
       const { request, nonce } = line;
@@ -169,23 +169,23 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Whether a logged call can be the recorded one, by its path, and by its time where the record has no nonce for it. */
-export function fits(recorded: RecordedCall, logged: LoggedCall): boolean {
+export function matchesAuditedRequest(recorded: RecordedRequest, logged: AuditedRequest): boolean {
   const [method = '', path = ''] = recorded.request.split(' ');
   const paths = [logged.path, `${logged.namespace}/${logged.path}`];
   const { accessor, nonce, after, at } = recorded;
   if (logged.refused || OPERATIONS[method]?.includes(logged.operation) !== true) return false;
   if (accessor === undefined ? !paths.includes(path) : !logged.path.startsWith(path)) return false;
-  return nonce !== undefined || accessor !== undefined || isNear(logged, after, at);
+  return nonce !== undefined || accessor !== undefined || isWithinTimeWindow(logged, after, at);
 }
 
 /**
  * Whether a call came after the end of a ceremony. A share that is assigned to an operation by its position in the logs
  * is then part of a later operation, whose start is in a log that is missing.
  */
-export function isAfter({ closed, to }: RecordedCeremony, { at }: LoggedCall): boolean {
+export function isAfterCeremony({ closed, to }: RecordedCeremony, { at }: AuditedRequest): boolean {
   return closed && at > to + CLOCK_TOLERANCE_MS;
 }
 
-export function isNear({ at }: Pick<LoggedCall, 'at'>, from: number, to: number): boolean {
+export function isWithinTimeWindow({ at }: Pick<AuditedRequest, 'at'>, from: number, to: number): boolean {
   return at >= from - CLOCK_TOLERANCE_MS && at <= to + CLOCK_TOLERANCE_MS;
 }

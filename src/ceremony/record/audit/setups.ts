@@ -2,16 +2,16 @@ import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { readText, writeExclusive } from '../../../core/files/files.ts';
-import { makeFolder } from '../../../core/files/make-folder.ts';
+import { readTextFile, writeExclusive } from '../../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
 import { readPath } from '../../../vault/api/commands.ts';
 import type { AuditEntry } from '../../../vault/audit/entry.ts';
-import type { Session } from '../../../vault/peer.ts';
-import { readLookup } from '../../../vault/responses.ts';
-import { assertFault } from '../../../core/errors.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
+import { parseTokenLookup } from '../../../vault/responses.ts';
+import { rethrowUnexpected } from '../../../core/errors.ts';
 import {
   CLOCK_TOLERANCE_MS,
-  askAuditHashes,
+  fetchAuditHashes,
   type AuditHashes,
   AUDIT_HMAC_PATTERN,
 } from '../../../vault/audit/hashes.ts';
@@ -19,8 +19,8 @@ import {
 /** Below the folder of the records. */
 const FOLDER = 'setups';
 /** No setup takes longer: what the same login does later is its own affair. */
-const LONGEST = 15 * 60_000;
-const LARGEST = 1 << 20;
+const MAX_SETUP_DURATION_MS = 15 * 60_000;
+const MAX_SETUP_FILE_BYTES = 1 << 20;
 
 const text = v.pipe(v.string(), v.minLength(1));
 const hash = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
@@ -38,7 +38,7 @@ const statement = v.strictObject({
 type Statement = v.InferOutput<typeof statement>;
 
 /** The paths that a setup may write: roles, mounts and secrets engines, but no users, plugins or audit devices. */
-const SETTABLE =
+const SETUP_WRITABLE_PATH =
   /^(?:sys\/(?:policies\/acl\/quorate-|(?:auth|mounts)\/|quotas\/rate-limit\/quorate-|config\/auditing\/request-headers\/idempotency-key$)|auth\/.+\/(?:role|roles|certs|config)(?:\/|$)|(?!sys\/|auth\/|identity\/))/;
 
 /**
@@ -49,28 +49,28 @@ const SETTABLE =
  */
 export async function recordSetup(
   records: string,
-  session: Session,
+  session: PeerSession,
   { command, paths }: Pick<Statement, 'command' | 'paths'>,
 ): Promise<AuditHashes['missing']> {
-  const { hashes, missing } = await hashesOfLogin(session);
+  const { hashes, missing } = await fetchAccessorHashes(session);
   if (Object.keys(hashes).length === 0) return missing ?? 'no answer';
   const time = new Date().toISOString();
   const folder = join(records, FOLDER);
-  await makeFolder(folder);
+  await ensurePrivateFolder(folder);
   const name = `${time.slice(0, 19).replaceAll(':', '')}Z-${randomBytes(4).toString('hex')}.json`;
   const said: Statement = { version: 1, command, time, paths, login: hashes };
   await writeExclusive(join(folder, name), `${JSON.stringify(said, undefined, 2)}\n`);
   return undefined;
 }
 
-async function hashesOfLogin(session: Session): Promise<AuditHashes> {
+async function fetchAccessorHashes(session: PeerSession): Promise<AuditHashes> {
   try {
-    const { accessor } = readLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
+    const { accessor } = parseTokenLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
     // A batch token has none.
     if (accessor === '') return { hashes: {}, missing: 'no login' };
-    return await askAuditHashes(session, accessor);
+    return await fetchAuditHashes(session, accessor);
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     return { hashes: {}, missing: error.code === 'denied' ? 'denied' : 'no answer' };
   }
 }
@@ -96,7 +96,7 @@ export class RecordedSetups {
   async refresh(): Promise<void> {
     const names = await readdir(this.#folder).catch(() => []);
     for (const name of names.filter((one) => one.endsWith('.json') && !this.#read.has(one))) {
-      const content = await readText(join(this.#folder, name), LARGEST).catch(() => '');
+      const content = await readTextFile(join(this.#folder, name), MAX_SETUP_FILE_BYTES).catch(() => '');
       const read = v.safeParse(v.pipe(v.string(), v.parseJson(), statement), content);
       // It may be that it is being copied here.
       if (!read.success) continue;
@@ -113,12 +113,12 @@ export class RecordedSetups {
    * login, and writes there too, is not excused.
    */
   commandOf({ auth, request: { id = '', path }, time }: AuditEntry): string | undefined {
-    if (!SETTABLE.test(path)) return undefined;
+    if (!SETUP_WRITABLE_PATH.test(path)) return undefined;
     const at = Date.parse(time);
     return this.#byLogin.get(auth?.accessor ?? '')?.find((setup) => {
       const from = Date.parse(setup.time);
       const planned = setup.paths.filter((one) => one === path).length;
-      if (planned === 0 || at < from - CLOCK_TOLERANCE_MS || at > from + LONGEST) return false;
+      if (planned === 0 || at < from - CLOCK_TOLERANCE_MS || at > from + MAX_SETUP_DURATION_MS) return false;
       const made = setup.made.get(path) ?? new Set();
       if (made.size < planned) setup.made.set(path, made.add(id));
       return made.has(id);

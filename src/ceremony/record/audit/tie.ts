@@ -1,26 +1,32 @@
-import { defined } from '../../../core/defined.ts';
-import { type LoggedCall, type LoggedOperation, quorumOperations } from './logged.ts';
-import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony } from './recorded.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type AuditedRequest, type AuditedOperation, groupQuorumOperations } from './logged.ts';
+import {
+  matchesAuditedRequest,
+  isAfterCeremony,
+  isWithinTimeWindow,
+  type RecordedRequest,
+  type RecordedCeremony,
+} from './recorded.ts';
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hashes.ts';
 
 /**
  * `found` by its nonce, or where it has none by its path and time. `unsure`: by its time at most, because nobody knows what
  * the log has in place of its nonce. `not logged`: the server writes no entry for such calls.
  */
-type Tied = 'found' | 'unsure' | 'missing' | 'not logged';
+type MatchState = 'found' | 'unsure' | 'missing' | 'not logged';
 
-interface TiedCall {
+interface MatchedRequest {
   /** The line of the record. */
   readonly seq: number;
   readonly peer: string;
   readonly request: string;
-  readonly state: Tied;
+  readonly state: MatchState;
   /** When the server took it, by its own clock. */
   readonly time?: string;
 }
 
 /** The time span and the completeness of one log. */
-export interface LogSpan {
+export interface AuditLogCoverage {
   readonly file: string;
   readonly lines: number;
   /** The times of its first and its last entry, as the server wrote them; absent where it has none. */
@@ -33,7 +39,7 @@ export interface LogSpan {
 }
 
 /** A quorum operation in the logs that is not of the ceremony. */
-export interface OtherOperation {
+export interface UnrelatedQuorumOperation {
   readonly kind: string;
   readonly from: string;
   readonly to: string;
@@ -48,37 +54,37 @@ export interface OtherOperation {
   readonly ceremony?: string;
 }
 
-export interface AuditTie {
-  readonly logs: readonly LogSpan[];
-  readonly calls: readonly TiedCall[];
-  readonly others: readonly OtherOperation[];
+export interface AuditCorrelation {
+  readonly logs: readonly AuditLogCoverage[];
+  readonly calls: readonly MatchedRequest[];
+  readonly others: readonly UnrelatedQuorumOperation[];
 }
 
 const time = (at: number): string => new Date(at).toISOString();
 
 interface Match {
-  readonly state: Tied;
-  readonly call?: LoggedCall;
+  readonly state: MatchState;
+  readonly call?: AuditedRequest;
 }
 
 /** Finds each call of a ceremony in the logs; no entry stands for two. */
-function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): ReadonlyMap<RecordedCall, Match> {
-  const used = new Set<LoggedCall>();
-  const found = new Map<RecordedCall, Match>();
+function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): ReadonlyMap<RecordedRequest, Match> {
+  const used = new Set<AuditedRequest>();
+  const found = new Map<RecordedRequest, Match>();
   const mayBeOpaque = !startedUnlogged(ceremony, logged);
   for (const recorded of ceremony.calls) {
     const text = recorded.nonce ?? recorded.accessor ?? '';
     const texts = ceremony.texts.get(text);
     const unhashed = ceremony.unhashed.has(text);
-    const likely = logged.filter((call) => !used.has(call) && fits(recorded, call));
-    const isOwn = (call: LoggedCall): boolean =>
+    const likely = logged.filter((call) => !used.has(call) && matchesAuditedRequest(recorded, call));
+    const isOwn = (call: AuditedRequest): boolean =>
       texts === undefined ||
       (recorded.nonce === undefined ? call.accessors : call.nonces).some((one) => texts.includes(one));
     const certain = likely.find(isOwn);
     // Also where a server has told one: its device may be another than that of then.
-    const unknown = (call: LoggedCall): boolean =>
+    const unknown = (call: AuditedRequest): boolean =>
       call.opaque ? mayBeOpaque && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
-    const guess = likely.find((call) => unknown(call) && isNear(call, recorded.after, recorded.at));
+    const guess = likely.find((call) => unknown(call) && isWithinTimeWindow(call, recorded.after, recorded.at));
     const call = certain ?? guess;
     if (call === undefined) {
       found.set(recorded, unlogged(ceremony, recorded, logged, isOwn));
@@ -94,7 +100,7 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
  * Whether the logs have the write of the ceremony's nonce to the lock, and no start in the form of Vault 2 before it. The
  * ceremony ran before an upgrade then, and entries in that form are of later operations.
  */
-function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly LoggedCall[]): boolean {
+function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly AuditedRequest[]): boolean {
   const own = new Set([...texts.values()].flat());
   const told = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => own.has(nonce)));
   return (
@@ -110,9 +116,9 @@ const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;
  */
 function unlogged(
   ceremony: RecordedCeremony,
-  { request, nonce, isTrial }: RecordedCall,
-  logged: readonly LoggedCall[],
-  isOwn: (call: LoggedCall) => boolean,
+  { request, nonce, isTrial }: RecordedRequest,
+  logged: readonly AuditedRequest[],
+  isOwn: (call: AuditedRequest) => boolean,
 ): Match {
   if (!REKEY.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? '')) return { state: 'missing' };
   // Only during the ceremony: a log may span the upgrade to Vault 2.
@@ -125,13 +131,13 @@ function unlogged(
 }
 
 /** Compares a ceremony with the calls in the logs, and names the quorum operations that are not of it. */
-export function tie(
+export function correlateWithAuditLogs(
   ceremony: RecordedCeremony,
-  logged: readonly LoggedCall[],
+  logged: readonly AuditedRequest[],
   records: readonly RecordedCeremony[],
-): Omit<AuditTie, 'logs'> {
+): Omit<AuditCorrelation, 'logs'> {
   const found = match(ceremony, logged);
-  const left = quorumOperations(logged).filter((operation) => !explains(ceremony, found, operation));
+  const left = groupQuorumOperations(logged).filter((operation) => !explains(ceremony, found, operation));
   const matches = left.length === 0 ? [] : records.map((one) => [one, match(one, logged)] as const);
   return {
     calls: [...found].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
@@ -146,7 +152,7 @@ export function tie(
       const owner = matches.find(([one, theirs]) => explains(one, theirs, operation))?.[0];
       return {
         ...describe(operation),
-        meanwhile: operation.calls.some((call) => isNear(call, ceremony.from, ceremony.to)),
+        meanwhile: operation.calls.some((call) => isWithinTimeWindow(call, ceremony.from, ceremony.to)),
         ...(owner === undefined ? {} : { ceremony: owner.id }),
       };
     }),
@@ -155,23 +161,23 @@ export function tie(
 
 function explains(
   ceremony: RecordedCeremony,
-  found: ReadonlyMap<RecordedCall, Match>,
-  { calls }: LoggedOperation,
+  found: ReadonlyMap<RecordedRequest, Match>,
+  { calls }: AuditedOperation,
 ): boolean {
   const { texts, unanswered } = ceremony;
-  if (calls.some((call) => call.opaque && isAfter(ceremony, call))) return false;
+  if (calls.some((call) => call.opaque && isAfterCeremony(ceremony, call))) return false;
   const own = new Set([...texts.values()].flat());
   const taken = new Set([...found.values()].map(({ call }) => call));
   if (calls.some((call) => taken.has(call) || call.nonces.some((nonce) => own.has(nonce)))) return true;
   // Nobody gave a share to it.
   const [only, ...more] = calls;
   const started = only !== undefined && more.length === 0 && /\/(?:init|attempt)$/.test(only.path);
-  return started && unanswered.some(({ after, at }) => isNear(only, after, at));
+  return started && unanswered.some(({ after, at }) => isWithinTimeWindow(only, after, at));
 }
 
 const TAKES_SHARES = /\/(?:init|attempt|update|verify|unseal)$/;
 
-function describe({ kind, calls }: LoggedOperation): Omit<OtherOperation, 'meanwhile' | 'ceremony'> {
+function describe({ kind, calls }: AuditedOperation): Omit<UnrelatedQuorumOperation, 'meanwhile' | 'ceremony'> {
   const who = calls.find((call) => call.who !== undefined)?.who;
   const address = calls.find(({ from }) => from !== undefined)?.from;
   const completed = calls.some((call) => call.completed || !TAKES_SHARES.test(call.path));
@@ -181,6 +187,6 @@ function describe({ kind, calls }: LoggedOperation): Omit<OtherOperation, 'meanw
     from: time(calls[0]?.at ?? 0),
     to: time(calls.at(-1)?.at ?? 0),
     calls: calls.length,
-    ...defined({ completed: !completed && hidden ? undefined : completed, who, address }),
+    ...omitUndefined({ completed: !completed && hidden ? undefined : completed, who, address }),
   };
 }

@@ -1,18 +1,23 @@
-import { finding, type VerifyFinding } from '../finding.ts';
+import { createVerifyFinding, type VerifyFinding } from '../finding.ts';
 import type { RecordLine } from '../events.ts';
-import { counted } from '../../../core/layout.ts';
-import { defined } from '../../../core/defined.ts';
-import type { TimedEntry } from '../../../vault/audit/parser.ts';
-import { type LogInput, readLogs } from '../../../vault/audit/read.ts';
+import { formatCount } from '../../../core/layout.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import type { TimedAuditEntry } from '../../../vault/audit/parser.ts';
+import { type AuditLogInput, readAuditLogs } from '../../../vault/audit/read.ts';
 import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
-import { type LoggedCall, LoggedCalls, quorumKind } from './logged.ts';
-import { isNear, type RecordedCeremony, recordedCeremony } from './recorded.ts';
-import { type AuditTie, type LogSpan, type OtherOperation, tie } from './tie.ts';
+import { type AuditedRequest, AuditedRequestSet, classifyQuorumPath } from './logged.ts';
+import { isWithinTimeWindow, type RecordedCeremony, summariseRecordForAudit } from './recorded.ts';
+import {
+  type AuditCorrelation,
+  type AuditLogCoverage,
+  type UnrelatedQuorumOperation,
+  correlateWithAuditLogs,
+} from './tie.ts';
 import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hashes.ts';
 
-export interface AuditOptions {
+export interface AuditVerificationOptions {
   readonly lines: readonly RecordLine[];
-  readonly logs: readonly LogInput[];
+  readonly logs: readonly AuditLogInput[];
   /** The other ceremonies that are known, which may explain what else is in the logs. */
   readonly others: () => Promise<readonly RecordedCeremony[]>;
   /** Asks a server for what its audit devices write in place of a text, where the record does not say it. */
@@ -20,39 +25,40 @@ export interface AuditOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface AuditResult {
+export interface AuditVerificationResult {
   readonly findings: readonly VerifyFinding[];
-  readonly audit: AuditTie;
+  readonly audit: AuditCorrelation;
 }
 
 /**
  * Compares a ceremony's record with the audit logs of its servers: whether they have its calls, and which quorum
  * operations they have besides.
- * @throws QuorateError as `readLogs`, and whatever `ask` and `others` throw.
+ * @throws QuorateError as `readAuditLogs`, and whatever `ask` and `others` throw.
  */
-export async function verifyAudit(options: AuditOptions): Promise<AuditResult> {
-  const [known, asked] = await askForMissing(recordedCeremony(options.lines), options.ask);
-  const isNamed = namedIn(known);
+export async function verifyAgainstAuditLogs(options: AuditVerificationOptions): Promise<AuditVerificationResult> {
+  const [known, asked] = await askForMissing(summariseRecordForAudit(options.lines), options.ask);
+  const isNamed = createRequestFilter(known);
   // Quorum operations count at any time. Other calls that the record names may be made all day.
-  const logged = new LoggedCalls(
-    (call) => quorumKind(call.path) !== undefined || (isNear(call, known.from, known.to) && isNamed(call)),
+  const logged = new AuditedRequestSet(
+    (call) =>
+      classifyQuorumPath(call.path) !== undefined || (isWithinTimeWindow(call, known.from, known.to) && isNamed(call)),
   );
-  const add = ({ entry }: TimedEntry, file: string): void => {
+  const add = ({ entry }: TimedAuditEntry, file: string): void => {
     // A rekey in a server log has no audit entry to compare with.
     if (!isRekeyFromServerLog(entry)) logged.add(entry, file);
   };
-  const logs = (await readLogs(options.logs, add, options.signal)).map(
-    ({ name, lines, from, to, unreadable, isTruncated = false, isOfServer }): LogSpan => ({
+  const logs = (await readAuditLogs(options.logs, add, options.signal)).map(
+    ({ name, lines, from, to, unreadable, isTruncated = false, isOfServer }): AuditLogCoverage => ({
       file: name,
       lines,
-      ...(isOfServer ? {} : defined({ from, to })),
+      ...(isOfServer ? {} : omitUndefined({ from, to })),
       unread: unreadable,
       cut: isTruncated,
     }),
   );
   const calls = logged.sorted();
   const others = await options.others();
-  const audit = { logs, ...tie(known, calls, others) };
+  const audit = { logs, ...correlateWithAuditLogs(known, calls, others) };
   const alone = others.length === 0;
   const findings = [
     ...logs.flatMap(logFindings),
@@ -61,20 +67,20 @@ export async function verifyAudit(options: AuditOptions): Promise<AuditResult> {
       known,
       audit,
       asked,
-      calls.some((call) => call.opaque && isNear(call, known.from, known.to)),
+      calls.some((call) => call.opaque && isWithinTimeWindow(call, known.from, known.to)),
     ),
     ...ownedFindings(audit.others),
     ...audit.others.flatMap((one) => (one.ceremony === undefined ? [otherFinding(one, alone)] : [])),
   ];
-  return { audit, findings: findings.map(([severity, text]) => finding('audit-log', severity, text)) };
+  return { audit, findings: findings.map(([severity, text]) => createVerifyFinding('audit-log', severity, text)) };
 }
 
-type Said = readonly [severity: VerifyFinding['severity'], text: string];
+type AuditFinding = readonly [severity: VerifyFinding['severity'], text: string];
 
 /** Adds what a server says of the texts of which the record has no HMAC. */
 async function askForMissing(
   ceremony: RecordedCeremony,
-  ask: AuditOptions['ask'],
+  ask: AuditVerificationOptions['ask'],
 ): Promise<readonly [RecordedCeremony, missing: AuditHashes['missing']]> {
   const texts = new Map(ceremony.texts);
   let missing: AuditHashes['missing'];
@@ -88,7 +94,7 @@ async function askForMissing(
 }
 
 /** Returns a test for calls with a path, a nonce or a token of the ceremony. */
-function namedIn({ calls, texts }: RecordedCeremony): (call: LoggedCall) => boolean {
+function createRequestFilter({ calls, texts }: RecordedCeremony): (call: AuditedRequest) => boolean {
   // The revocation of a root token is known by its accessor.
   const paths = calls.flatMap(({ request, accessor }) => (accessor === undefined ? (request.split(' ')[1] ?? []) : []));
   const known = new Set([...texts.values()].flat());
@@ -99,26 +105,31 @@ function namedIn({ calls, texts }: RecordedCeremony): (call: LoggedCall) => bool
 const clock = (at: number | string): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 const between = (from: number, to: number): string => `${clock(from).replace(' UTC', '')} to ${clock(to)}`;
 
-function logFindings({ file, from, unread, cut }: LogSpan): Said[] {
+function logFindings({ file, from, unread, cut }: AuditLogCoverage): AuditFinding[] {
   return [
     ...(from === undefined ? [['unchecked', `${file} contains no audit log entries`] as const] : []),
-    ...(unread === 0 ? [] : [['unchecked', `${file}: ${counted(unread, 'line', 'lines')} cannot be read`] as const]),
+    ...(unread === 0
+      ? []
+      : [['unchecked', `${file}: ${formatCount(unread, 'line', 'lines')} cannot be read`] as const]),
     ...(cut ? [['unchecked', `${file} is corrupt or truncated`] as const] : []),
   ];
 }
 
 /** Ceremonies that begin with servers that are sealed or new, which log nothing. */
-const BEGIN_SILENT = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
+const KINDS_STARTING_UNAUDITED = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
 
-function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: readonly LogSpan[]): Said[] {
+function spanFindings(
+  { kind, from, to, peers, calls }: RecordedCeremony,
+  logs: readonly AuditLogCoverage[],
+): AuditFinding[] {
   const spans = logs
     .flatMap((log) => (log.from === undefined || log.to === undefined ? [] : [[log.from, log.to].map(Date.parse)]))
     .sort(([a = 0], [b = 0]) => a - b);
   const [begin, end] = [spans[0]?.[0], Math.max(...spans.map(([, last = 0]) => last))];
   if (begin === undefined) return [];
-  const first = BEGIN_SILENT.has(kind) ? (calls[0]?.at ?? to) : from;
+  const first = KINDS_STARTING_UNAUDITED.has(kind) ? (calls[0]?.at ?? to) : from;
   const last = calls.at(-1)?.at ?? from;
-  const said: Said[] = [];
+  const said: AuditFinding[] = [];
   if (begin > first + CLOCK_TOLERANCE_MS) {
     said.push(['unchecked', `the logs begin at ${clock(begin)}, but the ceremony began at ${clock(from)}`]);
   }
@@ -134,7 +145,7 @@ function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: 
   }
   if (said.length === 0) said.push(['ok', `the logs cover the ceremony: ${between(begin, end)}`]);
   if (logs.length < peers.size) {
-    const [servers, files] = [counted(peers.size, 'server', 'servers'), counted(logs.length, 'log', 'logs')];
+    const [servers, files] = [formatCount(peers.size, 'server', 'servers'), formatCount(logs.length, 'log', 'logs')];
     said.push([
       'note',
       `${servers} took part, but only ${files} ${logs.length === 1 ? 'was' : 'were'} given: each server writes a separate log`,
@@ -145,10 +156,10 @@ function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: 
 
 function callFindings(
   { calls: recorded }: RecordedCeremony,
-  { calls }: AuditTie,
+  { calls }: AuditCorrelation,
   asked: AuditHashes['missing'],
   isVault2: boolean,
-): Said[] {
+): AuditFinding[] {
   if (recorded.length === 0)
     return [['note', 'the ceremony made no request that servers log: unsealing is not audited']];
   const of = (state: string): typeof calls => calls.filter((call) => call.state === state);
@@ -158,7 +169,7 @@ function callFindings(
     typeof calls,
     typeof calls,
   ];
-  const said: Said[] = [];
+  const said: AuditFinding[] = [];
   const logged = calls.length - silent.length;
   if (found.length > 0 && found.length === logged) {
     said.push([
@@ -177,32 +188,32 @@ function callFindings(
       : `the record has no HMACs of the nonces.${why} Use --cluster to get them from a server that still has the same audit device`;
     said.push([
       'unchecked',
-      `${counted(unsure.length, 'request', 'requests')} cannot be attributed to this ceremony with certainty: ${cause}`,
+      `${formatCount(unsure.length, 'request', 'requests')} cannot be attributed to this ceremony with certainty: ${cause}`,
     ]);
   }
   if (silent.length > 0) {
     said.push([
       'note',
-      `${counted(silent.length, 'request is', 'requests are')} of a kind that HashiCorp Vault does not log`,
+      `${formatCount(silent.length, 'request is', 'requests are')} of a kind that HashiCorp Vault does not log`,
     ]);
   }
   return said;
 }
 
 /** The records of other ceremonies are not verified here. */
-function ownedFindings(others: readonly OtherOperation[]): Said[] {
+function ownedFindings(others: readonly UnrelatedQuorumOperation[]): AuditFinding[] {
   const meanwhile = others.filter((one) => one.meanwhile);
   const ids = [...new Set(meanwhile.flatMap(({ ceremony }) => ceremony ?? []))];
   if (ids.length === 0) return [];
   return [['note', `other log entries belong to concurrent ceremonies; verify their records too: ${ids.join(', ')}`]];
 }
 
-function otherFinding(one: OtherOperation, alone: boolean): Said {
+function otherFinding(one: UnrelatedQuorumOperation, alone: boolean): AuditFinding {
   const who = one.who === undefined ? '' : ` by ${printable(one.who)}`;
   const address = one.address === undefined ? '' : ` from ${printable(one.address)}`;
   const result = one.completed === true ? 'completed' : 'not completed';
   const how = one.completed === undefined ? 'result not logged' : result;
-  const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${counted(one.calls, 'request', 'requests')}, ${how}`;
+  const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${formatCount(one.calls, 'request', 'requests')}, ${how}`;
   if (one.meanwhile) return ['error', `operation without a ceremony record: ${what}`];
   // Whoever has one record alone cannot know of other ceremonies.
   return [alone ? 'note' : 'unchecked', `operation at another time, with no record next to this one: ${what}`];

@@ -1,16 +1,16 @@
 import { unlink } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { assertFault } from '../../../core/errors.ts';
-import type { Mailbox } from '../mailbox.ts';
+import { rethrowUnexpected } from '../../../core/errors.ts';
+import type { KvMailbox } from '../mailbox.ts';
 import { listSharedFiles, readSharedFile, writeSharedFile } from '../handover-folder.ts';
-import { parseStatus } from '../status.ts';
-import { Inbox, type SignedInvitation } from './inbox.ts';
+import { parseStatusMessage } from '../status.ts';
+import { InvitationInbox, type SignedInvitation } from './inbox.ts';
 
 /** A custodian's end of the channels to the administrator: a folder, and the cluster's mailbox. */
-export class Channels {
-  readonly inbox = new Inbox();
+export class CustodianChannels {
+  readonly inbox = new InvitationInbox();
   /** Set once the custodian's ticket is decrypted. */
-  mailbox: Mailbox | undefined;
+  mailbox: KvMailbox | undefined;
   readonly #folder: string;
   readonly #readInvitations = new Set<string>();
   /** The keys of the sessions that write their status to the folder. */
@@ -30,7 +30,7 @@ export class Channels {
     for (const path of await listSharedFiles(this.#folder, '.invitation', '.status')) {
       const text = this.#readInvitations.has(path) ? undefined : await readSharedFile(path);
       if (text === undefined || !this.inbox.add(text)) continue;
-      const status = parseStatus(text);
+      const status = parseStatusMessage(text);
       if (status === undefined) this.#readInvitations.add(path);
       else this.#folderSessions.add(status.session.key);
     }
@@ -54,7 +54,7 @@ export class Channels {
       this.#written.add(await writeSharedFile(this.#folder, name, line));
       return true;
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       return false;
     }
   }

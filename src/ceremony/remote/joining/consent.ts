@@ -1,37 +1,37 @@
 import type { LoadedScript } from '../../load.ts';
 import type { Roster, RosterEntry } from '../../roster/schema.ts';
 import type { Invitation } from '../invitation.ts';
-import { RETIRE_STEP } from '../receipt.ts';
+import { RETIRE_OLD_SHARES_STEP } from '../receipt.ts';
 
 /** What a custodian consents to. The text comes from the task, which decides where the share goes, not from the title. */
 
-/** The steps that test the new shares right before `RETIRE_STEP`. */
+/** The steps that test the new shares right before `RETIRE_OLD_SHARES_STEP`. */
 const NEW_SHARE_TESTS = new Set(['cold', 'live']);
 const MAX_LISTED_NAMES = 6;
 
-export function listNames(names: readonly string[]): string {
+export function formatNameList(names: readonly string[]): string {
   const rest = names.length - MAX_LISTED_NAMES;
   return rest > 1 ? `${names.slice(0, MAX_LISTED_NAMES).join(', ')} and ${rest} more` : names.join(', ');
 }
 
-export function findEntry(roster: Roster | undefined, holder: string): RosterEntry | undefined {
+export function findRosterEntryByHolder(roster: Roster | undefined, holder: string): RosterEntry | undefined {
   return roster?.shares.find((entry) => entry.holder === holder);
 }
 
 /** Whether the invitation wants anything from this custodian. */
-export function concerns({ task, roster }: Invitation, custodian: string): boolean {
+export function isCustodianInvited({ task, roster }: Invitation, custodian: string): boolean {
   if (task.give === 'proof') return task.messages.some(({ holder }) => holder === custodian);
-  return findEntry(roster, custodian) !== undefined;
+  return findRosterEntryByHolder(roster, custodian) !== undefined;
 }
 
 /** Returns the purpose for which a share leaves the machine, or undefined if it stays there. */
-export function describeUse({ task, step, namespace }: Invitation): string | undefined {
+export function describeShareUse({ task, step, namespace }: Invitation): string | undefined {
   switch (task.give) {
     case 'unseal':
-      return `to unseal ${namespace === undefined ? listNames(task.peers) : `the namespace ${namespace}`}`;
+      return `to unseal ${namespace === undefined ? formatNameList(task.peers) : `the namespace ${namespace}`}`;
     case 'rotation':
       if (task.use === 'rotation') return 'to authorise the rotation';
-      return step.id === RETIRE_STEP ? 'to verify that it no longer works' : 'to test it in a drill';
+      return step.id === RETIRE_OLD_SHARES_STEP ? 'to verify that it no longer works' : 'to test it in a drill';
     case 'verification':
       return 'to put the new shares into effect';
     case 'root-token':
@@ -47,20 +47,20 @@ export function describeUse({ task, step, namespace }: Invitation): string | und
  * A rotation closes with two tests in a row: the new shares work, and the old ones do not. One question names both.
  * @returns the fingerprint of the old share, from the custodian's own roster, if this invitation is the first test.
  */
-export function oldShareToTest(
+export function findOldShareToTest(
   invitation: Invitation,
   { kind, script }: LoadedScript,
   ownRoster: Roster | undefined,
   custodian: string,
 ): string | undefined {
   if (!NEW_SHARE_TESTS.has(invitation.step.id)) return undefined;
-  if (!kind.steps(script, new Map()).some(({ id }) => id === RETIRE_STEP)) return undefined;
-  const old = findEntry(ownRoster, custodian)?.fingerprint.sha256;
-  return old === findEntry(invitation.roster, custodian)?.fingerprint.sha256 ? undefined : old;
+  if (!kind.steps(script, new Map()).some(({ id }) => id === RETIRE_OLD_SHARES_STEP)) return undefined;
+  const old = findRosterEntryByHolder(ownRoster, custodian)?.fingerprint.sha256;
+  return old === findRosterEntryByHolder(invitation.roster, custodian)?.fingerprint.sha256 ? undefined : old;
 }
 
 /** Whether the invitation is the second test, and wants exactly the old share that the question named. */
-export function testsOldShare({ task, step, roster }: Invitation, custodian: string, oldShare: string): boolean {
-  const isDrill = task.give === 'rotation' && task.use === 'drill' && step.id === RETIRE_STEP;
-  return isDrill && findEntry(roster, custodian)?.fingerprint.sha256 === oldShare;
+export function isOldShareTest({ task, step, roster }: Invitation, custodian: string, oldShare: string): boolean {
+  const isDrill = task.give === 'rotation' && task.use === 'drill' && step.id === RETIRE_OLD_SHARES_STEP;
+  return isDrill && findRosterEntryByHolder(roster, custodian)?.fingerprint.sha256 === oldShare;
 }

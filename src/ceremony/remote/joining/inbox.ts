@@ -1,23 +1,24 @@
 import { isQuorateError } from '../../../core/errors.ts';
-import { type Invitation, parseInvitation, sessionDigest } from '../invitation.ts';
+import { type Invitation, parseInvitation, hashInvitationSession } from '../invitation.ts';
 import type { SessionSignature } from '../session-key.ts';
-import { isFinal, parseStatus, type Status } from '../status.ts';
+import { isFinalStatusMessage, parseStatusMessage, type CeremonyStatusMessage } from '../status.ts';
 
 export type SignedInvitation = Invitation & { readonly session: SessionSignature };
 
-export const isSigned = (invitation: Invitation): invitation is SignedInvitation => invitation.session !== undefined;
+export const isSignedInvitation = (invitation: Invitation): invitation is SignedInvitation =>
+  invitation.session !== undefined;
 
 /**
  * Keeps the latest invitation and status of each session, whichever channel brought them and in whichever order.
  * Anybody can create a session, so a session counts only after the custodian has compared its words.
  */
-export class Inbox {
+export class InvitationInbox {
   readonly #invitations = new Map<string, SignedInvitation>();
-  readonly #statuses = new Map<string, Status>();
+  readonly #statuses = new Map<string, CeremonyStatusMessage>();
 
   /** @returns whether the line is a signed invitation or status message. */
   add(line: string): boolean {
-    const status = parseStatus(line);
+    const status = parseStatusMessage(line);
     if (status !== undefined) {
       const known = this.#statuses.get(status.session.key)?.session.sequence ?? 0;
       if (status.session.sequence > known) this.#statuses.set(status.session.key, status);
@@ -25,8 +26,8 @@ export class Inbox {
     }
     try {
       const invitation = parseInvitation(line);
-      if (isSigned(invitation)) this.addInvitation(invitation);
-      return isSigned(invitation);
+      if (isSignedInvitation(invitation)) this.addInvitation(invitation);
+      return isSignedInvitation(invitation);
     } catch (error) {
       if (isQuorateError(error, 'invitation-invalid')) return false;
       throw error;
@@ -34,17 +35,17 @@ export class Inbox {
   }
 
   addInvitation(invitation: SignedInvitation): void {
-    const digest = sessionDigest(invitation);
+    const digest = hashInvitationSession(invitation);
     const known = this.#invitations.get(digest)?.session.sequence ?? 0;
     if (invitation.session.sequence > known) this.#invitations.set(digest, invitation);
   }
 
   /** Returns the latest invitation of the same session. */
   latest(invitation: SignedInvitation): SignedInvitation {
-    return this.#invitations.get(sessionDigest(invitation)) ?? invitation;
+    return this.#invitations.get(hashInvitationSession(invitation)) ?? invitation;
   }
 
-  status({ session }: SignedInvitation): Status | undefined {
+  status({ session }: SignedInvitation): CeremonyStatusMessage | undefined {
     return this.#statuses.get(session.key);
   }
 
@@ -78,7 +79,7 @@ export class Inbox {
   running(): SignedInvitation | undefined {
     const newest = this.#newest(() => true);
     const status = newest && this.status(newest);
-    return status !== undefined && isFinal(status) ? undefined : newest;
+    return status !== undefined && isFinalStatusMessage(status) ? undefined : newest;
   }
 
   #newest(matches: (invitation: SignedInvitation) => boolean): SignedInvitation | undefined {

@@ -1,17 +1,19 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { type Admission, admitShare } from '../../roster/admit.ts';
+import { type ShareIdentity, validateShareAgainstRoster } from '../../roster/admit.ts';
 import { parseRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { fingerprintShare, type Share } from '../../share.ts';
-import { invitationDigest, scriptDigest } from '../invitation.ts';
+import { hashInvitation, hashInvitationScript } from '../invitation.ts';
 import type { ReceiptBody } from '../receipt.ts';
-import type { Task } from '../task.ts';
-import type { Answers } from './giving.ts';
-import type { Joining } from './surroundings.ts';
+import type { CustodianTask } from '../task.ts';
+import type { ShareSubmissionResponses } from './giving.ts';
+import type { InvitationContext } from './surroundings.ts';
 import { sha256 } from '../../record/line.ts';
 
 /** The message that was issued to this custodian. @throws QuorateError `share-owner` when none was. */
-export function ownMessage(joining: Joining): Extract<Task, { give: 'proof' }>['messages'][number] {
+export function findOwnEncryptedShare(
+  joining: InvitationContext,
+): Extract<CustodianTask, { give: 'proof' }>['messages'][number] {
   const { task } = joining.invitation;
   const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
   if (own !== undefined) return own;
@@ -25,7 +27,10 @@ export function ownMessage(joining: Joining): Extract<Task, { give: 'proof' }>['
  * generation. Without the custodian's own the invitation's alone finds slips; it opens nothing to anybody.
  * @throws QuorateError `roster-invalid`, `share-owner`.
  */
-export function rosterFor({ invitation, custodian }: Joining, own: Roster | undefined): Roster {
+export function validateInvitationRoster(
+  { invitation, custodian }: InvitationContext,
+  own: Roster | undefined,
+): Roster {
   const { roster } = invitation;
   if (roster === undefined)
     throw new QuorateError('roster-invalid', 'the invitation has no roster to check shares against');
@@ -55,32 +60,32 @@ function sameShares(one: Roster, other: Roster): boolean {
   return core(parseRoster(renderRoster(one), 'yours')) === core(parseRoster(renderRoster(other), 'theirs'));
 }
 
-/** Whose share it is, by the roster. @throws QuorateError as `admitShare`: then nothing was sent. */
-export function admitOwn(
-  { custodian }: Joining,
+/** Whose share it is, by the roster. @throws QuorateError as `validateShareAgainstRoster`: then nothing was sent. */
+export function validateOwnShare(
+  { custodian }: InvitationContext,
   share: Share,
   roster: Roster,
   others: readonly Roster[],
-): Admission & { readonly fingerprint: string } {
-  const admission = admitShare(share, { roster, others, expectedHolder: custodian });
+): ShareIdentity & { readonly fingerprint: string } {
+  const admission = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
   if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share in the roster has no fingerprint');
   return { ...admission, fingerprint: admission.fingerprint };
 }
 
 /** What the custodian signs, of a share that was given or shown. */
-export function receiptOf(
-  joining: Pick<Joining, 'invitation' | 'custodian'>,
+export function buildShareReceipt(
+  joining: Pick<InvitationContext, 'invitation' | 'custodian'>,
   x: string,
   fingerprint: string,
-  answers: Answers,
+  answers: ShareSubmissionResponses,
 ): ReceiptBody {
   const { invitation, custodian } = joining;
   const { ceremony, step, task, round } = invitation;
   return {
     receipt: 1,
     ceremony,
-    script: scriptDigest(invitation),
-    invitation: invitationDigest(invitation),
+    script: hashInvitationScript(invitation),
+    invitation: hashInvitation(invitation),
     step: step.id,
     give: task.give,
     nonce: task.nonce,
@@ -94,7 +99,12 @@ export function receiptOf(
 }
 
 /** What the custodian signs, of an issued share that they have decrypted. */
-export function proofOf(joining: Joining, share: Share, message: Uint8Array, answers: Answers): ReceiptBody {
+export function buildProofReceipt(
+  joining: InvitationContext,
+  share: Share,
+  message: Uint8Array,
+  answers: ShareSubmissionResponses,
+): ReceiptBody {
   const { salt, sha256: fingerprint } = fingerprintShare(share);
-  return { ...receiptOf(joining, share.x, fingerprint, answers), proof: { salt, ciphertext: sha256(message) } };
+  return { ...buildShareReceipt(joining, share.x, fingerprint, answers), proof: { salt, ciphertext: sha256(message) } };
 }

@@ -1,15 +1,15 @@
 import { unlink } from 'node:fs/promises';
 import { QuorateError } from '../../../core/errors.ts';
-import { ifThere, readText, replaceFile } from '../../../core/files/files.ts';
-import { signerName } from '../../record/participants.ts';
+import { ignoreMissingFile, readTextFile, replaceFile } from '../../../core/files/files.ts';
+import { toSignerName } from '../../record/participants.ts';
 import type { Invitation } from '../invitation.ts';
-import { parseReceipt, type ReceiptBody, receiptBytes, renderReceipt } from '../receipt.ts';
+import { parseReceipt, type ReceiptBody, serialiseReceiptBody, renderReceipt } from '../receipt.ts';
 
 /**
  * What a custodian's machine remembers of one share that is asked for, so that being killed at any moment loses nothing:
  * that it is about to be given, what the servers answered, and the receipt. It holds no share. Files are mode 0600.
  */
-type Remembered =
+type JournalState =
   | { readonly kind: 'nothing' }
   /** It may have been given; the answer was not read. */
   | { readonly kind: 'sending' }
@@ -17,11 +17,11 @@ type Remembered =
   | { readonly kind: 'answered'; readonly body: ReceiptBody }
   | { readonly kind: 'done'; readonly line: string; readonly body: ReceiptBody };
 
-export interface Journal {
+export interface ReceiptJournal {
   /** Where the receipt is, or will be. */
   readonly file: string;
   /** @throws QuorateError `file-exists` when a receipt for something else is there. */
-  read(): Promise<Remembered>;
+  read(): Promise<JournalState>;
   /** Before anything is sent. */
   sending(): Promise<void>;
   answered(body: ReceiptBody): Promise<void>;
@@ -29,43 +29,43 @@ export interface Journal {
   done(body: ReceiptBody, signature: Uint8Array): Promise<string>;
 }
 
-type Subject = Pick<ReceiptBody, 'ceremony' | 'give' | 'nonce' | 'round'>;
+type ReceiptSubject = Pick<ReceiptBody, 'ceremony' | 'give' | 'nonce' | 'round'>;
 
 /**
  * What a receipt counts for. An interrupted ceremony asks for the same in another invitation: whoever has given for the
  * first one has a receipt, and gives nothing again.
  */
-function subjectOf({ ceremony, give, nonce, round }: Subject): string {
+function formatReceiptSubject({ ceremony, give, nonce, round }: ReceiptSubject): string {
   return [ceremony, give, nonce, round].join(' ');
 }
 
 /** The name of a custodian's receipt, the same for all invitations that ask for the same. */
-export function receiptName({ ceremony, task, round }: Invitation, custodian: string): string {
-  return `${ceremony}-${task.give}-${task.nonce.slice(0, 8)}-${round}-${signerName(custodian)}.receipt`;
+export function buildReceiptFileName({ ceremony, task, round }: Invitation, custodian: string): string {
+  return `${ceremony}-${task.give}-${task.nonce.slice(0, 8)}-${round}-${toSignerName(custodian)}.receipt`;
 }
 
-export function journalAt(file: string, { ceremony, task, round }: Invitation): Journal {
-  const subject = subjectOf({ ceremony, give: task.give, nonce: task.nonce, round });
+export function createReceiptJournal(file: string, { ceremony, task, round }: Invitation): ReceiptJournal {
+  const subject = formatReceiptSubject({ ceremony, give: task.give, nonce: task.nonce, round });
   const pending = `${file}.pending`;
   return {
     file,
     async read() {
-      const line = (await ifThere(readText(file)))?.trim();
+      const line = (await ignoreMissingFile(readTextFile(file)))?.trim();
       if (line !== undefined) {
         const { body } = parseReceipt(line);
-        if (subjectOf(body) === subject) return { kind: 'done', line, body };
+        if (formatReceiptSubject(body) === subject) return { kind: 'done', line, body };
         throw new QuorateError('file-exists', `${file} already contains a receipt for another ceremony or step`, {
           hint: 'Name another file with --receipt.',
         });
       }
-      const [of = '', text = ''] = ((await ifThere(readText(pending))) ?? '').split('\n');
+      const [of = '', text = ''] = ((await ignoreMissingFile(readTextFile(pending))) ?? '').split('\n');
       if (of !== subject) return { kind: 'nothing' };
       return text === '' ? { kind: 'sending' } : { kind: 'answered', body: JSON.parse(text) as ReceiptBody };
     },
     sending: () => replaceFile(pending, `${subject}\n`),
-    answered: (body) => replaceFile(pending, `${subject}\n${new TextDecoder().decode(receiptBytes(body))}`),
+    answered: (body) => replaceFile(pending, `${subject}\n${new TextDecoder().decode(serialiseReceiptBody(body))}`),
     async done(body, signature) {
-      const line = renderReceipt({ bytes: receiptBytes(body), signature });
+      const line = renderReceipt({ bytes: serialiseReceiptBody(body), signature });
       await replaceFile(file, `${line}\n`);
       await unlink(pending).catch(() => undefined);
       return line;

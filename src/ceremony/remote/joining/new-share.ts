@@ -1,8 +1,8 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { readStore } from '../../custodian/share-store.ts';
+import { readCustodianShareStore } from '../../custodian/share-store.ts';
 import { identifyShare } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { hasFingerprint, type Share } from '../../share.ts';
+import { matchesShareFingerprint, type Share } from '../../share.ts';
 
 /**
  * Refuses a "new" share that the custodian already holds. Records contain the encrypted shares, so an invitation could
@@ -15,11 +15,12 @@ export async function assertNewShare(
   { cluster, ceremony }: { readonly cluster: string; readonly ceremony: string },
   otherRosters: readonly Roster[],
 ): Promise<void> {
-  const { entries } = await readStore(home);
+  const { entries } = await readCustodianShareStore(home);
   const stored = entries.filter((entry) => entry.cluster !== cluster || (entry.ceremony ?? ceremony) !== ceremony);
   const known =
-    stored.find(({ fingerprints }) => fingerprints.some((fingerprint) => hasFingerprint(share, fingerprint))) ??
-    otherRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
+    stored.find(({ fingerprints }) =>
+      fingerprints.some((fingerprint) => matchesShareFingerprint(share, fingerprint)),
+    ) ?? otherRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
   if (known === undefined) return;
   const message = `the invitation presents your existing share of ${known.cluster} as a new one`;
   throw new QuorateError('invitation-invalid', message, { hint: 'Nothing was sent. Warn the other custodians.' });

@@ -1,14 +1,14 @@
 import { QuorateError } from '../../../core/errors.ts';
-import type { Run } from '../../kind.ts';
+import type { CeremonyContext } from '../../kind.ts';
 import type { LoadedScript } from '../../load.ts';
-import { type PeerSurvey, surveyPeers } from '../../survey.ts';
+import { type PeerStatus, fetchPeerStatuses } from '../../survey.ts';
 import type { Invitation } from '../invitation.ts';
 
 /**
  * A custodian's own view: an invitation that they were handed, and the cluster as their own quorate.yaml describes it. Shares
  * go there and nowhere else.
  */
-export interface Joining extends Pick<Run, 'cluster' | 'signal' | 'login'> {
+export interface InvitationContext extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
   readonly invitation: Invitation;
   /** The invitation's script, checked as any script is. */
   readonly loaded: LoadedScript;
@@ -19,7 +19,7 @@ export interface Joining extends Pick<Run, 'cluster' | 'signal' | 'login'> {
  * Whose seal the invitation is about: the script's namespace, or for an unseal of a cluster one that is opened after it.
  * @throws QuorateError `invitation-invalid` for any other.
  */
-export function joinedNamespace(
+export function resolveInvitationNamespace(
   { namespace }: Invitation,
   { script, kind }: LoadedScript,
   known: readonly string[],
@@ -40,12 +40,17 @@ export function joinedNamespace(
  * certificates, of one cluster with the same id.
  * @throws QuorateError `cluster-mismatch`, `server-identity`.
  */
-export async function compareCluster({ invitation, cluster, signal, loaded }: Joining): Promise<readonly PeerSurvey[]> {
+export async function verifyInvitationCluster({
+  invitation,
+  cluster,
+  signal,
+  loaded,
+}: InvitationContext): Promise<readonly PeerStatus[]> {
   const meant = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
   if (meant !== cluster.name) {
     throw new QuorateError('cluster-mismatch', `the script is for ${meant}, not for ${cluster.name}`);
   }
-  const surveys = await surveyPeers(cluster.peers, { signal });
+  const surveys = await fetchPeerStatuses(cluster.peers, { signal });
   for (const { peer, seal } of surveys) {
     const seen = invitation.peers.find(({ name }) => name === peer.name)?.certificate;
     if (seen !== undefined && peer.certificate !== undefined && seen !== peer.certificate) {
@@ -77,7 +82,7 @@ export async function compareCluster({ invitation, cluster, signal, loaded }: Jo
 }
 
 /** The error when the operation of an invitation is no longer on the server. */
-export class VoidInvitation extends QuorateError {
+export class StaleInvitationError extends QuorateError {
   constructor(why: string) {
     super('not-ready', `${why}. No share was requested`, {
       hint: 'This invitation is not current. Ask the administrator for the newest one.',

@@ -4,9 +4,9 @@ import { readSecretFile, replaceFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
 import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { payloadOf } from '../../../vault/responses.ts';
-import { fromLine, parseJson, toLine } from '../armour.ts';
-import { roleName, type WrappedTicket } from '../tickets.ts';
+import { getResponseData } from '../../../vault/responses.ts';
+import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from '../armour.ts';
+import { buildTicketRoleName, type WrappedTicket } from '../tickets.ts';
 
 /** A ticket's file: as it was handed over, and after its opening with the token itself. Mode 0600 in both. */
 
@@ -16,13 +16,13 @@ const wrapped = v.strictObject({ ceremony: v.string(), holder: v.string(), wrapp
 const opened = v.strictObject({ ceremony: v.string(), holder: v.string(), token: v.string() });
 
 /** The file's one line. */
-export function renderTicket(ticket: WrappedTicket): string {
-  return `${toLine(KIND, JSON.stringify(ticket))}\n`;
+export function renderWrappedTicket(ticket: WrappedTicket): string {
+  return `${encodeMessageLine(KIND, JSON.stringify(ticket))}\n`;
 }
 
 /** The line of a ticket that needs no unwrapping. */
-export function renderOpenTicket(ticket: v.InferOutput<typeof opened>): string {
-  return `${toLine(KIND, JSON.stringify(ticket))}\n`;
+export function renderUnwrappedTicket(ticket: v.InferOutput<typeof opened>): string {
+  return `${encodeMessageLine(KIND, JSON.stringify(ticket))}\n`;
 }
 
 /**
@@ -30,8 +30,8 @@ export function renderOpenTicket(ticket: v.InferOutput<typeof opened>): string {
  * pass off any message to this custodian as a ticket, such as their share, and a token is sent to the servers.
  * @throws QuorateError `invitation-invalid`.
  */
-export function parseOpenTicket(plaintext: Secret, ceremony: string, custodian: string): Secret {
-  const found = parseJson(fromLine(KIND, plaintext.exposeText()));
+export function parseUnwrappedTicket(plaintext: Secret, ceremony: string, custodian: string): Secret {
+  const found = parseJsonOrUndefined(decodeMessageLine(KIND, plaintext.exposeText()));
   plaintext.wipe();
   if (v.is(opened, found) && found.ceremony === ceremony && found.holder === custodian) {
     return Secret.fromText(found.token);
@@ -47,7 +47,7 @@ export function parseOpenTicket(plaintext: Secret, ceremony: string, custodian: 
  * @throws QuorateError `ticket-opened` when somebody else has opened it, or it is not one that quorate has issued for
  *   this custodian and ceremony; `file-invalid`, `file-mode`.
  */
-export async function openTicket(
+export async function unwrapTicketFile(
   peer: Peer,
   file: string,
   whose: { readonly ceremony: string; readonly custodian: string },
@@ -55,7 +55,7 @@ export async function openTicket(
   const text = await readSecretFile(file);
   let found: unknown;
   try {
-    found = parseJson(fromLine(KIND, text.exposeText()));
+    found = parseJsonOrUndefined(decodeMessageLine(KIND, text.exposeText()));
   } finally {
     text.wipe();
   }
@@ -77,7 +77,7 @@ export async function openTicket(
   const token = await unwrap(peer, found);
   const { ceremony, holder } = found;
   try {
-    await replaceFile(file, renderOpenTicket({ ceremony, holder, token: token.exposeText() }));
+    await replaceFile(file, renderUnwrappedTicket({ ceremony, holder, token: token.exposeText() }));
     return token;
   } catch (error) {
     token.wipe();
@@ -91,17 +91,19 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
   const wrapping = Secret.fromText(ticket.wrapped);
   try {
     const look = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrapping });
-    if (look.status !== 200) throw theft('its wrapping token is no longer valid');
-    const expected = endpointPath('tokenCreateRole', { role_name: roleName(ticket.ceremony, ticket.holder) });
-    if (payloadOf(look)['creation_path'] !== expected || ticket.path !== expected) {
-      throw theft('it was not issued to you for this ceremony');
+    if (look.status !== 200) throw createTicketUnwrapError('its wrapping token is no longer valid');
+    const expected = endpointPath('tokenCreateRole', {
+      role_name: buildTicketRoleName(ticket.ceremony, ticket.holder),
+    });
+    if (getResponseData(look)['creation_path'] !== expected || ticket.path !== expected) {
+      throw createTicketUnwrapError('it was not issued to you for this ceremony');
     }
     const session = peer.session(wrapping);
     try {
       const reply = await session.request(...apiCall('unwrap'));
       const { auth } = (reply.body ?? {}) as { auth?: { client_token?: unknown } };
-      if (reply.status !== 200) throw theft('another client has just unwrapped it');
-      if (typeof auth?.client_token !== 'string') throw theft('it does not contain a token');
+      if (reply.status !== 200) throw createTicketUnwrapError('another client has just unwrapped it');
+      if (typeof auth?.client_token !== 'string') throw createTicketUnwrapError('it does not contain a token');
       return Secret.fromText(auth.client_token);
     } finally {
       session.close();
@@ -111,7 +113,7 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
   }
 }
 
-function theft(why: string): QuorateError {
+function createTicketUnwrapError(why: string): QuorateError {
   return new QuorateError('ticket-opened', `this ticket cannot be unwrapped: ${why}`, {
     hint: 'Unless it has expired, another person has used it. Ask the administrator immediately to revoke all tickets and issue new ones.',
   });

@@ -1,41 +1,44 @@
-import { defined } from '../../../core/defined.ts';
-import { type DatabaseSession, PORTS } from '../../drivers/database.ts';
-import { readPrivileges, superusers } from '../../mongodb-accounts.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/database.ts';
+import { readMongodbPrivileges, listMongodbSuperusers } from '../../mongodb-accounts.ts';
 import {
-  hostAndPort,
-  longUsername,
-  ONLY_SUPERUSER,
-  type SetupEngine,
-  type Statements,
+  formatHostAndPort,
+  buildLongUsernameTemplate,
+  ONLY_SUPERUSER_MESSAGE,
+  type DatabaseSetupEngine,
+  type RoleSqlStatements,
   superuserWarning,
-  unfit,
+  unsuitableAccountError,
 } from '../engine.ts';
-import type { Setup, SetupConnection, SetupRole } from '../schema.ts';
+import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
-export const mongodb: SetupEngine = {
+export const mongodbSetupEngine: DatabaseSetupEngine = {
   protocol: 'mongodb',
   statementsOf,
   connectionData,
-  usernameTemplate: longUsername,
+  usernameTemplate: buildLongUsernameTemplate,
   accountSql,
   checkAccount,
 };
 
 /** MongoDB's own: https://www.mongodb.com/docs/manual/reference/built-in-roles/ */
-const ROLES: Readonly<Record<SetupRole['template'], readonly string[]>> = {
+const ROLES: Readonly<Record<DatabaseSetupRole['template'], readonly string[]>> = {
   'read-only': ['read'],
   'read-write': ['readWrite'],
   'migration': ['readWrite', 'dbAdmin'],
 };
 
 /** The plugin drops a user by itself, and MongoDB then takes all rights from its open sessions (Vault 1.14.0, MongoDB 8.0). */
-function statementsOf({ template }: SetupRole, { database }: SetupConnection): Statements {
+function statementsOf({ template }: DatabaseSetupRole, { database }: DatabaseSetupConnection): RoleSqlStatements {
   const roles = ROLES[template].map((role) => ({ role, db: database }));
   return { creation_statements: [JSON.stringify({ db: 'admin', roles })], revocation_statements: [] };
 }
 
 /** The path is the database of the account: the plugin changes its password there (Vault 1.14.0). */
-function connectionData(connection: SetupConnection, ca: string | undefined): Readonly<Record<string, unknown>> {
+function connectionData(
+  connection: DatabaseSetupConnection,
+  ca: string | undefined,
+): Readonly<Record<string, unknown>> {
   const { tls, 'replica-set': replicaSet } = connection;
   const mode = {
     'disable': [],
@@ -47,13 +50,13 @@ function connectionData(connection: SetupConnection, ca: string | undefined): Re
   const query = options.length === 0 ? '' : `?${options.join('&')}`;
   return {
     plugin_name: 'mongodb-database-plugin',
-    connection_url: `mongodb://{{username}}:{{password}}@${hostAndPort(connection, PORTS.mongodb)}/admin${query}`,
-    ...defined({ tls_ca: ca }),
+    connection_url: `mongodb://{{username}}:{{password}}@${formatHostAndPort(connection, DEFAULT_DATABASE_PORTS.mongodb)}/admin${query}`,
+    ...omitUndefined({ tls_ca: ca }),
   };
 }
 
 /** `grantRole` is for roles of the one database: with that on `admin` the account could make itself anything. */
-function accountSql({ connection }: Setup): string {
+function accountSql({ connection }: DatabaseSetup): string {
   const { admin, database } = connection;
   const role = {
     createRole: admin,
@@ -73,14 +76,15 @@ function accountSql({ connection }: Setup): string {
   return `${lines.join('\n')}\n`;
 }
 
-async function checkAccount(session: DatabaseSession, { connection }: Setup): Promise<readonly string[]> {
+async function checkAccount(session: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
   const { admin, database } = connection;
-  const { may } = await readPrivileges(session);
-  if (!may('createUser', 'admin')) throw unfit(admin, 'may not create users (createUser on admin)');
-  if (!may('dropUser', 'admin')) throw unfit(admin, 'may not remove users (dropUser on admin)');
-  if (!may('grantRole', database)) throw unfit(admin, `may not grant roles on ${database} (grantRole)`);
+  const { may } = await readMongodbPrivileges(session);
+  if (!may('createUser', 'admin')) throw unsuitableAccountError(admin, 'may not create users (createUser on admin)');
+  if (!may('dropUser', 'admin')) throw unsuitableAccountError(admin, 'may not remove users (dropUser on admin)');
+  if (!may('grantRole', database))
+    throw unsuitableAccountError(admin, `may not grant roles on ${database} (grantRole)`);
   if (!may('grantRole', 'admin')) return [];
-  if (may('viewUser', 'admin') && (await superusers(session)).every((name) => name === admin))
-    throw unfit(admin, ONLY_SUPERUSER);
+  if (may('viewUser', 'admin') && (await listMongodbSuperusers(session)).every((name) => name === admin))
+    throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
   return [superuserWarning(admin)];
 }

@@ -1,18 +1,18 @@
-import { defined } from '../../../core/defined.ts';
-import { type DatabaseSession, PORTS, quoting } from '../../drivers/database.ts';
-import { DEFINED, OWN_GRANTEE, readGrants } from '../../mysql-accounts.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/database.ts';
+import { DEFINER_SCHEMA_COLUMNS, CURRENT_GRANTEE_SQL, readMysqlGrants } from '../../mysql-accounts.ts';
 import {
-  hostAndPort,
-  literal,
-  ONLY_SUPERUSER,
-  type SetupEngine,
-  type Statements,
+  formatHostAndPort,
+  quoteSqlLiteral,
+  ONLY_SUPERUSER_MESSAGE,
+  type DatabaseSetupEngine,
+  type RoleSqlStatements,
   superuserWarning,
-  unfit,
+  unsuitableAccountError,
 } from '../engine.ts';
-import type { Setup, SetupConnection, SetupRole } from '../schema.ts';
+import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
-export const mysql: SetupEngine = {
+export const mysqlSetupEngine: DatabaseSetupEngine = {
   protocol: 'mysql',
   statementsOf,
   connectionData,
@@ -21,7 +21,7 @@ export const mysql: SetupEngine = {
   checkAccount,
 };
 
-const RIGHTS: Readonly<Record<SetupRole['template'], readonly string[]>> = {
+const PRIVILEGES: Readonly<Record<DatabaseSetupRole['template'], readonly string[]>> = {
   'read-only': ['SELECT', 'SHOW VIEW'],
   'read-write': ['SELECT', 'SHOW VIEW', 'INSERT', 'UPDATE', 'DELETE', 'EXECUTE', 'CREATE TEMPORARY TABLES'],
   'migration': [
@@ -32,9 +32,9 @@ const RIGHTS: Readonly<Record<SetupRole['template'], readonly string[]>> = {
 };
 
 /** Neither has VALID UNTIL; MariaDB has a statement that ends an account's sessions. */
-function statementsOf(role: SetupRole, { engine, tls, database }: SetupConnection): Statements {
+function statementsOf(role: DatabaseSetupRole, { engine, tls, database }: DatabaseSetupConnection): RoleSqlStatements {
   const user = "'{{name}}'@'%'";
-  const rights = RIGHTS[role.template].join(', ');
+  const rights = PRIVILEGES[role.template].join(', ');
   return {
     creation_statements: [
       `CREATE USER ${user} IDENTIFIED BY '{{password}}'${tls === 'disable' ? '' : ' REQUIRE SSL'};`,
@@ -53,13 +53,13 @@ function statementsOf(role: SetupRole, { engine, tls, database }: SetupConnectio
  * user stays locked, and the next try ends others. Accounts of earlier setups may end none, and drop the user all the
  * same. `@kill` is what ends the next one, or nothing.
  */
-const AT_A_TIME = 16;
+const MAX_KILLS_PER_ATTEMPT = 16;
 const END_SESSIONS: readonly string[] = [
   `SET @ends = EXISTS (SELECT 1 FROM information_schema.user_privileges
-    WHERE privilege_type IN ('CONNECTION_ADMIN', 'SUPER') AND grantee = ${OWN_GRANTEE});`,
+    WHERE privilege_type IN ('CONNECTION_ADMIN', 'SUPER') AND grantee = ${CURRENT_GRANTEE_SQL});`,
   `PREPARE next FROM 'SELECT IFNULL(CONCAT(''KILL '', MIN(id)), ''DO 0'') INTO @kill FROM information_schema.processlist
     WHERE @ends AND user = ''{{name}}'' AND command <> ''Killed''';`,
-  `${'EXECUTE next; PREPARE last FROM @kill; EXECUTE last; '.repeat(AT_A_TIME)}EXECUTE next;`,
+  `${'EXECUTE next; PREPARE last FROM @kill; EXECUTE last; '.repeat(MAX_KILLS_PER_ATTEMPT)}EXECUTE next;`,
   'DEALLOCATE PREPARE next;',
 ];
 
@@ -69,10 +69,10 @@ const END_SESSIONS: readonly string[] = [
  * would be stuck. So it stays while something names it, locked, which does not disturb what it made. The plugin splits
  * statements at semicolons, so there is no IF.
  */
-function dropUnlessDefiner(database: string, engine: SetupConnection['engine']): readonly string[] {
-  const uses = Object.entries(DEFINED).map(
+function dropUnlessDefiner(database: string, engine: DatabaseSetupConnection['engine']): readonly string[] {
+  const uses = Object.entries(DEFINER_SCHEMA_COLUMNS).map(
     ([table, schema]) =>
-      `EXISTS (SELECT 1 FROM information_schema.${table} WHERE ${schema} = ${literal(database)} AND definer = '{{name}}@%')`,
+      `EXISTS (SELECT 1 FROM information_schema.${table} WHERE ${schema} = ${quoteSqlLiteral(database)} AND definer = '{{name}}@%')`,
   );
   const last = `IF(${uses.join(' OR ')}, 'DO 0', 'DROP USER IF EXISTS ''{{name}}''@''%''')`;
   return [
@@ -86,31 +86,34 @@ function dropUnlessDefiner(database: string, engine: SetupConnection['engine']):
 
 /** A database in a GRANT, where `_` and `%` stand for any characters, in the name of any database. */
 function onlyDatabase(name: string): string {
-  return quoting('mysql')(name.replaceAll(/[_%]/g, '\\$&'));
+  return createIdentifierQuoter('mysql')(name.replaceAll(/[_%]/g, '\\$&'));
 }
 
 /** The plugin takes the text of an authority, and then wants no TLS mode in the address (OpenBao 2.7.2). */
-function connectionData(connection: SetupConnection, ca: string | undefined): Readonly<Record<string, unknown>> {
+function connectionData(
+  connection: DatabaseSetupConnection,
+  ca: string | undefined,
+): Readonly<Record<string, unknown>> {
   const { database, tls } = connection;
   // Go's driver decodes the name from 1.8 on, and before takes it as it stands: only what would end it is encoded.
   const path = database.replaceAll(/[%/?]/g, encodeURIComponent);
-  const address = `{{username}}:{{password}}@tcp(${hostAndPort(connection, PORTS.mysql)})/${path}`;
+  const address = `{{username}}:{{password}}@tcp(${formatHostAndPort(connection, DEFAULT_DATABASE_PORTS.mysql)})/${path}`;
   const mode = { 'disable': 'false', 'require': 'skip-verify', 'verify-ca': 'true', 'verify-full': 'true' }[tls];
   return {
     plugin_name: 'mysql-database-plugin',
     connection_url: tls === 'verify-full' && ca !== undefined ? address : `${address}?tls=${mode}`,
-    ...defined({ tls_ca: ca }),
+    ...omitUndefined({ tls_ca: ca }),
   };
 }
 
 /** MySQL cuts names at 32 characters. */
-function usernameTemplate({ name }: SetupConnection): string {
+function usernameTemplate({ name }: DatabaseSetupConnection): string {
   return `{{printf "%s-%s-%s" "${name.slice(0, 9)}" (random 10 | lowercase) (unix_time)}}`;
 }
 
-function accountSql({ connection, roles }: Setup): string {
+function accountSql({ connection, roles }: DatabaseSetup): string {
   const { admin, database, engine, tls } = connection;
-  const rights = [...new Set(roles.flatMap(({ template }) => RIGHTS[template]))];
+  const rights = [...new Set(roles.flatMap(({ template }) => PRIVILEGES[template]))];
   const lines = [
     `-- Run as a database administrator. Replace the dots with the long random password from ${connection['admin-password-file']}.`,
     `CREATE USER '${admin}'@'%' IDENTIFIED BY '...'${tls === 'disable' ? '' : ' REQUIRE SSL'};`,
@@ -121,16 +124,16 @@ function accountSql({ connection, roles }: Setup): string {
   return `${lines.join('\n')}\n`;
 }
 
-async function checkAccount(database: DatabaseSession, { connection }: Setup): Promise<readonly string[]> {
+async function checkAccount(database: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
   const { admin, engine } = connection;
-  const { name, own, supers } = await readGrants(database);
+  const { name, own, supers } = await readMysqlGrants(database);
   if (own.has('SUPER') && own.has('CREATE USER')) {
-    if ([...supers].every((one) => one === name)) throw unfit(admin, ONLY_SUPERUSER);
+    if ([...supers].every((one) => one === name)) throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];
   }
-  if (!own.has('CREATE USER')) throw unfit(admin, 'may not create users (CREATE USER)');
+  if (!own.has('CREATE USER')) throw unsuitableAccountError(admin, 'may not create users (CREATE USER)');
   if (engine === 'mariadb' && !own.has('CONNECTION ADMIN'))
-    throw unfit(admin, "may not terminate other users' sessions (CONNECTION ADMIN)");
+    throw unsuitableAccountError(admin, "may not terminate other users' sessions (CONNECTION ADMIN)");
   if (engine === 'mysql' && !own.has('CONNECTION_ADMIN')) return [SESSIONS_STAY];
   return [];
 }

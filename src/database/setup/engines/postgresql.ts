@@ -1,31 +1,31 @@
-import { defined } from '../../../core/defined.ts';
-import { type DatabaseSession, PORTS, quoting } from '../../drivers/database.ts';
-import { encode } from '../../output/fields.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/database.ts';
+import { percentEncode } from '../../output/fields.ts';
 import {
-  hostAndPort,
-  literal,
-  longUsername,
-  ONLY_SUPERUSER,
-  type SetupEngine,
-  type Statements,
+  formatHostAndPort,
+  quoteSqlLiteral,
+  buildLongUsernameTemplate,
+  ONLY_SUPERUSER_MESSAGE,
+  type DatabaseSetupEngine,
+  type RoleSqlStatements,
   superuserWarning,
-  unfit,
+  unsuitableAccountError,
 } from '../engine.ts';
-import type { Setup, SetupConnection, SetupRole } from '../schema.ts';
+import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
-const quote = quoting('postgresql');
+const quote = createIdentifierQuoter('postgresql');
 
-export const postgresql: SetupEngine = {
+export const postgresqlSetupEngine: DatabaseSetupEngine = {
   protocol: 'postgresql',
   statementsOf,
   connectionData,
-  usernameTemplate: longUsername,
+  usernameTemplate: buildLongUsernameTemplate,
   accountSql,
   checkAccount,
 };
 
 /** The group whose rights a role takes part in; by default named after the database. */
-function groupOf(role: SetupRole, { database }: SetupConnection): string {
+function groupOf(role: DatabaseSetupRole, { database }: DatabaseSetupConnection): string {
   const suffix = { 'read-only': 'read', 'read-write': 'write', 'migration': 'owner' }[role.template];
   return role.group ?? `${database}_${suffix}`;
 }
@@ -36,12 +36,12 @@ function groupOf(role: SetupRole, { database }: SetupConnection): string {
  * belongs to the group and outlives it; what it made as itself is handed over when it goes, which takes membership in
  * both.
  */
-function statementsOf(role: SetupRole, connection: SetupConnection): Statements {
+function statementsOf(role: DatabaseSetupRole, connection: DatabaseSetupConnection): RoleSqlStatements {
   const group = groupOf(role, connection);
   const creation = [
     `CREATE ROLE "{{name}}" WITH LOGIN PASSWORD '{{password}}' VALID UNTIL '{{expiration}}' IN ROLE ${quote(group)};`,
     'GRANT "{{name}}" TO CURRENT_USER;',
-    ...(role.template === 'migration' ? [`ALTER ROLE "{{name}}" SET role TO ${literal(group)};`] : []),
+    ...(role.template === 'migration' ? [`ALTER ROLE "{{name}}" SET role TO ${quoteSqlLiteral(group)};`] : []),
   ];
   return {
     creation_statements: creation,
@@ -100,23 +100,26 @@ END $quorate$;`,
 }
 
 /** The plugin takes its authority from a file on the server, or the server's own (OpenBao 2.7.2). */
-function connectionData(connection: SetupConnection, ca: string | undefined): Readonly<Record<string, unknown>> {
+function connectionData(
+  connection: DatabaseSetupConnection,
+  ca: string | undefined,
+): Readonly<Record<string, unknown>> {
   const { database, tls } = connection;
   const authority = connection['ca-on-server'] === undefined ? '' : `&sslrootcert=${connection['ca-on-server']}`;
-  const at = hostAndPort(connection, PORTS.postgresql);
+  const at = formatHostAndPort(connection, DEFAULT_DATABASE_PORTS.postgresql);
   // A $ stands for itself, so that connections that were made before are still as the setup wants them.
-  const path = encode(database).replaceAll('%24', '$');
+  const path = percentEncode(database).replaceAll('%24', '$');
   return {
     plugin_name: 'postgresql-database-plugin',
     connection_url: `postgresql://{{username}}:{{password}}@${at}/${path}?sslmode=${tls}${authority}`,
     // The database then never sees a password in its statement log.
     password_authentication: 'scram-sha-256',
     // OpenBao 2.7.2 only keeps this, for the programs of db exec; newer Vault verifies by it too.
-    ...defined({ tls_ca: ca }),
+    ...omitUndefined({ tls_ca: ca }),
   };
 }
 
-function accountSql({ connection, roles }: Setup): string {
+function accountSql({ connection, roles }: DatabaseSetup): string {
   const { admin, database } = connection;
   const owners = ownersOf(roles, connection);
   const groups = [...new Set(roles.map((role) => groupOf(role, connection)))];
@@ -141,7 +144,7 @@ function accountSql({ connection, roles }: Setup): string {
 }
 
 /** The groups that own what migrations make. */
-const ownersOf = (roles: readonly SetupRole[], connection: SetupConnection): readonly string[] => [
+const ownersOf = (roles: readonly DatabaseSetupRole[], connection: DatabaseSetupConnection): readonly string[] => [
   ...new Set(roles.filter(({ template }) => template === 'migration').map((role) => groupOf(role, connection))),
 ];
 
@@ -152,7 +155,7 @@ interface Granting {
 }
 
 /** A grant on all tables is for those that are there: those to come take the defaults of whoever makes them. */
-function exampleGrants({ template }: SetupRole, { group, database, owners }: Granting): string[] {
+function exampleGrants({ template }: DatabaseSetupRole, { group, database, owners }: Granting): string[] {
   const connect = `-- GRANT CONNECT ON DATABASE ${quote(database)} TO ${quote(group)}; GRANT USAGE ON SCHEMA public TO ${quote(group)};`;
   if (template === 'migration') return [`${connect} GRANT CREATE ON SCHEMA public TO ${quote(group)};`];
   const rights = template === 'read-only' ? 'SELECT' : 'SELECT, INSERT, UPDATE, DELETE';
@@ -174,7 +177,10 @@ function exampleGrants({ template }: SetupRole, { group, database, owners }: Gra
   ];
 }
 
-async function checkAccount(database: DatabaseSession, { connection, roles }: Setup): Promise<readonly string[]> {
+async function checkAccount(
+  database: DatabaseSession,
+  { connection, roles }: DatabaseSetup,
+): Promise<readonly string[]> {
   const { admin } = connection;
   const [own] = await database.query(
     `SELECT rolsuper, rolcreaterole, current_setting('server_version_num')::int AS version,
@@ -183,11 +189,12 @@ async function checkAccount(database: DatabaseSession, { connection, roles }: Se
      FROM pg_roles WHERE rolname = current_user`,
   );
   if (own?.['rolsuper'] === true) {
-    if (own['others'] === 0) throw unfit(admin, ONLY_SUPERUSER);
+    if (own['others'] === 0) throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
     return [superuserWarning(admin)];
   }
-  if (own?.['rolcreaterole'] !== true) throw unfit(admin, 'may not create roles (CREATEROLE)');
-  if (own['signals'] !== true) throw unfit(admin, "may not terminate other users' sessions (pg_signal_backend)");
+  if (own?.['rolcreaterole'] !== true) throw unsuitableAccountError(admin, 'may not create roles (CREATEROLE)');
+  if (own['signals'] !== true)
+    throw unsuitableAccountError(admin, "may not terminate other users' sessions (pg_signal_backend)");
   for (const group of new Set(roles.map((role) => groupOf(role, connection)))) {
     const [there] = await database.query(
       `SELECT pg_has_role(oid, 'MEMBER') AS member,
@@ -197,12 +204,18 @@ async function checkAccount(database: DatabaseSession, { connection, roles }: Se
       [group],
     );
     if (there === undefined)
-      throw unfit(`there is no group ${group}:`, 'create it, and grant it the privileges that its members need');
+      throw unsuitableAccountError(
+        `there is no group ${group}:`,
+        'create it, and grant it the privileges that its members need',
+      );
     if (there['member'] !== true)
-      throw unfit(admin, `is not a member of ${group}, so cannot reassign objects that the group's members create`);
+      throw unsuitableAccountError(
+        admin,
+        `is not a member of ${group}, so cannot reassign objects that the group's members create`,
+      );
     // From PostgreSQL 16 on CREATEROLE alone does not let an account grant any role.
     if (Number(own['version']) >= 160_000 && there['grants'] !== true) {
-      throw unfit(admin, `may not grant ${group} (WITH ADMIN OPTION)`);
+      throw unsuitableAccountError(admin, `may not grant ${group} (WITH ADMIN OPTION)`);
     }
   }
   const warnings: string[] = [];

@@ -1,10 +1,16 @@
-import { defined } from '../../../core/defined.ts';
-import { type DatabaseSession, PORTS } from '../../drivers/database.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/database.ts';
 import { isQuorateError } from '../../../core/errors.ts';
-import { ONLY_SUPERUSER, type SetupEngine, type Statements, superuserWarning, unfit } from '../engine.ts';
-import type { Setup, SetupConnection, SetupRole } from '../schema.ts';
+import {
+  ONLY_SUPERUSER_MESSAGE,
+  type DatabaseSetupEngine,
+  type RoleSqlStatements,
+  superuserWarning,
+  unsuitableAccountError,
+} from '../engine.ts';
+import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
-export const redis: SetupEngine = {
+export const redisSetupEngine: DatabaseSetupEngine = {
   protocol: 'redis',
   statementsOf,
   connectionData,
@@ -48,7 +54,7 @@ const SCRIPTS = [
  * The rules that follow name and password in `ACL SETUSER`, as JSON. The plugins drop a user by themselves, which ends
  * its sessions.
  */
-function statementsOf({ template, keys = [], channels = [] }: SetupRole): Statements {
+function statementsOf({ template, keys = [], channels = [] }: DatabaseSetupRole): RoleSqlStatements {
   const writes = template === 'read-write';
   const rules = [
     // Redis before 7 lets a new user into all channels.
@@ -69,23 +75,23 @@ function statementsOf({ template, keys = [], channels = [] }: SetupRole): Statem
 }
 
 function connectionData(
-  { engine, host, port, tls }: SetupConnection,
+  { engine, host, port, tls }: DatabaseSetupConnection,
   ca: string | undefined,
 ): Readonly<Record<string, unknown>> {
   return {
     plugin_name: `${engine}-database-plugin`,
     host,
-    port: port ?? PORTS.redis,
+    port: port ?? DEFAULT_DATABASE_PORTS.redis,
     tls: tls !== 'disable',
     insecure_tls: tls === 'require',
-    ...defined({ ca_cert: ca }),
+    ...omitUndefined({ ca_cert: ca }),
   };
 }
 
 /** The last one for the plugins, which look whether their connection is open. */
 const RIGHTS = ['+acl|setuser', '+acl|deluser', '+acl|getuser', '+ping'];
 
-function accountSql({ connection }: Setup): string {
+function accountSql({ connection }: DatabaseSetup): string {
   const { admin, engine } = connection;
   const lines = [
     `# Run both commands in ${engine}-cli as an administrator. Replace the dots with the long random password`,
@@ -98,7 +104,7 @@ function accountSql({ connection }: Setup): string {
   return `${lines.join('\n')}\n`;
 }
 
-async function checkAccount(database: DatabaseSession, { connection }: Setup): Promise<readonly string[]> {
+async function checkAccount(database: DatabaseSession, { connection }: DatabaseSetup): Promise<readonly string[]> {
   const { admin } = connection;
   const may = async (command: string, ...values: readonly string[]): Promise<boolean> => {
     try {
@@ -110,16 +116,17 @@ async function checkAccount(database: DatabaseSession, { connection }: Setup): P
     }
   };
   // Without rules it changes nothing, and that one is nobody's name.
-  if (!(await may('ACL SETUSER', admin))) throw unfit(admin, 'may not create users (+acl|setuser)');
-  if (!(await may('ACL DELUSER', 'quorate-nobody'))) throw unfit(admin, 'may not remove users (+acl|deluser)');
-  if (!(await may('ACL GETUSER', admin))) throw unfit(admin, 'may not read users (+acl|getuser)');
-  const warnings = (await letsAnybodyIn(database)) ? [OPEN] : [];
+  if (!(await may('ACL SETUSER', admin))) throw unsuitableAccountError(admin, 'may not create users (+acl|setuser)');
+  if (!(await may('ACL DELUSER', 'quorate-nobody')))
+    throw unsuitableAccountError(admin, 'may not remove users (+acl|deluser)');
+  if (!(await may('ACL GETUSER', admin))) throw unsuitableAccountError(admin, 'may not read users (+acl|getuser)');
+  const warnings = (await letsAnybodyIn(database)) ? [NO_PASSWORD_WARNING] : [];
   if (!(await may('ACL LIST'))) return warnings;
-  if (!(await hasOtherAdministrator(database, admin))) throw unfit(admin, ONLY_SUPERUSER);
+  if (!(await hasOtherAdministrator(database, admin))) throw unsuitableAccountError(admin, ONLY_SUPERUSER_MESSAGE);
   return [...warnings, superuserWarning(admin)];
 }
 
-const OPEN =
+const NO_PASSWORD_WARNING =
   'This database accepts logins as the user default without a password: credentials protect nothing until an administrator runs ACL SETUSER default off.';
 
 async function letsAnybodyIn(database: DatabaseSession): Promise<boolean> {

@@ -1,9 +1,9 @@
-import { defined } from '../../../core/defined.ts';
-import type { Context } from '../../../cli/context.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { NodeDeployment } from '../../deploy/node.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
-import { type DescribedWallet, knownWallet, walletOptions } from '../shares/wallet.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { type ConfiguredWallet, loadConfiguredWallet, walletOptions } from '../shares/wallet.ts';
 
 export const deployOptions = {
   ...walletOptions,
@@ -12,29 +12,29 @@ export const deployOptions = {
 } as const;
 
 interface Deployments {
-  readonly known: DescribedWallet;
+  readonly known: ConfiguredWallet;
   readonly all: readonly NodeDeployment[];
 }
 
 /**
  * Every node of a wallet as quorate.yaml describes it.
  * @param program undefined where the nodes are to run none.
- * @throws QuorateError as `knownWallet`; `usage`.
+ * @throws QuorateError as `loadConfiguredWallet`; `usage`.
  */
-export async function deploymentsOf(
-  context: Context,
+export async function loadNodeDeployments(
+  context: CommandContext,
   name: string,
   program: readonly string[] | undefined,
   values: { readonly 'wait'?: string; readonly 'tls'?: boolean; readonly 'accept-shared-root'?: boolean },
 ): Promise<Deployments> {
   if (program?.length === 0) throw new QuorateError('usage', "missing command: specify the node's program after --");
-  const known = await knownWallet(context, name, values);
-  const wait = values.wait === undefined ? 300 : wholeNumber(values.wait, '--wait');
+  const known = await loadConfiguredWallet(context, name, values);
+  const wait = values.wait === undefined ? 300 : parseIntegerOption(values.wait, '--wait');
   const clusters = (await context.config())?.clusters ?? {};
   const tlsRoots = values.tls === true ? known.tlsRoots : undefined;
   if (tlsRoots !== undefined) {
-    const { trustOf } = await import('../../tls/root.ts');
-    await trustOf(known.wallet, tlsRoots, [...known.wallet.nodes.keys()][0] ?? '');
+    const { loadNodeTrustRoots } = await import('../../tls/root.ts');
+    await loadNodeTrustRoots(known.wallet, tlsRoots, [...known.wallet.nodes.keys()][0] ?? '');
   }
   const all = Object.entries(known.config.nodes).map(([node, { cluster, namespace, mount }]): NodeDeployment => {
     const described = clusters[cluster];
@@ -47,7 +47,7 @@ export async function deploymentsOf(
     return {
       ...{ wallet: name, node, threshold: known.wallet.threshold, signingKeys: known.wallet.nodes },
       ...{ addresses, mount, program: program ?? [], wait, safeguards: known.wallet },
-      ...defined({ namespace: inside, clusterId, tlsRoots }),
+      ...omitUndefined({ namespace: inside, clusterId, tlsRoots }),
     };
   });
   return { known, all };

@@ -1,15 +1,20 @@
 import { resolve } from 'node:path';
 import { isIP } from 'node:net';
 import type { WalletConfig } from '../../../config/config.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { readCertificates } from '../../../core/certificates.ts';
-import { hostOf, type KubernetesOptions, type Manifest, nodeManifests } from '../../deploy/kubernetes.ts';
+import {
+  getPodHostName,
+  type KubernetesOptions,
+  type KubernetesManifest,
+  buildNodeManifests,
+} from '../../deploy/kubernetes.ts';
 import type { NodeDeployment } from '../../deploy/node.ts';
-import { nodeLogin } from '../../../config/wallets.ts';
+import { resolveNodeAuth } from '../../../config/wallets.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
-import { deployOptions, deploymentsOf } from './deployment.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { deployOptions, loadNodeDeployments } from './deployment.ts';
 
 type NodeConfig = WalletConfig['nodes'][string];
 
@@ -53,7 +58,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '', ...program]) {
-    const { known, all } = await deploymentsOf(
+    const { known, all } = await loadNodeDeployments(
       context,
       name,
       values.maintenance === true && program.length === 0 ? undefined : program,
@@ -62,23 +67,23 @@ export const command = defineCommand({
     const { image } = values;
     if (image === undefined || !/^[\w./:@-]+$/.test(image))
       throw new QuorateError('usage', '--image requires a container image name');
-    const port = wholeNumber(values.port, '--port');
+    const port = parseIntegerOption(values.port, '--port');
     const memory = values.memory ?? '1Gi';
     if (!/^[1-9]\d{0,9}(?:[KMGT]i|[kMGT])?$/.test(memory))
       throw new QuorateError('usage', '--memory takes a size such as 1Gi');
     const nodes = all.map(({ node }) => node);
-    const networks = networksOf('--server-network', values['server-network'] ?? []);
-    const elsewhere = networksOf('--node-network', values['node-network'] ?? []);
+    const networks = parseNodeNetworks('--server-network', values['server-network'] ?? []);
+    const elsewhere = parseNodeNetworks('--node-network', values['node-network'] ?? []);
     if (![...elsewhere.keys()].every((node) => nodes.includes(node))) {
       throw new QuorateError('usage', '--node-network names a node that is not in the wallet', {
         hint: `Nodes of this wallet: ${nodes.join(', ')}.`,
       });
     }
-    if (values.tls === true) await refuseOtherNames(all.filter(({ node }) => !elsewhere.has(node)));
+    if (values.tls === true) await assertRootsCoverPodHosts(all.filter(({ node }) => !elsewhere.has(node)));
     const dns = values['dns-network'] ?? [];
     if (!dns.every(isNetwork)) throw new QuorateError('usage', '--dns-network takes a network such as 10.0.0.10/32');
     const wanted = values.node ?? nodes;
-    const manifests: Manifest[] = [];
+    const manifests: KubernetesManifest[] = [];
     for (const node of wanted) {
       const deployment = all.find((one) => one.node === node);
       const config = known.config.nodes[node];
@@ -87,9 +92,9 @@ export const command = defineCommand({
         ...{ image, port, elsewhere, dns, memory, networks: networks.get(node) ?? [] },
         ...{ maintenance: values.maintenance === true, probes: values['without-probes'] !== true },
       };
-      const options = await optionsOf(context, deployment, config, given);
+      const options = await buildKubernetesOptions(context, deployment, config, given);
       manifests.push(
-        ...nodeManifests(
+        ...buildNodeManifests(
           deployment,
           all.filter((one) => one !== deployment),
           options,
@@ -114,12 +119,17 @@ export const command = defineCommand({
 });
 
 /** In a pod a node is reached by the name that its Service gives it, which its certificate must have. */
-async function refuseOtherNames(deployments: readonly NodeDeployment[]): Promise<void> {
-  const { readRoot } = await import('../../tls/root.ts');
+async function assertRootsCoverPodHosts(deployments: readonly NodeDeployment[]): Promise<void> {
+  const { verifyNodeRootCertificate } = await import('../../tls/root.ts');
   for (const deployment of deployments) {
     const { wallet, node, signingKeys, tlsRoots } = deployment;
-    const { names } = await readRoot(wallet, node, signingKeys.get(node) ?? '', tlsRoots?.get(node) ?? '');
-    const host = hostOf(deployment);
+    const { names } = await verifyNodeRootCertificate(
+      wallet,
+      node,
+      signingKeys.get(node) ?? '',
+      tlsRoots?.get(node) ?? '',
+    );
+    const host = getPodHostName(deployment);
     if (names.includes(host)) continue;
     throw new QuorateError('policy', `the tls-root of ${node} does not cover its Kubernetes host name, ${host}`, {
       hint: `Recreate it on ${node}: quorate node tls ${wallet} --root --name ${host}`,
@@ -127,13 +137,13 @@ async function refuseOtherNames(deployments: readonly NodeDeployment[]): Promise
   }
 }
 
-async function optionsOf(
-  context: Context,
+async function buildKubernetesOptions(
+  context: CommandContext,
   { node, wallet, addresses }: NodeDeployment,
   { cluster, role, auth }: NodeConfig,
   { networks, ...given }: Omit<KubernetesOptions, 'server' | 'login' | 'ca'> & { readonly networks: readonly string[] },
 ): Promise<KubernetesOptions> {
-  const login = nodeLogin(wallet, node, { role, auth });
+  const login = resolveNodeAuth(wallet, node, { role, auth });
   if (login === undefined || role?.method !== 'kubernetes') {
     throw new QuorateError('usage', `${node} has no Kubernetes auth role in quorate.yaml`, {
       hint: 'role: { method: kubernetes, service-account: quorate-node, service-account-namespace: WALLET-NODE, audience: ... }',
@@ -176,7 +186,7 @@ async function optionsOf(
   };
 }
 
-function networksOf(option: string, given: readonly string[]): ReadonlyMap<string, readonly string[]> {
+function parseNodeNetworks(option: string, given: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const networks = new Map<string, string[]>();
   for (const one of given) {
     const [, node, network = ''] = /^([a-z0-9-]+)=(.+)$/.exec(one) ?? [];

@@ -1,12 +1,12 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { parseDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { nodeUnit, renewalTimer, renewalUnit } from '../../deploy/systemd.ts';
-import { appRoleId, nodeLogin } from '../../../config/wallets.ts';
+import { renderNodeUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../../deploy/systemd.ts';
+import { resolveAppRoleId, resolveNodeAuth } from '../../../config/wallets.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { signalOf } from '../../../cli/reload-signal.ts';
-import { watchUnit } from '../../../watch/commands/unit.ts';
-import { deployOptions, deploymentsOf } from './deployment.ts';
+import { parseReloadSignal } from '../../../cli/reload-signal.ts';
+import { renderWatchSystemdUnit } from '../../../watch/commands/unit.ts';
+import { deployOptions, loadNodeDeployments } from './deployment.ts';
 
 /** `quorate deploy systemd WALLET -- COMMAND`: the hardened unit of one node, or with `--watch` that of the watch. */
 export const command = defineCommand({
@@ -58,7 +58,7 @@ export const command = defineCommand({
         ['node', 'wait', 'tls', 'unit', 'reload', 'program-notifies', 'accept-shared-root'] as const
       ).find((one) => values[one] !== undefined);
       if (foreign !== undefined) throw new QuorateError('usage', `--${foreign} cannot be combined with --watch`);
-      const watching = await watchUnit(context, values.watch, quorate, given);
+      const watching = await renderWatchSystemdUnit(context, values.watch, quorate, given);
       context.output.result({ unit: watching.join('\n') }, () => watching);
       return undefined;
     }
@@ -70,8 +70,8 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--unit takes node, or with --tls also renewal or timer');
     }
     if (values.reload !== undefined && values.tls !== true) throw new QuorateError('usage', '--reload requires --tls');
-    const reload = values.reload === undefined ? undefined : signalOf(values.reload);
-    const { known, all } = await deploymentsOf(context, name, wanted === 'node' ? program : undefined, values);
+    const reload = values.reload === undefined ? undefined : parseReloadSignal(values.reload);
+    const { known, all } = await loadNodeDeployments(context, name, wanted === 'node' ? program : undefined, values);
     const deployment = all.find(({ node }) => node === values.node);
     if (deployment === undefined) {
       const names = all.map(({ node }) => node).join(', ');
@@ -83,11 +83,15 @@ export const command = defineCommand({
       context.output.result({ unit }, () => unit.trimEnd().split('\n'));
     };
     if (wanted !== 'node') {
-      print(wanted === 'timer' ? renewalTimer(deployment) : renewalUnit(deployment, quorate, reload !== undefined));
+      print(
+        wanted === 'timer'
+          ? renderTlsRenewalTimer(deployment)
+          : renderTlsRenewalUnit(deployment, quorate, reload !== undefined),
+      );
       return undefined;
     }
     const described = known.config.nodes[deployment.node];
-    const login = nodeLogin(name, deployment.node, described ?? {});
+    const login = resolveNodeAuth(name, deployment.node, described ?? {});
     if (login !== undefined && login.method !== 'approle') {
       throw new QuorateError('usage', `cannot generate a unit for a node that uses the ${login.method} auth method`, {
         hint: 'Generate a unit for AppRole, and edit its QUORATE_LOGIN variable.',
@@ -100,10 +104,10 @@ export const command = defineCommand({
           'role: { method: approle, secret-id-uses: 0, secret-id-ttl: 0s }, and run quorate shares setup',
       );
     }
-    const roleId = appRoleId(name, deployment.node, described?.auth);
+    const roleId = resolveAppRoleId(name, deployment.node, described?.auth);
     const byAppRole = `approle,mount=${login?.mount ?? 'approle'},role-id=${roleId},secret-id-file=%d/secret-id`;
     const programNotifies = values['program-notifies'] === true;
-    print(nodeUnit(deployment, { quorate, login: byAppRole, programNotifies, ...defined({ reload }) }));
+    print(renderNodeUnit(deployment, { quorate, login: byAppRole, programNotifies, ...omitUndefined({ reload }) }));
     return undefined;
   },
 });

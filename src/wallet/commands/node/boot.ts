@@ -1,30 +1,36 @@
 import { dirname, resolve } from 'node:path';
 import * as v from 'valibot';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readText, writeExclusive } from '../../../core/files/files.ts';
+import { readTextFile, writeExclusive } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
-import type { Boot, MissingState } from '../../shares/boot.ts';
-import { becomeProgram, findMemoryFolder, findProgram, handOverBytes, refuseDisk } from '../../shares/hand-over.ts';
-import { defineCommand } from '../../../cli/command.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
+import type { NodeBootResult, MissingStateOptions } from '../../shares/boot.ts';
 import {
-  type KnownWallet,
-  nodeOf,
+  execWithShares,
+  findWritableTmpfs,
+  findNodeProgram,
+  serialiseShareHandover,
+  assertFolderOnTmpfs,
+} from '../../shares/hand-over.ts';
+import { defineCommand } from '../../../cli/command.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import {
+  type ResolvedWallet,
+  resolveNodeName,
   nodeOptions,
-  type NodeValues,
-  type OpenKeys,
-  openKeys,
-  openStore,
-  placeOf,
+  type NodeOptionValues,
+  type OpenedNodeKeys,
+  openNodeKeys,
+  openNodeStore,
+  getShareLocation,
   walletOptions,
 } from '../shares/wallet.ts';
-import type { Node } from '../../shares/ports.ts';
-import type { Signer } from '../../shares/signing.ts';
+import type { MpcNode } from '../../shares/ports.ts';
+import type { NodeSigner } from '../../shares/signing.ts';
 import { retry } from '../../../core/retry.ts';
-import { givenOptions, nodeWallet } from '../shares/given-wallet.ts';
+import { inlineWalletOptions, resolveNodeWallet } from '../shares/given-wallet.ts';
 
-const WAIT_SECONDS = 300;
+const DEFAULT_WAIT_SECONDS = 300;
 
 /** `quorate node boot WALLET`: waits, logs in, fetches, checks, acknowledges, and hands this node's shares over. */
 export const command = defineCommand({
@@ -35,7 +41,7 @@ export const command = defineCommand({
   options: {
     ...nodeOptions,
     ...walletOptions,
-    ...givenOptions,
+    ...inlineWalletOptions,
     'exec': { description: `exec the program after --, which reads the shares as JSON from file descriptor 3` },
     'output': {
       value: 'FILE',
@@ -43,7 +49,7 @@ export const command = defineCommand({
     },
     'wait': {
       value: 'SECONDS',
-      description: `how long to wait for a server that is sealed or unreachable (default: ${WAIT_SECONDS})`,
+      description: `how long to wait for a server that is sealed or unreachable (default: ${DEFAULT_WAIT_SECONDS})`,
     },
     'tls': {
       value: 'DIR',
@@ -75,38 +81,43 @@ export const command = defineCommand({
     const [file = '', ...args] = program;
     if (exec !== program.length > 0) throw new QuorateError('usage', '--exec requires a program after --');
     const found = exec
-      ? { program: findProgram(file, context.env['PATH'] ?? ''), folder: findMemoryFolder(context.env) }
+      ? { program: findNodeProgram(file, context.env['PATH'] ?? ''), folder: findWritableTmpfs(context.env) }
       : undefined;
     const output = values.output === undefined ? undefined : resolve(context.cwd, values.output);
-    if (output !== undefined) refuseDisk(dirname(output));
-    const known = await nodeWallet(context, name, values);
-    const node = nodeOf(context, values.node);
+    if (output !== undefined) assertFolderOnTmpfs(dirname(output));
+    const known = await resolveNodeWallet(context, name, values);
+    const node = resolveNodeName(context, values.node);
     const makeIdentity =
       values.tls === undefined
         ? undefined
-        : await (await import('./tls.ts')).identityMaker(context, known, node, values.tls);
+        : await (await import('./tls.ts')).prepareTlsIssuer(context, known, node, values.tls);
     let tls: Secret | undefined;
-    const certify = async (signer: Signer): Promise<void> => {
+    const certify = async (signer: NodeSigner): Promise<void> => {
       const made = await makeIdentity?.(signer);
       if (made instanceof Secret) tls = made;
     };
     const deadline =
-      Date.now() + 1000 * (values.wait === undefined ? WAIT_SECONDS : wholeNumber(values.wait, '--wait', 0));
-    const missing = await missingState(context, name, values);
-    const boot = await patiently(context, deadline, booting(context, known, values, missing, certify));
+      Date.now() +
+      1000 * (values.wait === undefined ? DEFAULT_WAIT_SECONDS : parseIntegerOption(values.wait, '--wait', 0));
+    const missing = await readMissingStateOptions(context, name, values);
+    const boot = await retryUntilDeadline(
+      context,
+      deadline,
+      createBootAttempt(context, known, values, missing, certify),
+    );
     report(context, exec, { wallet: name, node }, boot);
-    const bytes = handOverBytes(name, node, boot.shares, tls);
+    const bytes = serialiseShareHandover(name, node, boot.shares, tls);
     tls?.wipe();
     for (const { share } of boot.shares) share.fill(0);
     try {
       if (output !== undefined) await writeExclusive(output, bytes);
       if (found === undefined) return undefined;
       await context.close();
-      if (values.ready === true) await tellReady(context);
+      if (values.ready === true) await notifySystemdReady(context);
       const env = await context.programEnvironment();
-      const { underCallersUmask } = await import('../../../core/programs/program-environment.ts');
+      const { withCallerUmask } = await import('../../../core/programs/program-environment.ts');
       if (context.signal.aborted) throw new QuorateError('cancelled', 'cancelled before the program was started');
-      underCallersUmask(context.env, () => becomeProgram(found.program, args, bytes, found.folder, env));
+      withCallerUmask(context.env, () => execWithShares(found.program, args, bytes, found.folder, env));
     } finally {
       bytes.fill(0);
     }
@@ -117,24 +128,24 @@ export const command = defineCommand({
  * One attempt after the other with one login, which may be good for one use, and with the same open keys: those in a token may
  * need a PIN that can be read once.
  */
-function booting(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues,
-  missing: MissingState,
-  certify: (signer: Signer) => Promise<void>,
-): () => Promise<Boot> {
-  let keys: OpenKeys | undefined;
-  let node: Node | undefined;
-  const once = async (): Promise<Boot> => {
+function createBootAttempt(
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
+  missing: MissingStateOptions,
+  certify: (signer: NodeSigner) => Promise<void>,
+): () => Promise<NodeBootResult> {
+  let keys: OpenedNodeKeys | undefined;
+  let node: MpcNode | undefined;
+  const once = async (): Promise<NodeBootResult> => {
     if (keys === undefined) {
-      keys = await openKeys(context, known, values, { reading: true });
+      keys = await openNodeKeys(context, known, values, { reading: true });
       const { absent } = keys.keys.signer;
       if (absent !== undefined)
         context.output.warn(`${absent.message}; the node cannot take part in a share refresh. ${absent.hint ?? ''}`);
     }
     if (node === undefined) {
-      node = await openStore(context, known, keys);
+      node = await openNodeStore(context, known, keys);
       await certify(keys.keys.signer);
     }
     const { bootNode } = await import('../../shares/boot.ts');
@@ -142,7 +153,7 @@ function booting(
   };
   return async () => {
     const old = node !== undefined;
-    let boot: Boot;
+    let boot: NodeBootResult;
     try {
       boot = await once();
     } catch (error) {
@@ -150,9 +161,9 @@ function booting(
       const isUnsigned = isQuorateError(error, 'epoch-stale') || isQuorateError(error, 'epoch-uncommitted');
       const absent = keys?.keys.signer.absent;
       if (isUnsigned && absent !== undefined) throw absent;
-      if (mayPass(error) && node !== undefined) throw error;
+      if (isTransientError(error) && node !== undefined) throw error;
       // Where nobody could log in, one server may be sealed and another not initialised: say what is so everywhere.
-      if (isQuorateError(error, 'sealed')) throw (await notInitialised(context, known, values)) ?? error;
+      if (isQuorateError(error, 'sealed')) throw (await findUninitialisedError(context, known, values)) ?? error;
       if (!old || !isQuorateError(error, 'denied')) throw error;
       // The login has expired while the server was away.
       node = undefined;
@@ -167,7 +178,7 @@ function booting(
  * The process stays the same when it becomes the program, and so does the unit's main process; a program that knows
  * nothing of systemd would leave its unit starting for ever.
  */
-async function tellReady(context: Context): Promise<void> {
+async function notifySystemdReady(context: CommandContext): Promise<void> {
   const socket = context.env['NOTIFY_SOCKET'];
   if (socket === undefined || socket === '') return;
   const { run } = await context.programs();
@@ -181,12 +192,12 @@ async function tellReady(context: Context): Promise<void> {
 }
 
 /** Such a server says that it is sealed. */
-async function notInitialised(
-  context: Context,
-  known: KnownWallet,
+async function findUninitialisedError(
+  context: CommandContext,
+  known: ResolvedWallet,
   values: { readonly node?: string },
 ): Promise<QuorateError | undefined> {
-  const { peers } = await context.cluster(placeOf(known, nodeOf(context, values.node)).choice);
+  const { peers } = await context.cluster(getShareLocation(known, resolveNodeName(context, values.node)).choice);
   const { signal } = context;
   const states = await Promise.all(peers.map((peer) => peer.sealStatus({ signal }).catch(() => undefined)));
   if (!states.some((state) => state !== undefined) || states.some((state) => state?.initialised === true)) {
@@ -198,12 +209,12 @@ async function notInitialised(
 }
 
 /** Tries again while the server is sealed, not ready or away, until the deadline. */
-function patiently<T>(context: Context, deadline: number, attempt: () => Promise<T>): Promise<T> {
+function retryUntilDeadline<T>(context: CommandContext, deadline: number, attempt: () => Promise<T>): Promise<T> {
   return retry(attempt, {
     timeoutMs: deadline - Date.now(),
     firstDelayMs: 500,
     maxDelayMs: 15_000,
-    retryError: mayPass,
+    retryError: isTransientError,
     onError: ({ message }) => {
       context.output.say(`${message}; waiting`);
     },
@@ -211,7 +222,7 @@ function patiently<T>(context: Context, deadline: number, attempt: () => Promise
   });
 }
 
-function mayPass(error: unknown): error is QuorateError {
+function isTransientError(error: unknown): error is QuorateError {
   return (
     isQuorateError(error) &&
     // A standby that has lost its leader sends elsewhere.
@@ -221,16 +232,19 @@ function mayPass(error: unknown): error is QuorateError {
   );
 }
 
-async function missingState(
-  context: Context,
+async function readMissingStateOptions(
+  context: CommandContext,
   wallet: string,
   values: { readonly 'first-boot'?: boolean; readonly 'acknowledgements'?: string },
-): Promise<MissingState> {
+): Promise<MissingStateOptions> {
   const file = values.acknowledgements;
   if (file === undefined) return { firstBoot: values['first-boot'] === true };
-  const text = await readText(resolve(context.cwd, file), 64 << 20);
-  const { publishedSchema } = await import('../../shares/epochs.ts');
-  const schema = v.strictObject({ wallet: v.literal(wallet), stores: v.record(v.string(), v.array(publishedSchema)) });
+  const text = await readTextFile(resolve(context.cwd, file), 64 << 20);
+  const { publishedStatementSchema } = await import('../../shares/epochs.ts');
+  const schema = v.strictObject({
+    wallet: v.literal(wallet),
+    stores: v.record(v.string(), v.array(publishedStatementSchema)),
+  });
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (!result.success) {
     throw new QuorateError('file-invalid', `${file} was not written by shares status --export for this wallet`, {
@@ -242,10 +256,10 @@ async function missingState(
 
 /** Standard output is the program's where there is one. */
 function report(
-  context: Context,
+  context: CommandContext,
   exec: boolean,
   { wallet, node }: { readonly wallet: string; readonly node: string },
-  { shares, unacknowledged }: Boot,
+  { shares, unacknowledged }: NodeBootResult,
 ): void {
   const { commitment } = shares[0];
   const epochs = shares.map(({ epoch }) => epoch);

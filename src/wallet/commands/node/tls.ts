@@ -1,19 +1,19 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { tableLines } from '../../../core/layout.ts';
+import { formatTable } from '../../../core/layout.ts';
 import { Secret } from '../../../core/secret.ts';
-import { isInMemory } from '../../shares/hand-over.ts';
-import type { Signer } from '../../shares/signing.ts';
-import { nodeWallet } from '../shares/given-wallet.ts';
+import { isFolderOnTmpfs } from '../../shares/hand-over.ts';
+import type { NodeSigner } from '../../shares/signing.ts';
+import { resolveNodeWallet } from '../shares/given-wallet.ts';
 import {
-  type KnownWallet,
-  nodeOf,
+  type ResolvedWallet,
+  resolveNodeName,
   nodeOptions,
-  type NodeValues,
-  openKeys,
-  placeOf,
+  type NodeOptionValues,
+  openNodeKeys,
+  getShareLocation,
   walletOptions,
 } from '../shares/wallet.ts';
 
@@ -63,14 +63,14 @@ export const command = defineCommand({
     if (check === true && output === STANDARD_OUTPUT)
       throw new QuorateError('usage', 'with --check, --output must be a folder');
     if (values.name !== undefined && root !== true) throw new QuorateError('usage', '--name requires --root');
-    const known = await nodeWallet(context, name, values);
+    const known = await resolveNodeWallet(context, name, values);
     if (root === true) return createRoot(context, known, values, values.name ?? []);
     if (check === true) return checkAll(context, known, values, output);
-    const node = nodeOf(context, values.node);
+    const node = resolveNodeName(context, values.node);
     const direct = output === STANDARD_OUTPUT ? await context.secretOutput() : undefined;
     direct?.refuseTerminal();
-    const make = await identityMaker(context, known, node, output ?? '');
-    const { keys, close } = await openKeys(context, known, values);
+    const make = await prepareTlsIssuer(context, known, node, output ?? '');
+    const { keys, close } = await openNodeKeys(context, known, values);
     try {
       const made = await make(keys.signer);
       if (made instanceof Secret) {
@@ -96,40 +96,40 @@ const STANDARD_OUTPUT = '-';
  * Checks whom the node is to trust, and gives what makes its certificate once its keys are open. That writes its files, and
  * says until when they are valid; without a folder (`-`) it gives their content as JSON, which the caller wipes.
  */
-export async function identityMaker(
-  context: Context,
-  known: KnownWallet,
+export async function prepareTlsIssuer(
+  context: CommandContext,
+  known: ResolvedWallet,
   node: string,
   folder: string,
-): Promise<(signer: Signer) => Promise<Date | Secret>> {
-  const [{ trustOf }, { identityJson, writeIdentity }] = await Promise.all([
+): Promise<(signer: NodeSigner) => Promise<Date | Secret>> {
+  const [{ loadNodeTrustRoots }, { issueNodeTlsJson, writeNodeTlsFiles }] = await Promise.all([
     import('../../tls/root.ts'),
     import('../../tls/identity.ts'),
   ]);
-  const trust = await trustOf(known.wallet, known.tlsRoots, node);
+  const trust = await loadNodeTrustRoots(known.wallet, known.tlsRoots, node);
   return async (signer) => {
-    if (folder === STANDARD_OUTPUT) return identityJson(known.wallet.name, trust, signer);
+    if (folder === STANDARD_OUTPUT) return issueNodeTlsJson(known.wallet.name, trust, signer);
     const path = resolve(context.cwd, folder);
-    const expires = await writeIdentity(path, known.wallet.name, trust, signer);
-    if (!isInMemory(path))
+    const expires = await writeNodeTlsFiles(path, known.wallet.name, trust, signer);
+    if (!isFolderOnTmpfs(path))
       context.output.warn(`${folder} is on a disk, where the private key may persist: use a folder under /run`);
     return expires;
   };
 }
 
 async function createRoot(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues,
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
   names: readonly string[],
 ): Promise<undefined> {
-  const { isHostName, makeRoot } = await import('../../tls/root.ts');
+  const { isHostName, createNodeRootCertificate } = await import('../../tls/root.ts');
   if (!names.every(isHostName)) throw new QuorateError('usage', '--name takes a host name in lower case');
-  const node = nodeOf(context, values.node);
-  placeOf(known, node);
-  const { keys, close } = await openKeys(context, known, values);
+  const node = resolveNodeName(context, values.node);
+  getShareLocation(known, node);
+  const { keys, close } = await openNodeKeys(context, known, values);
   try {
-    const tlsRoot = await makeRoot(known.wallet.name, node, keys.signer, names);
+    const tlsRoot = await createNodeRootCertificate(known.wallet.name, node, keys.signer, names);
     context.output.result({ wallet: known.wallet.name, node, tlsRoot }, () => [
       "add this line to the node's entry in quorate.yaml, on all the wallet's machines:",
       `tls-root: ${tlsRoot}`,
@@ -141,9 +141,9 @@ async function createRoot(
 }
 
 /** A root that expires within this time is a finding: all machines need the next one before. */
-const ROOT_NOTICE = 60 * 24 * 60 * 60 * 1000;
+const ROOT_EXPIRY_WARNING_MS = 60 * 24 * 60 * 60 * 1000;
 
-interface Finding {
+interface TlsFinding {
   readonly node: string;
   readonly names?: readonly string[];
   readonly expires?: string;
@@ -152,20 +152,20 @@ interface Finding {
 }
 
 async function checkAll(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues,
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
   output: string | undefined,
 ): Promise<number | undefined> {
   const { wallet, tlsRoots } = known;
   const findings = await Promise.all(
-    [...wallet.nodes].map(([node, key]) => examineRoot(wallet.name, node, key, tlsRoots.get(node))),
+    [...wallet.nodes].map(([node, key]) => checkTlsRoot(wallet.name, node, key, tlsRoots.get(node))),
   );
   if (findings.every(({ fault }) => fault === undefined))
-    findings.push(...(await examineFiles(context, known, values, output)));
+    findings.push(...(await checkTlsFiles(context, known, values, output)));
   const { paint } = context.output;
   context.output.result({ wallet: wallet.name, findings }, () =>
-    tableLines(
+    formatTable(
       findings.map(({ node, names = [], expires, fault }) => [
         fault === undefined ? paint.good('good') : paint.bad('WRONG'),
         node,
@@ -176,13 +176,13 @@ async function checkAll(
   return findings.some(({ fault }) => fault !== undefined) ? EXIT.unverified : undefined;
 }
 
-async function examineRoot(wallet: string, node: string, key: string, text: string | undefined): Promise<Finding> {
+async function checkTlsRoot(wallet: string, node: string, key: string, text: string | undefined): Promise<TlsFinding> {
   if (text === undefined) return { node, fault: 'has no tls-root in quorate.yaml' };
-  const { readRoot } = await import('../../tls/root.ts');
+  const { verifyNodeRootCertificate } = await import('../../tls/root.ts');
   try {
-    const { names, expires } = await readRoot(wallet, node, key, text);
+    const { names, expires } = await verifyNodeRootCertificate(wallet, node, key, text);
     const known = { node, names, expires: expires.toISOString() };
-    const soon = expires.getTime() - Date.now() < ROOT_NOTICE;
+    const soon = expires.getTime() - Date.now() < ROOT_EXPIRY_WARNING_MS;
     return soon ? { ...known, fault: `its root certificate expires at ${known.expires}: create a new one` } : known;
   } catch (error) {
     if (isQuorateError(error, 'signature-invalid')) return { node, fault: error.message };
@@ -191,24 +191,24 @@ async function examineRoot(wallet: string, node: string, key: string, text: stri
 }
 
 /** What the nodes' names are to each other, and on a node what its program reads. */
-async function examineFiles(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues,
+async function checkTlsFiles(
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
   output: string | undefined,
-): Promise<readonly Finding[]> {
-  const { trustOf } = await import('../../tls/root.ts');
+): Promise<readonly TlsFinding[]> {
+  const { loadNodeTrustRoots } = await import('../../tls/root.ts');
   const [any = ''] = known.wallet.nodes.keys();
-  const node = output === undefined ? any : nodeOf(context, values.node);
-  const trust = await trustOf(known.wallet, known.tlsRoots, node).catch((error: unknown) => {
+  const node = output === undefined ? any : resolveNodeName(context, values.node);
+  const trust = await loadNodeTrustRoots(known.wallet, known.tlsRoots, node).catch((error: unknown) => {
     if (isQuorateError(error, 'policy')) return error;
     throw error;
   });
   if (trust instanceof QuorateError) return [{ node: 'all', fault: trust.message }];
   if (output === undefined) return [];
-  const { identityFaults } = await import('../../tls/identity.ts');
+  const { checkNodeTlsFiles } = await import('../../tls/identity.ts');
   const key = known.wallet.nodes.get(node) ?? '';
-  const { faults, expires } = await identityFaults(resolve(context.cwd, output), key, trust);
+  const { faults, expires } = await checkNodeTlsFiles(resolve(context.cwd, output), key, trust);
   if (faults.length > 0) return faults.map((fault) => ({ node, fault }));
   return [{ node, names: [`the files in ${output}`], expires: expires?.toISOString() ?? '' }];
 }

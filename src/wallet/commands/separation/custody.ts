@@ -1,21 +1,21 @@
-import type { AccessKind, Proof, SmallestSet } from '../../separation/prove/findings.ts';
+import type { ShareAccessKind, SeparationProof, SmallestColludingSet } from '../../separation/prove/findings.ts';
 
 /** The wording about custodians that the table and the HTML page share. */
 
-const ROLES: Readonly<Record<AccessKind, string>> = {
+const ROLES: Readonly<Record<ShareAccessKind, string>> = {
   login: 'read access to',
   seal: 'seal custodian of',
   backup: 'backup custodian of',
 };
 
-export function describeQuorum({ kind, threshold, names }: Proof['custodians'][number]): string {
+export function describeCustodianQuorum({ kind, threshold, names }: SeparationProof['custodians'][number]): string {
   return `${threshold} of ${names.length} ${kind} custodians`;
 }
 
-export function describeSetSize({ size, exact }: SmallestSet): string {
+export function describeSmallestSetSize({ size, exact }: SmallestColludingSet): string {
   return exact ? String(size) : `${size} or fewer (too many combinations to check all)`;
 }
 
-export function describeSetMember({ who, ways }: SmallestSet['people'][number]): string {
+export function describeSmallestSetMember({ who, ways }: SmallestColludingSet['people'][number]): string {
   return `${who}: ${ways.map(({ node, kind }) => `${ROLES[kind]} ${node}`).join(', ')}`;
 }

@@ -1,8 +1,8 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { resolve } from 'node:path';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { counted, shownPath } from '../../../core/layout.ts';
+import { formatCount, formatRelativePath } from '../../../core/layout.ts';
 import type { SeparationExport } from '../../separation/model.ts';
 import { clusterOptions } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
@@ -41,8 +41,8 @@ export const command = defineCommand({
   async run(context, values) {
     const scopes = (values.namespace ?? []).map((path) => path.replace(/^\/+|\/+$/g, ''));
     if (values['print-policy'] === true) {
-      const { exportPolicy } = await import('../../separation/read/cluster.ts');
-      const policy = exportPolicy(scopes);
+      const { renderSeparationExportPolicy } = await import('../../separation/read/cluster.ts');
+      const policy = renderSeparationExportPolicy(scopes);
       context.output.result({ policy }, () => policy.trimEnd().split('\n'));
       return undefined;
     }
@@ -54,7 +54,7 @@ export const command = defineCommand({
     if (scopes.length > 1) throw new QuorateError('usage', '--namespace can be repeated only with --print-policy');
     const { namespace: _, ...choice } = values;
     const [scope] = scopes;
-    const cluster = await context.cluster({ ...choice, ...defined({ namespace: scope }) });
+    const cluster = await context.cluster({ ...choice, ...omitUndefined({ namespace: scope }) });
     const output = resolve(context.cwd, values.output ?? `${cluster.name}.separation.json`);
     const made = await read(context, cluster);
     const files = await write(context, made, output, values.key);
@@ -63,14 +63,14 @@ export const command = defineCommand({
   },
 });
 
-async function read(context: Context, cluster: ConnectedCluster): Promise<SeparationExport> {
+async function read(context: CommandContext, cluster: ConnectedCluster): Promise<SeparationExport> {
   const held = context.heldLogin(cluster);
   try {
     const { session } = await context.atLeader(cluster.peers, held.login);
-    const { readCluster } = await import('../../separation/read/cluster.ts');
+    const { exportClusterAccess } = await import('../../separation/read/cluster.ts');
     try {
       return await context.output.progress(`reading ${cluster.name}`, (update) =>
-        readCluster(session, {
+        exportClusterAccess(session, {
           cluster: cluster.name,
           scope: cluster.namespace ?? '',
           signal: context.signal,
@@ -95,17 +95,18 @@ interface Files {
 
 /** The signature is made first, so that no export is left without. */
 async function write(
-  context: Context,
+  context: CommandContext,
   made: SeparationExport,
   output: string,
   key: string | undefined,
 ): Promise<Files> {
-  const [{ exportText, EXPORT_NAMESPACE }, { writeExclusive }, { createHash }] = await Promise.all([
-    import('../../separation/model.ts'),
-    import('../../../core/files/files.ts'),
-    import('node:crypto'),
-  ]);
-  const bytes = new TextEncoder().encode(exportText(made));
+  const [{ serialiseSeparationExport, EXPORT_SIGNATURE_NAMESPACE }, { writeExclusive }, { createHash }] =
+    await Promise.all([
+      import('../../separation/model.ts'),
+      import('../../../core/files/files.ts'),
+      import('node:crypto'),
+    ]);
+  const bytes = new TextEncoder().encode(serialiseSeparationExport(made));
   const sha256 = createHash('sha256').update(bytes).digest('hex');
   if (key === undefined) {
     await writeExclusive(output, bytes);
@@ -114,7 +115,7 @@ async function write(
   const { sshKeygen } = await context.programs();
   const { signal } = context;
   const file = resolve(context.cwd, key);
-  const signed = await sshKeygen.sign({ key: file, namespace: EXPORT_NAMESPACE, bytes, signal });
+  const signed = await sshKeygen.sign({ key: file, namespace: EXPORT_SIGNATURE_NAMESPACE, bytes, signal });
   const signature = `${output}.sig`;
   await writeExclusive(output, bytes);
   await writeExclusive(signature, signed);
@@ -130,7 +131,7 @@ const SINGULAR = {
   tokens: 'token',
 } as const;
 
-function show({ output, cwd }: Context, made: SeparationExport, files: Files): void {
+function show({ output, cwd }: CommandContext, made: SeparationExport, files: Files): void {
   const { namespaces, tokens, unread } = made;
   const counts: Readonly<Record<keyof typeof SINGULAR, number>> = {
     namespaces: namespaces.length,
@@ -142,11 +143,11 @@ function show({ output, cwd }: Context, made: SeparationExport, files: Files): v
   };
   output.result({ cluster: made.cluster, clusterId: made.clusterId, ...files, counted: counts, unread }, () => [
     `${made.cluster}: ${Object.entries(counts)
-      .map(([what, count]) => counted(count, SINGULAR[what as keyof typeof SINGULAR], what))
+      .map(([what, count]) => formatCount(count, SINGULAR[what as keyof typeof SINGULAR], what))
       .join(', ')}`,
     ...unread.slice(0, 20).map(({ namespace, path, why }) => `  unread  ${namespace}${path}: ${why}`),
     ...(unread.length > 20 ? [`  and ${unread.length - 20} more`] : []),
-    `written to ${shownPath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
+    `written to ${formatRelativePath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
     ...(unread.length === 0
       ? []
       : ['the export is too incomplete for a proof: see quorate separation export --print-policy']),

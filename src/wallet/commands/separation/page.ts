@@ -1,11 +1,25 @@
-import { code, type Content, facts, type Html, markup, page, section, table } from '../../../core/html.ts';
-import { alike, type Doubt, type Proof, type Row } from '../../separation/prove/findings.ts';
-import type { Topology, TopologyWallet } from '../../separation/topology.ts';
+import {
+  renderCode,
+  type HtmlContent,
+  renderDefinitionList,
+  type Html,
+  markup,
+  renderHtmlPage,
+  renderHtmlSection,
+  renderHtmlTable,
+} from '../../../core/html.ts';
+import {
+  groupSimilarBreaches,
+  type UnverifiedItem,
+  type SeparationProof,
+  type AccessMatrixRow,
+} from '../../separation/prove/findings.ts';
+import type { WalletTopology, TopologyWallet } from '../../separation/topology.ts';
 import type { SeparationExport } from '../../separation/model.ts';
-import { describeQuorum, describeSetMember, describeSetSize } from './custody.ts';
+import { describeCustodianQuorum, describeSmallestSetMember, describeSmallestSetSize } from './custody.ts';
 
 /** An export as it was found, and who signed it. */
-export interface ReadExport {
+export interface LoadedSeparationExport {
   readonly file: string;
   readonly sha256: string;
   readonly export: SeparationExport;
@@ -14,9 +28,9 @@ export interface ReadExport {
 }
 
 /** Rows of people who break nothing, of each wallet. */
-const MOST = 200;
+const MAX_ROWS_WITHOUT_BREACH = 200;
 
-const OWN_STYLE = `
+const REPORT_STYLE = `
 .verdict { margin: 1rem 0; padding: .8rem 1rem; border: 3px solid currentColor; font-size: 1.15rem; }
 .chain { margin: .3rem 0 .8rem; padding-left: 1.6rem; }
 .chain li { padding: .1rem 0; }
@@ -28,7 +42,11 @@ const OWN_STYLE = `
  * The proof as one HTML page for people who do not run clusters: no script, nothing loaded from anywhere. All names are
  * shown as text.
  */
-export function renderPage(proof: Proof, { wallets }: Topology, exports: readonly ReadExport[]): string {
+export function renderSeparationHtml(
+  proof: SeparationProof,
+  { wallets }: WalletTopology,
+  exports: readonly LoadedSeparationExport[],
+): string {
   const title = `Who can access the key shares of ${wallets.map(({ name }) => name).join(', ')}`;
   const body = markup`<p class="soft">Proof of separation</p>
     <h1>${title}</h1>
@@ -37,15 +55,15 @@ export function renderPage(proof: Proof, { wallets }: Topology, exports: readonl
       A key is split into shares, which are stored on several clusters. No single identity should be able to read enough to
       reconstruct the key, or to destroy so many that the key is lost.
     </p>
-    ${wallets.map((wallet) => section(`Wallet ${wallet.name}`, markup`${walletTable(wallet, proof)}${custodyPart(wallet.name, proof)}`))}
-    ${section('Required changes', listed(alike(proof.breaches), breachPart))}
-    ${section('Items that could not be checked', doubtTable(proof.doubts))}
-    ${section('Notes', noteTable(proof))}
-    ${section('Exports used for this proof', exportTable(exports))} `;
-  return page(title, body, OWN_STYLE);
+    ${wallets.map((wallet) => renderHtmlSection(`Wallet ${wallet.name}`, markup`${walletTable(wallet, proof)}${custodyPart(wallet.name, proof)}`))}
+    ${renderHtmlSection('Required changes', listed(groupSimilarBreaches(proof.breaches), breachPart))}
+    ${renderHtmlSection('Items that could not be checked', doubtTable(proof.doubts))}
+    ${renderHtmlSection('Notes', noteTable(proof))}
+    ${renderHtmlSection('Exports used for this proof', exportTable(exports))} `;
+  return renderHtmlPage(title, body, REPORT_STYLE);
 }
 
-function verdict({ breaches, doubts }: Proof): Html {
+function verdict({ breaches, doubts }: SeparationProof): Html {
   if (breaches.length > 0) {
     return markup`<p class="verdict bad">Not separated: an identity can access too many shares, in ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
   }
@@ -55,19 +73,19 @@ function verdict({ breaches, doubts }: Proof): Html {
   return markup`<p class="verdict good">Separated: no identity can access too many shares.</p> `;
 }
 
-const WORDS = { read: 'reads', overwrite: 'overwrites', destroy: 'destroys' } as const;
+const ACCESS_LABELS = { read: 'reads', overwrite: 'overwrites', destroy: 'destroys' } as const;
 
-function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: Proof): Html {
+function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: SeparationProof): Html {
   const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
-  const cell = ({ reach }: Row, node: string): Content => {
+  const cell = ({ reach }: AccessMatrixRow, node: string): HtmlContent => {
     const found = reach.find((one) => one.wallet === name && one.node === node);
     if (found === undefined) return '–';
-    const words = found.powers.map((power) => WORDS[power]).join(', ');
+    const words = found.powers.map((power) => ACCESS_LABELS[power]).join(', ');
     return found.direct ? words : `${words} (in several steps)`;
   };
   const shown = [
     ...reaching.filter(({ breach }) => breach),
-    ...reaching.filter(({ breach }) => !breach).slice(0, MOST),
+    ...reaching.filter(({ breach }) => !breach).slice(0, MAX_ROWS_WITHOUT_BREACH),
   ];
   const more = reaching.length - shown.length;
   const clusters = nodes.map((node) => `${node.name} (on ${node.cluster})`);
@@ -75,7 +93,7 @@ function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: Proof
     ${
       shown.length === 0
         ? markup`<p>No identity can access a share.</p> `
-        : table(
+        : renderHtmlTable(
             ['Who', ...clusters, 'Result'],
             shown.map((row) => [
               row.who,
@@ -87,20 +105,20 @@ function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: Proof
     ${more > 0 ? markup`<p>And ${more} more without a breach.</p> ` : undefined}`;
 }
 
-function custodyPart(name: string, { custodians, smallestSets }: Proof): Html {
+function custodyPart(name: string, { custodians, smallestSets }: SeparationProof): Html {
   const rows = custodians
     .filter(({ wallet }) => wallet === name)
-    .map((one) => [one.node, describeQuorum(one), one.names.join(', ')]);
+    .map((one) => [one.node, describeCustodianQuorum(one), one.names.join(', ')]);
   const smallest = smallestSets
     .filter(({ wallet }) => wallet === name)
     .map(
-      (set) => markup`<p>Fewest people who can together reconstruct the key: ${describeSetSize(set)}</p>
-        <ul>${set.people.map((person) => markup`<li>${describeSetMember(person)}</li>`)}</ul> `,
+      (set) => markup`<p>Fewest people who can together reconstruct the key: ${describeSmallestSetSize(set)}</p>
+        <ul>${set.people.map((person) => markup`<li>${describeSmallestSetMember(person)}</li>`)}</ul> `,
     );
-  return markup`${rows.length === 0 ? undefined : table(['Share', 'Also readable by', 'Custodians'], rows)}${smallest}`;
+  return markup`${rows.length === 0 ? undefined : renderHtmlTable(['Share', 'Also readable by', 'Custodians'], rows)}${smallest}`;
 }
 
-function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof alike>[number]): Html {
+function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof groupSimilarBreaches>[number]): Html {
   return markup`<div class="breach">
     <h3>${what}</h3>
     ${ways.map(
@@ -110,7 +128,7 @@ function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof 
             ${steps.map(
               ({ text, policy, rule, line }) =>
                 markup`<li>
-                  ${text}${policy === undefined ? undefined : markup`<br /><span class="soft">allowed by policy ${policy}${line === undefined ? '' : `, line ${line}`}: ${code(rule)}</span>`}
+                  ${text}${policy === undefined ? undefined : markup`<br /><span class="soft">allowed by policy ${policy}${line === undefined ? '' : `, line ${line}`}: ${renderCode(rule)}</span>`}
                 </li> `,
             )}
           </ol> `,
@@ -124,9 +142,9 @@ function listed<T>(items: readonly T[], render: (item: T) => Html): Html | undef
   return items.length === 0 ? undefined : markup`${items.map(render)}`;
 }
 
-function doubtTable(doubts: readonly Doubt[]): Html | undefined {
+function doubtTable(doubts: readonly UnverifiedItem[]): Html | undefined {
   if (doubts.length === 0) return undefined;
-  return table(
+  return renderHtmlTable(
     ['Cluster', 'Problem', 'Fix'],
     doubts.map(({ cluster, what, mend }) => [cluster, what, mend]),
   );
@@ -144,24 +162,24 @@ const NOTES = {
   'server-not-asked': 'policies were evaluated only by quorate',
 } as const;
 
-function noteTable({ notes }: Proof): Html | undefined {
+function noteTable({ notes }: SeparationProof): Html | undefined {
   if (notes.length === 0) return undefined;
-  return table(
+  return renderHtmlTable(
     ['Cluster', 'Kind', 'Details'],
     notes.map(({ cluster, code: kind, what }) => [cluster, NOTES[kind], what]),
   );
 }
 
-function exportTable(exports: readonly ReadExport[]): Html {
+function exportTable(exports: readonly LoadedSeparationExport[]): Html {
   const parts = exports.map(
     ({ sha256, signedBy, export: { cluster, clusterId, flavour, version, to } }) =>
       markup`<h3>${cluster}</h3>
-        ${facts([
+        ${renderDefinitionList([
           ['Exported at', to],
           ['Signed by', signedBy ?? 'unknown (no signature was checked)'],
           ['Server', `${flavour === 'openbao' ? 'OpenBao' : 'HashiCorp Vault'} ${version}`],
-          ['Cluster id', code(clusterId)],
-          ['SHA-256 of the export', code(sha256)],
+          ['Cluster id', renderCode(clusterId)],
+          ['SHA-256 of the export', renderCode(sha256)],
         ])} `,
   );
   return markup`<p>Changes that were made after these exports are not covered.</p>

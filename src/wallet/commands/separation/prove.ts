@@ -1,22 +1,27 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { basename, resolve } from 'node:path';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import type { ReadExport } from './page.ts';
+import type { LoadedSeparationExport } from './page.ts';
 import type { ClusterConfig, Config } from '../../../config/config.ts';
-import type { Context } from '../../../cli/context.ts';
-import { assertFault, QuorateError } from '../../../core/errors.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { readBounded } from '../../../core/files/files.ts';
-import { durationOption } from '../../../core/duration.ts';
+import { readFileWithLimit } from '../../../core/files/files.ts';
+import { parseDurationOption } from '../../../core/duration.ts';
 import { decodeText } from '../../../core/text.ts';
 import type { BackupCustodian } from '../../../config/wallet-backup.ts';
-import { nodeLogin } from '../../../config/wallets.ts';
-import type { Comparison, Question } from '../../separation/compare.ts';
-import { EXPORT_NAMESPACE, LARGEST_EXPORT, parseExport, type SeparationExport } from '../../separation/model.ts';
-import type { Doubt, Note, Proof } from '../../separation/prove/findings.ts';
-import type { Custodians, Holder, Topology, TopologyNode } from '../../separation/topology.ts';
-import { minuteOf } from '../../../core/layout.ts';
+import { resolveNodeAuth } from '../../../config/wallets.ts';
+import type { CapabilityComparison, CapabilityQuery } from '../../separation/compare.ts';
+import {
+  EXPORT_SIGNATURE_NAMESPACE,
+  MAX_EXPORT_BYTES,
+  parseSeparationExport,
+  type SeparationExport,
+} from '../../separation/model.ts';
+import type { UnverifiedItem, SeparationNote, SeparationProof } from '../../separation/prove/findings.ts';
+import type { SealCustodians, TopologyCustodian, WalletTopology, TopologyNode } from '../../separation/topology.ts';
+import { formatUtcMinute } from '../../../core/layout.ts';
 
 /** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
 export const command = defineCommand({
@@ -62,15 +67,15 @@ export const command = defineCommand({
     if (values['check-with-server'] === true && values['without-server'] === true) {
       throw new QuorateError('usage', '--check-with-server and --without-server cannot be combined');
     }
-    const oldest = values.oldest === undefined ? undefined : durationOption('oldest', values.oldest, '12h or 7d');
-    const config = await configOf(context, values.wallet);
-    const topology = await topologyOf(config, values.wallet);
+    const oldest = values.oldest === undefined ? undefined : parseDurationOption('oldest', values.oldest, '12h or 7d');
+    const config = await requireWalletConfig(context, values.wallet);
+    const topology = await loadTopology(config, values.wallet);
     const allowed = signers === undefined ? undefined : resolve(context.cwd, signers);
     const { exports, doubts } = await readExports(context, files, allowed);
     const server = values['check-with-server'] === true ? 'must' : values['without-server'] === true ? 'no' : 'may';
-    const { proof, comparison } = await judge(context, topology, exports, server);
-    const { ageFindings } = await import('../../separation/prove/doubts.ts');
-    const ages = ageFindings(
+    const { proof, comparison } = await runProof(context, topology, exports, server);
+    const { checkExportAges } = await import('../../separation/prove/doubts.ts');
+    const ages = checkExportAges(
       exports.map((one) => one.export),
       Date.now(),
       oldest,
@@ -81,17 +86,17 @@ export const command = defineCommand({
       [...ages.notes, ...(allowed === undefined ? [SIGNATURES_UNCHECKED] : [])],
     );
     if (values.output !== undefined) {
-      const [{ renderPage }, { writeExclusive }] = await Promise.all([
+      const [{ renderSeparationHtml }, { writeExclusive }] = await Promise.all([
         import('./page.ts'),
         import('../../../core/files/files.ts'),
       ]);
-      await writeExclusive(resolve(context.cwd, values.output), renderPage(whole, topology, exports));
+      await writeExclusive(resolve(context.cwd, values.output), renderSeparationHtml(whole, topology, exports));
     }
     return report(context, topology, whole, exports, comparison);
   },
 });
 
-async function configOf(context: Context, wallet: string | undefined): Promise<Config> {
+async function requireWalletConfig(context: CommandContext, wallet: string | undefined): Promise<Config> {
   const config = await context.config();
   if (config !== undefined && (wallet === undefined || Object.hasOwn(config.wallets, wallet))) return config;
   throw new QuorateError(
@@ -103,29 +108,29 @@ async function configOf(context: Context, wallet: string | undefined): Promise<C
   );
 }
 
-async function judge(
-  context: Context,
-  topology: Topology,
-  exports: readonly ReadExport[],
+async function runProof(
+  context: CommandContext,
+  topology: WalletTopology,
+  exports: readonly LoadedSeparationExport[],
   server: 'must' | 'may' | 'no',
-): Promise<{ readonly proof: Proof; readonly comparison?: Comparison }> {
-  const [{ prove }, { tryFixes }] = await Promise.all([
+): Promise<{ readonly proof: SeparationProof; readonly comparison?: CapabilityComparison }> {
+  const [{ proveSeparation }, { simulateBreachFixes }] = await Promise.all([
     import('../../separation/prove/prove.ts'),
     import('../../separation/prove/fixes.ts'),
   ]);
   const read = exports.map((one) => one.export);
-  if (server === 'no') return { proof: tryFixes(prove(topology, read), topology, read) };
-  const { gatherQuestions } = await import('../../separation/compare.ts');
-  const questions = gatherQuestions(topology);
+  if (server === 'no') return { proof: simulateBreachFixes(proveSeparation(topology, read), topology, read) };
+  const { createCapabilityQueryCollector } = await import('../../separation/compare.ts');
+  const questions = createCapabilityQueryCollector(topology);
   const options = { onProbe: questions.take };
-  const proof = tryFixes(prove(topology, read, options), topology, read, options);
-  const all: readonly Question[] = questions.all();
-  const comparison = await ask(context, read, all, server === 'must');
+  const proof = simulateBreachFixes(proveSeparation(topology, read, options), topology, read, options);
+  const all: readonly CapabilityQuery[] = questions.all();
+  const comparison = await tryCrossCheck(context, read, all, server === 'must');
   if ('why' in comparison) {
     const what = `the policies were not checked with a server: ${comparison.why}`;
     return { proof: { ...proof, notes: [...proof.notes, { code: 'server-not-asked', what }] } };
   }
-  const disagreements = comparison.disagreements.map(({ cluster, policies, path, ours, theirs }): Doubt => ({
+  const disagreements = comparison.disagreements.map(({ cluster, policies, path, ours, theirs }): UnverifiedItem => ({
     code: 'engines-disagree',
     cluster,
     what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server reports ${theirs.join(' ')}`,
@@ -135,49 +140,53 @@ async function judge(
 }
 
 /** Sets of policies about which a server is asked unless somebody wants all: that takes seconds. */
-const MOST_SETS = 500;
+const MAX_CROSS_CHECKED_POLICY_SETS = 500;
 
-async function ask(
-  context: Context,
+async function tryCrossCheck(
+  context: CommandContext,
   exports: readonly SeparationExport[],
-  questions: readonly Question[],
+  questions: readonly CapabilityQuery[],
   must: boolean,
-): Promise<Comparison | { readonly why: string }> {
-  const { askSecondEngine } = await import('./second-engine.ts');
-  if (must) return askSecondEngine(context, exports, questions);
-  if (questions.length > MOST_SETS) {
+): Promise<CapabilityComparison | { readonly why: string }> {
+  const { crossCheckWithTemporaryServer } = await import('./second-engine.ts');
+  if (must) return crossCheckWithTemporaryServer(context, exports, questions);
+  if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
     return { why: `there are ${questions.length} policy sets; use --check-with-server to check them all` };
   }
   try {
-    return await askSecondEngine(context, exports, questions);
+    return await crossCheckWithTemporaryServer(context, exports, questions);
   } catch (error) {
-    assertFault(error);
+    rethrowUnexpected(error);
     return { why: error.message };
   }
 }
 
-const SIGNATURES_UNCHECKED: Note = {
+const SIGNATURES_UNCHECKED: SeparationNote = {
   code: 'signature-unchecked',
   what: 'the signatures of the exports were not checked',
 };
 
-function withFindings(proof: Proof, doubts: readonly Doubt[], notes: readonly Note[]): Proof {
+function withFindings(
+  proof: SeparationProof,
+  doubts: readonly UnverifiedItem[],
+  notes: readonly SeparationNote[],
+): SeparationProof {
   return { ...proof, doubts: [...doubts, ...proof.doubts], notes: [...proof.notes, ...notes] };
 }
 
 /** The result, and the error that ends with it: beside it for people, in it for programs. */
 async function report(
-  { output }: Context,
-  topology: Topology,
-  proof: Proof,
-  exports: readonly ReadExport[],
-  comparison: Comparison | undefined,
+  { output }: CommandContext,
+  topology: WalletTopology,
+  proof: SeparationProof,
+  exports: readonly LoadedSeparationExport[],
+  comparison: CapabilityComparison | undefined,
 ): Promise<number | undefined> {
-  const { proofLines } = await import('./show.ts');
-  const error = errorOf(proof);
+  const { formatSeparationProof } = await import('./show.ts');
+  const error = toProofError(proof);
   const value = {
     verdict: error === undefined ? 'apart' : proof.breaches.length > 0 ? 'broken' : 'unproved',
-    ...defined({ error }),
+    ...omitUndefined({ error }),
     exports: exports.map(({ file, sha256, signedBy, export: { cluster, clusterId, version, from, to } }) => ({
       ...{ cluster, clusterId, version, from, to, file, sha256 },
       signedBy: signedBy ?? null,
@@ -188,15 +197,15 @@ async function report(
       : { secondEngine: { asked: comparison.asked, agreed: comparison.disagreements.length === 0 } }),
   };
   output.result(value, () => [
-    ...proofLines(proof, topology, output.paint),
+    ...formatSeparationProof(proof, topology, output.paint),
     ...(comparison === undefined ? [] : [`${comparison.asked} permissions were checked with a server`]),
-    ...exports.map(({ export: { cluster, to } }) => `${cluster} as of ${minuteOf(to)} UTC`),
+    ...exports.map(({ export: { cluster, to } }) => `${cluster} as of ${formatUtcMinute(to)} UTC`),
   ]);
   if (error === undefined || output.format !== 'table') return error?.exit;
   throw error;
 }
 
-function errorOf({ breaches, doubts }: Proof): QuorateError | undefined {
+function toProofError({ breaches, doubts }: SeparationProof): QuorateError | undefined {
   if (breaches.length > 0) {
     const hint = 'Apply the fix shown for each breach, and export again.';
     return new QuorateError('separation-broken', 'an identity can access too many key shares of a wallet', { hint });
@@ -213,25 +222,26 @@ function errorOf({ breaches, doubts }: Proof): QuorateError | undefined {
 /**
  * Reads exports, and checks the signature beside each against the checker's own keys.
  * @returns them, and a doubt for each that nobody known has signed; none where signatures are not asked for.
- * @throws QuorateError as files and `parseExport` do.
+ * @throws QuorateError as files and `parseSeparationExport` do.
  */
 async function readExports(
-  context: Context,
+  context: CommandContext,
   files: readonly string[],
   allowedSigners: string | undefined,
-): Promise<{ readonly exports: readonly ReadExport[]; readonly doubts: readonly Doubt[] }> {
-  const exports: ReadExport[] = [];
-  const doubts: Doubt[] = [];
+): Promise<{ readonly exports: readonly LoadedSeparationExport[]; readonly doubts: readonly UnverifiedItem[] }> {
+  const exports: LoadedSeparationExport[] = [];
+  const doubts: UnverifiedItem[] = [];
   for (const file of files) {
     const path = resolve(context.cwd, file);
-    const bytes = await readBounded(path, LARGEST_EXPORT);
+    const bytes = await readFileWithLimit(path, MAX_EXPORT_BYTES);
     const one = {
       file: path,
       sha256: createHash('sha256').update(bytes).digest('hex'),
-      export: parseExport(decodeText(bytes, path), basename(path)),
+      export: parseSeparationExport(decodeText(bytes, path), basename(path)),
     };
-    const signedBy = allowedSigners === undefined ? undefined : await signerOf(context, path, bytes, allowedSigners);
-    exports.push({ ...one, ...defined({ signedBy }) });
+    const signedBy =
+      allowedSigners === undefined ? undefined : await findExportSigner(context, path, bytes, allowedSigners);
+    exports.push({ ...one, ...omitUndefined({ signedBy }) });
     if (allowedSigners === undefined || signedBy !== undefined) continue;
     const { cluster } = one.export;
     const what = `the export of ${cluster} is not signed by any of the allowed signers`;
@@ -245,8 +255,8 @@ async function readExports(
   return { exports, doubts };
 }
 
-async function signerOf(
-  context: Context,
+async function findExportSigner(
+  context: CommandContext,
   path: string,
   bytes: Uint8Array,
   allowedSigners: string,
@@ -256,7 +266,7 @@ async function signerOf(
   const { sshKeygen } = await context.programs();
   const { signal } = context;
   for (const identity of await sshKeygen.findPrincipals({ allowedSigners, signature, signal })) {
-    const asked = { allowedSigners, identity, namespace: EXPORT_NAMESPACE, signature, bytes, signal };
+    const asked = { allowedSigners, identity, namespace: EXPORT_SIGNATURE_NAMESPACE, signature, bytes, signal };
     if ((await sshKeygen.verify(asked)).ok) return identity;
   }
   return undefined;
@@ -267,13 +277,13 @@ async function signerOf(
  * @param wallet only this one.
  * @throws as `loadRoster`.
  */
-async function topologyOf({ wallets, clusters, people }: Config, wallet?: string): Promise<Topology> {
+async function loadTopology({ wallets, clusters, people }: Config, wallet?: string): Promise<WalletTopology> {
   const chosen = Object.entries(wallets).filter(([name]) => wallet === undefined || name === wallet);
   const used = new Set(chosen.flatMap(([, { nodes }]) => Object.values(nodes).map(({ cluster }) => cluster)));
   const custodians = await Promise.all(
     Object.entries(clusters)
       .filter(([name]) => used.has(name))
-      .map(([name, cluster]) => custodiansOf(name, cluster)),
+      .map(([name, cluster]) => loadSealCustodians(name, cluster)),
   );
   return {
     wallets: chosen.map(([name, { threshold, nodes, 'accept-shared-root': acceptSharedRoot }]) => ({
@@ -297,7 +307,7 @@ function topologyNode(
   name: string,
   { cluster, namespace, mount, auth, role, backup }: DescribedNode,
 ): TopologyNode {
-  const login = nodeLogin(wallet, name, { role, auth });
+  const login = resolveNodeAuth(wallet, name, { role, auth });
   return {
     name,
     cluster,
@@ -310,11 +320,14 @@ function topologyNode(
   };
 }
 
-function toHolder({ name, pgp, ssh }: BackupCustodian): Holder {
+function toHolder({ name, pgp, ssh }: BackupCustodian): TopologyCustodian {
   return { name, keys: [pgp.fingerprint, ssh?.fingerprint].filter((key) => key !== undefined) };
 }
 
-async function custodiansOf(cluster: string, { roster, namespaces }: ClusterConfig): Promise<readonly Custodians[]> {
+async function loadSealCustodians(
+  cluster: string,
+  { roster, namespaces }: ClusterConfig,
+): Promise<readonly SealCustodians[]> {
   const named = [
     ...(roster === undefined ? [] : [{ namespace: '', roster }]),
     ...namespaces.flatMap((one) =>
@@ -324,13 +337,13 @@ async function custodiansOf(cluster: string, { roster, namespaces }: ClusterConf
   if (named.length === 0) return [];
   const { loadRoster } = await import('../../../ceremony/roster/roster.ts');
   return Promise.all(
-    named.map(async ({ namespace, roster: file }): Promise<Custodians> => {
+    named.map(async ({ namespace, roster: file }): Promise<SealCustodians> => {
       const { threshold, shares, 'cluster-id': clusterId } = await loadRoster(file);
       return {
         cluster,
         namespace,
         threshold,
-        ...defined({ clusterId }),
+        ...omitUndefined({ clusterId }),
         holders: shares.map(({ holder, pgp, ssh }) => ({
           name: holder,
           keys: [pgp, ssh].filter((key) => key !== undefined),

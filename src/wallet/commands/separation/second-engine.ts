@@ -1,30 +1,30 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { Comparison, Question } from '../../separation/compare.ts';
+import type { CapabilityComparison, CapabilityQuery } from '../../separation/compare.ts';
 import type { SeparationExport } from '../../separation/model.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { openSinglePeer } from '../../../rehearsal/single-peer.ts';
+import { initialiseAndUnsealPeer } from '../../../rehearsal/single-peer.ts';
 
 /**
  * Starts a temporary server on this machine for each kind of server that the exports are of, one after the other, puts
  * the questions to it, and ends it.
  * @throws QuorateError `server-unsupported` when it is not of the version of the exports; `program-missing`.
  */
-export async function askSecondEngine(
-  context: Context,
+export async function crossCheckWithTemporaryServer(
+  context: CommandContext,
   exports: readonly SeparationExport[],
-  questions: readonly Question[],
-): Promise<Comparison> {
+  questions: readonly CapabilityQuery[],
+): Promise<CapabilityComparison> {
   return context.output.progress('checking the policies with a temporary server', async () => {
     const flavours = [...new Set(exports.map(({ flavour }) => flavour))];
-    const all: Comparison[] = [];
+    const all: CapabilityComparison[] = [];
     for (const flavour of flavours) {
       const those = exports.filter((one) => one.flavour === flavour);
       const about = questions.filter(({ world }) => world.export.flavour === flavour);
-      all.push(await askOne(context, flavour, those, about));
+      all.push(await crossCheckFlavour(context, flavour, those, about));
     }
     return {
       asked: all.reduce((sum, { asked }) => sum + asked, 0),
@@ -33,14 +33,14 @@ export async function askSecondEngine(
   });
 }
 
-async function askOne(
-  context: Context,
+async function crossCheckFlavour(
+  context: CommandContext,
   flavour: SeparationExport['flavour'],
   exports: readonly SeparationExport[],
-  questions: readonly Question[],
-): Promise<Comparison> {
+  questions: readonly CapabilityQuery[],
+): Promise<CapabilityComparison> {
   const { signal } = context;
-  const [{ startCluster }, { compareWithServer }, programs] = await Promise.all([
+  const [{ startThrowawayCluster }, { compareCapabilitiesWithServer }, programs] = await Promise.all([
     import('../../../rehearsal/cluster.ts'),
     import('../../separation/compare.ts'),
     context.programs(),
@@ -48,14 +48,14 @@ async function askOne(
   const folder = await mkdtemp(join(tmpdir(), 'quorate-separation-'));
   try {
     const binary = await programs.findServer(flavour);
-    const cluster = await startCluster({ folder, binary, flavour, peers: 1, audit: false, signal });
+    const cluster = await startThrowawayCluster({ folder, binary, flavour, peers: 1, audit: false, signal });
     try {
       const [peer] = await context.peersOf(cluster.configFile, 'rehearsal');
       if (peer === undefined) throw new QuorateError('bug', 'the temporary server has no peer');
-      const session = await openSinglePeer(peer, signal);
+      const session = await initialiseAndUnsealPeer(peer, signal);
       try {
-        await sameVersion(peer, exports);
-        return await compareWithServer(session, questions);
+        await assertSameServerVersion(peer, exports);
+        return await compareCapabilitiesWithServer(session, questions);
       } finally {
         session.close();
       }
@@ -67,7 +67,7 @@ async function askOne(
   }
 }
 
-async function sameVersion(peer: Peer, exports: readonly SeparationExport[]): Promise<void> {
+async function assertSameServerVersion(peer: Peer, exports: readonly SeparationExport[]): Promise<void> {
   const { version, flavour } = await peer.sealStatus();
   const other = exports.find((one) => one.version !== version || one.flavour !== flavour);
   if (other === undefined) return;

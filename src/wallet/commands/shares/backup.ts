@@ -1,20 +1,26 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { defineCommand } from '../../../cli/command.ts';
-import { regionName } from '../../../config/wallet-backup.ts';
+import { regionNameSchema } from '../../../config/wallet-backup.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { counted } from '../../../core/layout.ts';
-import { ensureCopies } from '../../backup/copies.ts';
-import { committedEpoch } from '../../shares/node-state.ts';
-import { publishBackup } from '../../shares/retire.ts';
-import { backupPlan, onNodeOptions, openNode, walletArgument, warnOfSameDisk } from './open-node.ts';
-import { knownWallet, nodeOf } from './wallet.ts';
+import { formatCount } from '../../../core/layout.ts';
+import { ensureBackupCopies } from '../../backup/copies.ts';
+import { readCommittedEpoch } from '../../shares/node-state.ts';
+import { publishBackupReport } from '../../shares/retire.ts';
+import {
+  loadBackupPlan,
+  nodeCommandOptions,
+  openMpcNode,
+  walletArgument,
+  warnIfBackupOnSameDisk,
+} from './open-node.ts';
+import { loadConfiguredWallet, resolveNodeName } from './wallet.ts';
 
 /** `quorate shares backup WALLET`: writes the backup of this node's share where it is missing, and reads every copy back. */
 export const command = defineCommand({
   arguments: [walletArgument],
   options: {
-    ...onNodeOptions,
+    ...nodeCommandOptions,
     to: { value: 'DIR', repeat: true, description: 'existing folder for a copy, in addition to those in quorate.yaml' },
     region: { value: 'NAME', description: 'region where the --to folders are located' },
   },
@@ -30,30 +36,35 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     const { to = [], region } = values;
-    if (region !== undefined && (to.length === 0 || !v.is(regionName, region))) {
+    if (region !== undefined && (to.length === 0 || !v.is(regionNameSchema, region))) {
       throw new QuorateError('usage', '--region requires --to, and may contain only letters, digits, dots and dashes');
     }
-    const known = await knownWallet(context, name, values);
+    const known = await loadConfiguredWallet(context, name, values);
     const more = to.map((folder) => ({ folder: resolve(context.cwd, folder), region }));
-    const plan = await backupPlan(context, known, nodeOf(context, values.node), values, more);
+    const plan = await loadBackupPlan(context, known, resolveNodeName(context, values.node), values, more);
     if (plan.config.copies.length === 0) {
       throw new QuorateError('usage', 'no backup folder is configured', {
         hint: 'Specify --to DIR, or list folders under "copies:" in the node\'s backup settings.',
       });
     }
-    const node = await openNode(context, known, values);
+    const node = await openMpcNode(context, known, values);
     const { report, copies } = await node.state.exclusively(async () => {
-      const made = await ensureCopies(known.wallet, node, (await committedEpoch(known.wallet, node)).current, plan);
-      await publishBackup(node, made.report);
+      const made = await ensureBackupCopies(
+        known.wallet,
+        node,
+        (await readCommittedEpoch(known.wallet, node)).current,
+        plan,
+      );
+      await publishBackupReport(node, made.report);
       return made;
     });
     const { threshold, custodians } = plan.config;
     const { epoch, manifest } = report;
     context.output.result({ wallet: name, node: node.name, epoch, manifest, threshold, copies }, () => [
-      `verified ${counted(copies.length, 'copy', 'copies')} of the backup of epoch ${epoch}; ${threshold} of ${custodians.length} custodians can restore it`,
+      `verified ${formatCount(copies.length, 'copy', 'copies')} of the backup of epoch ${epoch}; ${threshold} of ${custodians.length} custodians can restore it`,
       ...copies.map(({ folder, written }) => `  ${written ? 'written' : 'present'}  ${folder}`),
     ]);
-    warnOfSameDisk(context, copies);
+    warnIfBackupOnSameDisk(context, copies);
     return undefined;
   },
 });

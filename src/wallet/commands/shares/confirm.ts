@@ -1,21 +1,21 @@
 import * as v from 'valibot';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/layout.ts';
-import { looksSecret } from '../../../core/secret-shapes.ts';
-import { decisionSchema, type Wallet } from '../../shares/epochs.ts';
-import { committedEpoch } from '../../shares/node-state.ts';
-import type { Node } from '../../shares/ports.ts';
-import { confirm, type OfferedEvidence } from '../../shares/retire.ts';
+import { mayContainSecret } from '../../../core/secret-shapes.ts';
+import { manualConfirmationSchema, type Wallet } from '../../shares/epochs.ts';
+import { readCommittedEpoch } from '../../shares/node-state.ts';
+import type { MpcNode } from '../../shares/ports.ts';
+import { confirmEpoch, type SubmittedEvidence } from '../../shares/retire.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
-import { deadlineOf, followWallet, reportProgress, waitOption } from './node-steps.ts';
-import { onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { parseWaitDeadline, runRefreshUntilSettled, reportRefreshProgress, waitForEpochOption } from './node-steps.ts';
+import { nodeCommandOptions, openMpcNode, walletArgument } from './open-node.ts';
 import { parseEpoch } from './staged.ts';
-import { nodeWallet } from './given-wallet.ts';
+import { resolveNodeWallet } from './given-wallet.ts';
 
 const options = {
-  ...onNodeOptions,
+  ...nodeCommandOptions,
   'signature': {
     value: 'HEX',
     description:
@@ -27,7 +27,7 @@ const options = {
   'epoch': { value: 'N', description: 'epoch to confirm; must be the committed epoch' },
   'as': { value: 'NAME', description: 'your name, recorded in every store' },
   'reason': { value: 'TEXT', description: 'reason for the decision, recorded in every store' },
-  ...waitOption,
+  ...waitForEpochOption,
 } as const;
 
 /** `quorate shares confirm WALLET`: brings the evidence without which a node never destroys an earlier epoch. */
@@ -52,25 +52,25 @@ export const command = defineCommand({
   async run(context, values, [name = '']) {
     const offered = readOffered(values);
     const epoch = parseEpoch(values.epoch);
-    const until = deadlineOf(values.wait);
-    const known = await nodeWallet(context, name, values);
-    const node = await openNode(context, known, values);
+    const until = parseWaitDeadline(values.wait);
+    const known = await resolveNodeWallet(context, name, values);
+    const node = await openMpcNode(context, known, values);
     if (offered === undefined) return showState(context, known.wallet, node);
-    const confirmed = await confirm(known.wallet, node, offered, epoch);
+    const confirmed = await confirmEpoch(known.wallet, node, offered, epoch);
     const { evidence } = confirmed;
     const how =
       evidence.type === 'signature'
         ? `the ${evidence.algorithm} signature is valid`
         : 'by manual decision, without evidence';
-    const progress = await followWallet(context, known, node, until, {
+    const progress = await runRefreshUntilSettled(context, known, node, until, {
       done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
     });
-    const exit = reportProgress(context, known, node, progress, confirmed);
+    const exit = reportRefreshProgress(context, known, node, progress, confirmed);
     return values.wait === undefined ? EXIT.done : exit;
   },
 });
 
-function readOffered(values: OptionValues<typeof options>): OfferedEvidence | undefined {
+function readOffered(values: OptionValues<typeof options>): SubmittedEvidence | undefined {
   const { signature, as: by, reason } = values;
   if (values['without-evidence'] !== true) {
     if ((by ?? reason) !== undefined) throw new QuorateError('usage', '--as and --reason require --without-evidence');
@@ -85,8 +85,8 @@ function readOffered(values: OptionValues<typeof options>): OfferedEvidence | un
   const decision = { type: 'decision', by: by?.trim(), reason: reason?.trim(), time: new Date().toISOString() };
   if (
     values.epoch === undefined ||
-    !v.is(decisionSchema, decision) ||
-    [decision.by, decision.reason].some(looksSecret)
+    !v.is(manualConfirmationSchema, decision) ||
+    [decision.by, decision.reason].some(mayContainSecret)
   ) {
     throw new QuorateError(
       'usage',
@@ -100,8 +100,8 @@ function readOffered(values: OptionValues<typeof options>): OfferedEvidence | un
 }
 
 /** The challenge is not printed: only a program that has the new share from a boot is to see it. */
-async function showState(context: Context, wallet: Wallet, node: Node): Promise<undefined> {
-  const { current } = await committedEpoch(wallet, node);
+async function showState(context: CommandContext, wallet: Wallet, node: MpcNode): Promise<undefined> {
+  const { current } = await readCommittedEpoch(wallet, node);
   const confirmed = current.confirmed.has(node.name);
   const next =
     'Start every node\'s program with quorate node boot. Have the programs sign the "challenge" they receive, with the ' +

@@ -1,20 +1,20 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { announceGpg, promptingSshKeygen } from '../../../cli/terminal/key-prompts.ts';
-import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
-import { shownPath, tableLines } from '../../../core/layout.ts';
-import { readDrills, recordDrill } from '../../backup/drill.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { announceGpgPrompt, withSigningPrompts } from '../../../cli/terminal/key-prompts.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
+import { formatRelativePath, formatTable } from '../../../core/layout.ts';
+import { readBackupDrills, recordBackupDrill } from '../../backup/drill.ts';
 import {
-  findDamage,
-  pieceFile,
+  findCorruptBackupFiles,
+  getBackupPiecePath,
   readBackupFile,
-  readManifest,
-  type SignedManifest,
-  verifyManifest,
+  readBackupManifest,
+  type SignedBackupManifest,
+  verifyBackupManifest,
 } from '../../backup/manifest.ts';
-import { findCustodian, identifyPiece } from '../../backup/pieces.ts';
-import { pinnedWallet } from '../../shares/pinned-wallet.ts';
+import { findBackupCustodian, identifyBackupPiece } from '../../backup/pieces.ts';
+import { buildWalletFromConfig } from '../../shares/pinned-wallet.ts';
 
 const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
 
@@ -43,10 +43,10 @@ export const command = defineCommand({
   async run(context, values, [path = '']) {
     if (values.as === undefined && values.key !== undefined) throw new QuorateError('usage', '--key requires --as');
     const folder = resolve(context.cwd, path);
-    const signed = await readManifest(folder);
+    const signed = await readBackupManifest(folder);
     const { wallet: name } = signed.manifest.header;
     const config = (await context.config())?.wallets[name];
-    if (config !== undefined) verifyManifest(pinnedWallet(name, config), signed);
+    if (config !== undefined) verifyBackupManifest(buildWalletFromConfig(name, config), signed);
     else if (values.as !== undefined) {
       context.output.warn(`the manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`);
     } else {
@@ -61,15 +61,15 @@ export const command = defineCommand({
 });
 
 async function drill(
-  context: Context,
+  context: CommandContext,
   folder: string,
-  signed: SignedManifest,
+  signed: SignedBackupManifest,
   name: string,
   key: string | undefined,
 ): Promise<undefined> {
   const { signal } = context;
   const { gpg, sshKeygen } = await context.programs();
-  const custodian = findCustodian(signed.manifest, name);
+  const custodian = findBackupCustodian(signed.manifest, name);
   if (key !== undefined && (await sshKeygen.fingerprint(key, signal)) !== custodian.ssh) {
     throw new QuorateError('key-unusable', `this SSH key does not match ${custodian.name}'s key in the backup`, {
       hint:
@@ -78,41 +78,47 @@ async function drill(
           : `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
-  announceGpg(context, { owner: custodian.name, object: 'the backup piece' });
-  const piece = await gpg.decrypt(await readBackupFile(folder, pieceFile(custodian.name), custodian.encrypted), {
-    signal,
-  });
+  announceGpgPrompt(context, { owner: custodian.name, object: 'the backup piece' });
+  const piece = await gpg.decrypt(
+    await readBackupFile(folder, getBackupPiecePath(custodian.name), custodian.encrypted),
+    {
+      signal,
+    },
+  );
   try {
-    identifyPiece(signed.manifest, piece, custodian.name);
+    identifyBackupPiece(signed.manifest, piece, custodian.name);
   } finally {
     piece.wipe();
   }
-  const signer = promptingSshKeygen(context, sshKeygen, { owner: custodian.name, object: 'the drill' });
+  const signer = withSigningPrompts(context, sshKeygen, { owner: custodian.name, object: 'the drill' });
   const file =
-    key && (await recordDrill(folder, signed, custodian, (request) => signer.sign({ ...request, key, signal })));
+    key && (await recordBackupDrill(folder, signed, custodian, (request) => signer.sign({ ...request, key, signal })));
   const { wallet, node, epoch } = signed.manifest.header;
   context.output.result({ wallet, node, epoch, custodian: custodian.name, file: file ?? null }, () => [
     `${custodian.name} can decrypt their piece of ${node}'s backup, epoch ${epoch}`,
     ...(file === undefined
       ? ['The drill was not recorded. Use --key to sign and record it.']
-      : ["Copy this file and its .sig file to the backup's drills folder:", `  ${shownPath(context.cwd, file)}`]),
+      : [
+          "Copy this file and its .sig file to the backup's drills folder:",
+          `  ${formatRelativePath(context.cwd, file)}`,
+        ]),
   ]);
   return undefined;
 }
 
-async function checkDrills(context: Context, folder: string, signed: SignedManifest): Promise<Exit> {
-  const { last, invalid } = await readDrills(folder, signed, (await context.programs()).sshKeygen);
+async function checkDrills(context: CommandContext, folder: string, signed: SignedBackupManifest): Promise<ExitStatus> {
+  const { last, invalid } = await readBackupDrills(folder, signed, (await context.programs()).sshKeygen);
   const { header, threshold } = signed.manifest;
   const custodians = signed.manifest.custodians.map(({ name, ssh }) => {
     const drilled = last.get(name);
     const isCurrent = drilled !== undefined && Date.now() - Date.parse(drilled) <= MAX_DRILL_AGE_MS;
     return { name, drilled: drilled ?? null, current: isCurrent, canSign: ssh !== undefined };
   });
-  const damaged = await findDamage(folder, signed);
+  const damaged = await findCorruptBackupFiles(folder, signed);
   const count = custodians.filter(({ current }) => current).length;
   const { wallet, node, epoch } = header;
   context.output.result({ wallet, node, epoch, threshold, custodians, invalid, damaged }, () => [
-    ...tableLines(
+    ...formatTable(
       custodians.map(({ name, drilled, canSign }) => [
         name,
         drilled?.slice(0, 10) ?? (canSign ? 'never' : 'has no SSH key'),

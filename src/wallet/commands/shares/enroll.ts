@@ -1,20 +1,20 @@
 import { readdir } from 'node:fs/promises';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { makeFolder } from '../../../core/files/make-folder.ts';
-import { enrollNode, stateFile } from '../../shares/home.ts';
-import type { Signer } from '../../shares/signing.ts';
+import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
+import { ensureFileSigningKey, openNodeStateFile } from '../../shares/home.ts';
+import type { NodeSigner } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/statement.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { tokenOptions } from '../../../hsm/commands/opening.ts';
-import { pinOptions, type PinValues } from '../../../hsm/commands/pin-options.ts';
-import { holdSession, keepNodeToken, readNodeToken, type TokenValues } from './token.ts';
-import { homeOf, nodeOptions } from './wallet.ts';
+import { hsmTokenOptions } from '../../../hsm/commands/opening.ts';
+import { pinOptions, type PinOptionValues } from '../../../hsm/commands/pin-options.ts';
+import { openNodeHsmSession, saveNodeHsmToken, readNodeHsmToken, type HsmTokenOptionValues } from './token.ts';
+import { resolveNodeHome, nodeOptions } from './wallet.ts';
 
 /** `quorate shares enroll WALLET`: the node's signing key, in a file or a token, and what to pin. */
 export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'the wallet that this node will join' }],
-  options: { home: nodeOptions.home, ...tokenOptions, ...pinOptions },
+  options: { home: nodeOptions.home, ...hsmTokenOptions, ...pinOptions },
   examples: [
     {
       command: 'quorate shares enroll treasury',
@@ -29,10 +29,10 @@ export const command = defineCommand({
     if (!isWalletName(wallet)) {
       throw new QuorateError('usage', 'a wallet name may contain only lowercase letters, digits and dashes');
     }
-    const home = homeOf(context, values.home);
-    await makeFolder(home);
+    const home = resolveNodeHome(context, values.home);
+    await ensurePrivateFolder(home);
     const { signer, made, where, used } = await enroll(context, home, wallet, values);
-    const state = stateFile(home, wallet);
+    const state = openNodeStateFile(home, wallet);
     // With keys of earlier epochs and no state it cannot be known what this node has seen: boot says what to do.
     if (!used && (await state.read()) === undefined) await state.write({ committed: 0 });
     context.output.result({ wallet, home, signingKey: signer.key, made }, () => [
@@ -47,15 +47,15 @@ export const command = defineCommand({
 
 /** In a token where one is named, now or before. */
 async function enroll(
-  context: Context,
+  context: CommandContext,
   home: string,
   wallet: string,
-  values: TokenValues & PinValues,
-): Promise<{ readonly signer: Signer; readonly made: boolean; readonly where: string; readonly used: boolean }> {
+  values: HsmTokenOptionValues & PinOptionValues,
+): Promise<{ readonly signer: NodeSigner; readonly made: boolean; readonly where: string; readonly used: boolean }> {
   const named = [values.module, values.token, values.serial, values.slot].some((one) => one !== undefined);
-  const before = await readNodeToken(home);
+  const before = await readNodeHsmToken(home);
   if (!named && before === undefined) {
-    const enrolled = await enrollNode(home, context.env['CREDENTIALS_DIRECTORY']);
+    const enrolled = await ensureFileSigningKey(home, context.env['CREDENTIALS_DIRECTORY']);
     const used = (await readdir(home)).some((name) => name.startsWith(`${wallet}.epoch-`));
     return { ...enrolled, where: home, used };
   }
@@ -65,12 +65,12 @@ async function enroll(
     });
   }
   const chosen = named || before === undefined ? values : { module: before.module, serial: before.serial };
-  const { session, token, close } = await holdSession(context, chosen, values);
+  const { session, token, close } = await openNodeHsmSession(context, chosen, values);
   try {
-    const { enrollToken, hasEpochs } = await import('../../shares/token-keys.ts');
-    const enrolled = await enrollToken(session);
-    await keepNodeToken(home, token);
-    return { ...enrolled, where: `token "${token.label}"`, used: await hasEpochs(session, wallet) };
+    const { ensureHsmSigningKey, hasHsmEpochKeys } = await import('../../shares/token-keys.ts');
+    const enrolled = await ensureHsmSigningKey(session);
+    await saveNodeHsmToken(home, token);
+    return { ...enrolled, where: `token "${token.label}"`, used: await hasHsmEpochKeys(session, wallet) };
   } finally {
     close();
   }

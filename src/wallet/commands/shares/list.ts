@@ -1,27 +1,32 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { tableLines } from '../../../core/layout.ts';
-import { viewOf } from '../../shares/epochs.ts';
-import { gather, inspectStores } from '../../shares/relay.ts';
-import { type Advice, statusOf } from '../../shares/status.ts';
+import { formatTable } from '../../../core/layout.ts';
+import { computeWalletState } from '../../shares/epochs.ts';
+import { collectStatements, findStoreAnomalies } from '../../shares/relay.ts';
+import { type WalletAdvice, computeWalletStatus } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { exitFor, openStores, operatorLogins } from './stores.ts';
-import { knownWallet, type SharedRoot, sharedRootLines, walletOptions } from './wallet.ts';
+import { exitStatusForStoreErrors, openNodeStores, createOperatorSessionCache } from './stores.ts';
+import {
+  loadConfiguredWallet,
+  type SharedClusterGroups,
+  formatSharedClusterWarnings,
+  walletOptions,
+} from './wallet.ts';
 
 /** How many wallets are read together: so that no server is flooded. */
-const AT_ONCE = 16;
+const MAX_CONCURRENT_WALLETS = 16;
 
-interface Line {
+interface WalletSummary {
   readonly wallet: string;
   readonly threshold: number;
   readonly nodes: readonly string[];
   readonly committed: number;
   readonly next?: number;
   readonly settled: boolean;
-  readonly advice: readonly Advice['code'][];
+  readonly advice: readonly WalletAdvice['code'][];
   /** Nodes whose store was not reached. */
   readonly away: readonly string[];
-  readonly sharedRoot: SharedRoot;
+  readonly sharedRoot: SharedClusterGroups;
 }
 
 /** `quorate shares list`: the wallets of quorate.yaml, and the epoch of each. */
@@ -38,42 +43,53 @@ export const command = defineCommand({
     if (wallets.length === 0) {
       throw new QuorateError('usage', 'quorate.yaml defines no wallets', { hint: 'Define a wallet under "wallets:".' });
     }
-    const loginAt = operatorLogins(context);
+    const loginAt = createOperatorSessionCache(context);
     const away: Error[] = [];
     const reasons: string[] = [];
-    const lineOf = async (name: string): Promise<Line> => {
-      const known = await knownWallet(context, name, values);
-      const { reached, shared } = await openStores(context, known, loginAt);
-      const gathered = await gather(known.wallet, reached);
+    const lineOf = async (name: string): Promise<WalletSummary> => {
+      const known = await loadConfiguredWallet(context, name, values);
+      const { reached, shared } = await openNodeStores(context, known, loginAt);
+      const gathered = await collectStatements(known.wallet, reached);
       const { statements, faults } = gathered;
-      const signs = inspectStores(known.wallet, gathered);
-      const { committed, next, settled, advice } = statusOf(known.wallet, viewOf(known.wallet, statements), signs);
+      const signs = findStoreAnomalies(known.wallet, gathered);
+      const { committed, next, settled, advice } = computeWalletStatus(
+        known.wallet,
+        computeWalletState(known.wallet, statements),
+        signs,
+      );
       const { threshold, nodes } = known.wallet;
       away.push(...faults.values());
       reasons.push(...[...faults].map(([node, { message }]) => `${name}: cannot read ${node}'s store: ${message}`));
       const which = { wallet: name, threshold, nodes: [...nodes.keys()].sort() };
-      const where = { committed, settled, ...defined({ next }), advice: [...new Set(advice.map(({ code }) => code))] };
+      const where = {
+        committed,
+        settled,
+        ...omitUndefined({ next }),
+        advice: [...new Set(advice.map(({ code }) => code))],
+      };
       return { ...which, ...where, away: [...faults.keys()], sharedRoot: shared };
     };
-    const lines: Line[] = [];
-    for (let from = 0; from < wallets.length; from += AT_ONCE) {
-      lines.push(...(await Promise.all(wallets.slice(from, from + AT_ONCE).map(lineOf))));
+    const lines: WalletSummary[] = [];
+    for (let from = 0; from < wallets.length; from += MAX_CONCURRENT_WALLETS) {
+      lines.push(...(await Promise.all(wallets.slice(from, from + MAX_CONCURRENT_WALLETS).map(lineOf))));
     }
     context.output.result(lines, () => [
-      ...tableLines(lines.map(row), ['wallet', 'nodes', 'threshold', 'epoch', 'state']),
+      ...formatTable(lines.map(row), ['wallet', 'nodes', 'threshold', 'epoch', 'state']),
       ...reasons,
-      ...lines.flatMap(({ wallet, sharedRoot }) => sharedRootLines(sharedRoot).map((line) => `${wallet}: ${line}`)),
+      ...lines.flatMap(({ wallet, sharedRoot }) =>
+        formatSharedClusterWarnings(sharedRoot).map((line) => `${wallet}: ${line}`),
+      ),
     ]);
-    return exitFor(away);
+    return exitStatusForStoreErrors(away);
   },
 });
 
-function row(line: Line): string[] {
+function row(line: WalletSummary): string[] {
   const epoch = line.committed === 0 ? '-' : line.committed.toString();
-  return [line.wallet, line.nodes.join(' '), line.threshold.toString(), epoch, stateWords(line)];
+  return [line.wallet, line.nodes.join(' '), line.threshold.toString(), epoch, describeWalletState(line)];
 }
 
-const ADVICE_WORDS: Readonly<Record<Advice['code'], string>> = {
+const ADVICE_LABELS: Readonly<Record<WalletAdvice['code'], string>> = {
   'share-lost': 'a share is lost',
   'backup-missing': 'a backup is missing',
   'epoch-kept': 'an earlier epoch is not retired',
@@ -83,12 +99,12 @@ const ADVICE_WORDS: Readonly<Record<Advice['code'], string>> = {
   'no-evidence': 'confirmed without evidence',
 };
 
-function stateWords({ away, next, settled, committed, advice }: Line): string {
+function describeWalletState({ away, next, settled, committed, advice }: WalletSummary): string {
   const state =
     next !== undefined
       ? `epoch ${next} is in progress`
       : settled || advice.length > 0
-        ? advice.map((code) => ADVICE_WORDS[code]).join('; ') || 'all nodes agree'
+        ? advice.map((code) => ADVICE_LABELS[code]).join('; ') || 'all nodes agree'
         : committed === 0
           ? 'no epoch is committed'
           : 'not all nodes have switched epoch';

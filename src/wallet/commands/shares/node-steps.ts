@@ -1,39 +1,39 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { Context } from '../../../cli/context.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
-import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
-import { isLost, type Published, type Wallet } from '../../shares/epochs.ts';
-import { readNodeView } from '../../shares/node-state.ts';
-import { type Advance, advance, type Pending } from '../../shares/node.ts';
-import { findLoss } from '../../shares/own-share.ts';
-import type { Node } from '../../shares/ports.ts';
-import { adviceFor } from '../../shares/status.ts';
-import { warnOfSingleLoss } from './status-report.ts';
-import type { KnownWallet } from './wallet.ts';
-import { keepingNodes } from '../../shares/confirmation.ts';
-import { publishBackup } from '../../shares/retire.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
+import { isShareLost, type PublishedStatement, type Wallet } from '../../shares/epochs.ts';
+import { readNodeWalletState } from '../../shares/node-state.ts';
+import { type RefreshStepResult, runNextRefreshStep, type PendingRefreshPhase } from '../../shares/node.ts';
+import { findShareLossError } from '../../shares/own-share.ts';
+import type { MpcNode } from '../../shares/ports.ts';
+import { listWalletAdvice } from '../../shares/status.ts';
+import { warnIfNoRedundancy } from './status-report.ts';
+import type { ResolvedWallet } from './wallet.ts';
+import { listNodesKeepingPreviousEpoch } from '../../shares/confirmation.ts';
+import { publishBackupReport } from '../../shares/retire.ts';
 
-export const FIRST_PAUSE_MS = 250;
-const MAX_PAUSE_MS = 2000;
-const NEW_SNAPSHOT =
+export const INITIAL_POLL_INTERVAL_MS = 250;
+const MAX_POLL_INTERVAL_MS = 2000;
+const NEW_SNAPSHOT_WARNING =
   'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
 
-export const waitOption = {
+export const waitForEpochOption = {
   wait: {
     value: 'SECONDS',
     description: "then continue this node's refresh steps until the epoch is settled, for at most this long",
   },
 } as const;
 
-export function deadlineOf(wait: string | undefined): number {
-  return Date.now() + 1000 * (wait === undefined ? 0 : wholeNumber(wait, '--wait', 0));
+export function parseWaitDeadline(wait: string | undefined): number {
+  return Date.now() + 1000 * (wait === undefined ? 0 : parseIntegerOption(wait, '--wait', 0));
 }
 
 /** The steps that a node took, in words, and the statements that it still waits for. */
-export interface Progress {
+export interface RefreshProgress {
   readonly did: readonly string[];
-  readonly waitsFor: Pending | undefined;
+  readonly waitsFor: PendingRefreshPhase | undefined;
   /** The matters that are left for a person. */
   readonly warnings: readonly string[];
 }
@@ -43,52 +43,53 @@ export interface Progress {
  * @param staged the epoch that this command has staged.
  * @throws QuorateError `epoch-conflict` when that epoch was abandoned; `share-undecryptable`; as `advance`.
  */
-export async function followWallet(
-  context: Context,
-  known: KnownWallet,
-  opened: Node,
+export async function runRefreshUntilSettled(
+  context: CommandContext,
+  known: ResolvedWallet,
+  opened: MpcNode,
   until: number,
   { staged, done = [] }: { readonly staged?: number; readonly done?: readonly string[] } = {},
-): Promise<Progress> {
+): Promise<RefreshProgress> {
   const { wallet } = known;
-  const { node, changed } = watched(opened);
+  const { node, changed } = watchStoreChanges(opened);
   const did = [...done];
-  let waitsFor: Pending | undefined;
+  let waitsFor: PendingRefreshPhase | undefined;
   for (;;) {
-    const taken = await takeSteps(wallet, node);
+    const taken = await runRefreshSteps(wallet, node);
     did.push(...taken.steps);
     const isNews = taken.waitsFor !== waitsFor;
     waitsFor = taken.waitsFor;
     if (waitsFor === undefined || Date.now() >= until) break;
     if (isNews) context.output.say(describeWait(waitsFor));
-    for (let pause = FIRST_PAUSE_MS; Date.now() < until; pause = longer(pause)) {
-      await pauseFor(pause, context.signal);
+    for (let pause = INITIAL_POLL_INTERVAL_MS; Date.now() < until; pause = nextPollInterval(pause)) {
+      await sleepUnlessCancelled(pause, context.signal);
       if (await changed()) break;
     }
   }
   if (did.length === 0 && waitsFor === undefined) await renewBackup(wallet, node);
-  return { did, waitsFor, warnings: await conclude(wallet, node, { did, waitsFor }, staged) };
+  return { did, waitsFor, warnings: await collectRefreshWarnings(wallet, node, { did, waitsFor }, staged) };
 }
 
 /** A node with nothing else to do reads its backup again, and rewrites the copies that are gone. */
-async function renewBackup(wallet: Wallet, node: Node): Promise<void> {
+async function renewBackup(wallet: Wallet, node: MpcNode): Promise<void> {
   const { backUp } = node;
   if (backUp === undefined) return;
   await node.state.exclusively(async () => {
-    const { view } = await readNodeView(wallet, node);
+    const { view } = await readNodeWalletState(wallet, node);
     const current = view.epochs.get(view.committed);
-    if (current !== undefined && !isLost(current, node.name)) await publishBackup(node, await backUp(current));
+    if (current !== undefined && !isShareLost(current, node.name))
+      await publishBackupReport(node, await backUp(current));
   });
 }
 
 /** @returns the warnings. */
-async function conclude(
+async function collectRefreshWarnings(
   wallet: Wallet,
-  node: Node,
-  { did, waitsFor }: Omit<Progress, 'warnings'>,
+  node: MpcNode,
+  { did, waitsFor }: Omit<RefreshProgress, 'warnings'>,
   staged: number | undefined,
 ): Promise<string[]> {
-  const { view } = await readNodeView(wallet, node);
+  const { view } = await readNodeWalletState(wallet, node);
   const isOpen = waitsFor === 'staging' || waitsFor === 'signatures';
   if (
     staged !== undefined &&
@@ -105,11 +106,11 @@ async function conclude(
     );
   }
   const current = view.epochs.get(view.committed);
-  const loss = current && !isOpen ? await findLoss(wallet, node, current) : undefined;
+  const loss = current && !isOpen ? await findShareLossError(wallet, node, current) : undefined;
   // With a spare node, reporting the loss is a regular step towards the next epoch.
   if (loss !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw loss;
   // Once this node has retired the earlier epoch, the other nodes' retirements are only on their way.
-  const keeps = current !== undefined && keepingNodes(wallet, view, current).includes(node.name);
+  const keeps = current !== undefined && listNodesKeepingPreviousEpoch(wallet, view, current).includes(node.name);
   const shown = {
     'epoch-kept': keeps && waitsFor === undefined,
     'backup-missing': waitsFor === 'backups',
@@ -120,29 +121,29 @@ async function conclude(
     'unknown-signer': false,
   };
   return [
-    ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT] : []),
-    ...adviceFor(wallet, view).flatMap(({ code, text }) => (shown[code] ? [text] : [])),
+    ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT_WARNING] : []),
+    ...listWalletAdvice(wallet, view).flatMap(({ code, text }) => (shown[code] ? [text] : [])),
   ];
 }
 
 /** Prints the command's result. @param more further keys for the JSON. @returns 3 while the node waits for others. */
-export function reportProgress(
-  context: Context,
-  known: KnownWallet,
-  node: Node,
-  progress: Progress,
+export function reportRefreshProgress(
+  context: CommandContext,
+  known: ResolvedWallet,
+  node: MpcNode,
+  progress: RefreshProgress,
   more: object = {},
-): Exit {
+): ExitStatus {
   const { did, waitsFor, warnings } = progress;
   const lines = [...did, ...(waitsFor === undefined ? [] : [describeWait(waitsFor)])];
   const result = { wallet: known.wallet.name, node: node.name, ...more, did, waitsFor: waitsFor ?? null };
   context.output.result(result, () => (lines.length === 0 ? ['nothing to do'] : lines));
   for (const warning of warnings) context.output.warn(warning);
-  warnOfSingleLoss(context, known);
+  warnIfNoRedundancy(context, known);
   return waitsFor === undefined ? EXIT.done : EXIT.sealed;
 }
 
-function describeWait(waitsFor: Pending): string {
+function describeWait(waitsFor: PendingRefreshPhase): string {
   return waitsFor === 'backups' ? 'waiting for the backups of all nodes' : `waiting for the ${waitsFor} of other nodes`;
 }
 
@@ -150,9 +151,12 @@ function describeWait(waitsFor: Pending): string {
  * The node, and whether its store has other statements than at its last step. Only then is there another step to take, and
  * a step reads the encrypted shares too.
  */
-export function watched({ store, ...node }: Node): { readonly node: Node; readonly changed: () => Promise<boolean> } {
-  let seen: readonly Published[] = [];
-  const statements = async (): Promise<readonly Published[]> => (seen = await store.statements());
+export function watchStoreChanges({ store, ...node }: MpcNode): {
+  readonly node: MpcNode;
+  readonly changed: () => Promise<boolean>;
+} {
+  let seen: readonly PublishedStatement[] = [];
+  const statements = async (): Promise<readonly PublishedStatement[]> => (seen = await store.statements());
   return {
     node: { ...node, store: { ...store, statements } },
     changed: async () => !isDeepStrictEqual(seen, await store.statements()),
@@ -163,13 +167,13 @@ export function watched({ store, ...node }: Node): { readonly node: Node; readon
  * Takes every step that a node can take now.
  * @throws QuorateError `outcome-unknown` when a step repeats, which could go on for ever; as `advance`.
  */
-export async function takeSteps(
+export async function runRefreshSteps(
   wallet: Wallet,
-  node: Node,
-): Promise<{ readonly steps: readonly string[]; readonly waitsFor: Pending | undefined }> {
+  node: MpcNode,
+): Promise<{ readonly steps: readonly string[]; readonly waitsFor: PendingRefreshPhase | undefined }> {
   const steps: string[] = [];
   for (;;) {
-    const step = await advance(wallet, node);
+    const step = await runNextRefreshStep(wallet, node);
     if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
     const words = describeStep(step);
     if (steps.includes(words)) {
@@ -181,17 +185,17 @@ export async function takeSteps(
   }
 }
 
-function describeStep({ did, epoch }: Exclude<Advance, { did: 'nothing' }>): string {
+function describeStep({ did, epoch }: Exclude<RefreshStepResult, { did: 'nothing' }>): string {
   if (did === 'lost') return `reported that it cannot read its share of epoch ${epoch}`;
   return did === 'found' ? `reported that it can read its share of epoch ${epoch} again` : `${did} epoch ${epoch}`;
 }
 
 /** The next statement after a change comes soon, but an offline node can take hours. */
-export function longer(pause: number): number {
-  return Math.min(2 * pause, MAX_PAUSE_MS);
+export function nextPollInterval(pause: number): number {
+  return Math.min(2 * pause, MAX_POLL_INTERVAL_MS);
 }
 
-export async function pauseFor(milliseconds: number, signal: AbortSignal): Promise<void> {
+export async function sleepUnlessCancelled(milliseconds: number, signal: AbortSignal): Promise<void> {
   await sleep(milliseconds, undefined, { signal }).catch(() => {
     throw new QuorateError('cancelled', 'cancelled; nothing is lost, and you can continue at any time');
   });

@@ -1,69 +1,74 @@
 import { resolve } from 'node:path';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import type { BackupConfig } from '../../../config/wallet-backup.ts';
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { readBounded } from '../../../core/files/files.ts';
-import type { BackupPlan, Copy } from '../../backup/copies.ts';
+import { readFileWithLimit } from '../../../core/files/files.ts';
+import type { BackupPlan, BackupCopy } from '../../backup/copies.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
-import type { Node } from '../../shares/ports.ts';
-import { createVerifier } from './verifier.ts';
+import type { MpcNode } from '../../shares/ports.ts';
+import { createShareVerifier } from './verifier.ts';
 import {
-  homeOf,
-  type KnownWallet,
-  nodeOf,
+  resolveNodeHome,
+  type ResolvedWallet,
+  resolveNodeName,
   nodeOptions,
-  type NodeValues,
-  openKeys,
-  type OpenKeys,
-  openStore,
-  placeOf,
+  type NodeOptionValues,
+  openNodeKeys,
+  type OpenedNodeKeys,
+  openNodeStore,
+  getShareLocation,
   walletOptions,
 } from './wallet.ts';
 
 export const walletArgument = { name: 'WALLET', description: 'name of a wallet in quorate.yaml' } as const;
-export const onNodeOptions = { ...nodeOptions, ...walletOptions } as const;
+export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
 
 /**
  * This machine as a node of the wallet, with its verifier and its backup folders. It is closed when the command ends.
- * @throws QuorateError as `openKeys` and `openStore`.
+ * @throws QuorateError as `openNodeKeys` and `openNodeStore`.
  */
-export async function openNode(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues,
+export async function openMpcNode(
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
   options: { readonly reading?: boolean } = {},
-): Promise<Node> {
-  return (await prepareNode(context, known, values, options))();
+): Promise<MpcNode> {
+  return (await prepareMpcNode(context, known, values, options))();
 }
 
-/** As `openNode`, but the login waits for the call of the result: its token may not outlast a long input. */
-export async function prepareNode(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues,
+/** As `openMpcNode`, but the login waits for the call of the result: its token may not outlast a long input. */
+export async function prepareMpcNode(
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
   options: { readonly reading?: boolean } = {},
-): Promise<() => Promise<Node>> {
-  placeOf(known, nodeOf(context, values.node));
-  const keys = await openKeys(context, known, values, options);
+): Promise<() => Promise<MpcNode>> {
+  getShareLocation(known, resolveNodeName(context, values.node));
+  const keys = await openNodeKeys(context, known, values, options);
   context.atEnd(keys.close);
   return () => connectNode(context, known, values, keys);
 }
 
-async function connectNode(context: Context, known: KnownWallet, values: NodeValues, keys: OpenKeys): Promise<Node> {
-  const node = await openStore(context, known, keys);
-  const backUp: Node['backUp'] = async (epoch) => {
-    const { ensureCopies } = await import('../../backup/copies.ts');
-    const plan = await backupPlan(context, known, node.name, values);
-    const { report, copies } = await ensureCopies(known.wallet, node, epoch, plan);
+async function connectNode(
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
+  keys: OpenedNodeKeys,
+): Promise<MpcNode> {
+  const node = await openNodeStore(context, known, keys);
+  const backUp: MpcNode['backUp'] = async (epoch) => {
+    const { ensureBackupCopies } = await import('../../backup/copies.ts');
+    const plan = await loadBackupPlan(context, known, node.name, values);
+    const { report, copies } = await ensureBackupCopies(known.wallet, node, epoch, plan);
     for (const copy of copies.filter(({ written }) => written)) context.output.say(`backup  ${copy.folder}`);
-    if (copies.some(({ written }) => written)) warnOfSameDisk(context, copies);
+    if (copies.some(({ written }) => written)) warnIfBackupOnSameDisk(context, copies);
     return report;
   };
   const hasFolders = (known.config?.nodes[node.name]?.backup?.copies.length ?? 0) > 0;
   return {
     ...node,
-    ...defined({ verify: createVerifier(context, known.wallet), backUp: hasFolders ? backUp : undefined }),
+    ...omitUndefined({ verify: createShareVerifier(context, known.wallet), backUp: hasFolders ? backUp : undefined }),
   };
 }
 
@@ -71,11 +76,11 @@ async function connectNode(context: Context, known: KnownWallet, values: NodeVal
  * The backup that quorate.yaml describes for a node, with absolute paths.
  * @throws QuorateError `usage` where it describes none; `policy` when two nodes share a custodian.
  */
-export async function backupPlan(
-  context: Context,
-  known: KnownWallet,
+export async function loadBackupPlan(
+  context: CommandContext,
+  known: ResolvedWallet,
   node: string,
-  values: Pick<NodeValues, 'home'>,
+  values: Pick<NodeOptionValues, 'home'>,
   moreCopies: BackupConfig['copies'] = [],
 ): Promise<BackupPlan> {
   const config = known.config?.nodes[node]?.backup;
@@ -89,13 +94,16 @@ export async function backupPlan(
   const all = [...config.copies.map((copy) => ({ ...copy, folder: resolve(base, copy.folder) })), ...moreCopies];
   return {
     config: { ...config, copies: [...new Map(all.map((copy) => [copy.folder, copy])).values()] },
-    home: homeOf(context, values.home),
+    home: resolveNodeHome(context, values.home),
     openpgp: await context.openpgp(),
-    readKey: (file) => readBounded(resolve(base, file)),
+    readKey: (file) => readFileWithLimit(resolve(base, file)),
   };
 }
 
-export function warnOfSameDisk({ output }: Context, copies: readonly Pick<Copy, 'offDisk'>[]): void {
+export function warnIfBackupOnSameDisk(
+  { output }: CommandContext,
+  copies: readonly Pick<BackupCopy, 'offDisk'>[],
+): void {
   if (copies.some(({ offDisk }) => offDisk)) return;
   output.warn(
     "every copy of the backup is on the same file system as the node's keys. Mount separate storage, and run quorate shares backup --to DIR.",

@@ -1,29 +1,29 @@
 import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readBounded, readSecretDescriptor } from '../../../core/files/files.ts';
+import { readFileWithLimit, readSecretDescriptor } from '../../../core/files/files.ts';
 import { decodeText } from '../../../core/text.ts';
-import { assertShareSize, MAX_SHARE_BYTES } from '../../shares/envelope.ts';
+import { assertShareSize, MAX_MPC_SHARE_BYTES } from '../../shares/envelope.ts';
 import {
-  MAX_DOCUMENT_BYTES,
+  MAX_SHARE_DOCUMENT_BYTES,
   parseCommitment,
-  parseIndex,
-  parseRun,
-  parseScheme,
+  parseShareIndex,
+  parseProtocolRunId,
+  parseSharingScheme,
   parseShareDocument,
   type ShareDocument,
 } from '../../shares/share-input.ts';
-import { type NewShare, stage } from '../../shares/stage.ts';
-import { epochOption, parseEpoch, reportStaged } from './staged.ts';
-import { deadlineOf, waitOption } from './node-steps.ts';
-import { onNodeOptions, prepareNode, walletArgument } from './open-node.ts';
-import { nodeWallet } from './given-wallet.ts';
+import { type ShareToStage, stageShare } from '../../shares/stage.ts';
+import { epochOption, parseEpoch, reportStagedEpoch } from './staged.ts';
+import { parseWaitDeadline, waitForEpochOption } from './node-steps.ts';
+import { nodeCommandOptions, prepareMpcNode, walletArgument } from './open-node.ts';
+import { resolveNodeWallet } from './given-wallet.ts';
 
 const options = {
-  ...onNodeOptions,
+  ...nodeCommandOptions,
   'from-json': {
     description: 'read the share, scheme, index, commitment and run id from a JSON document (default: standard input)',
   },
@@ -45,11 +45,11 @@ const options = {
   },
   'share-file': { value: 'FILE', description: 'file that contains the share, at most 4 MiB' },
   'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
-  ...waitOption,
+  ...waitForEpochOption,
 } as const;
 
 type Values = OptionValues<typeof options>;
-type Described = Omit<ShareDocument, 'share'>;
+type ShareMetadata = Omit<ShareDocument, 'share'>;
 
 /** `quorate shares put WALLET`: encrypts this node's share of an epoch on the node, stores it, and reads it back. */
 export const command = defineCommand({
@@ -68,14 +68,14 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     // A pipe can be read only once, so everything that can be refused without the share is refused first.
-    const known = await nodeWallet(context, name, values);
-    const described = describedBy(values);
-    deadlineOf(values.wait);
-    const connect = await prepareNode(context, known, values);
+    const known = await resolveNodeWallet(context, name, values);
+    const described = parseShareMetadata(values);
+    parseWaitDeadline(values.wait);
+    const connect = await prepareMpcNode(context, known, values);
     const given = await readNewShare(context, values, described);
     try {
       const node = await connect();
-      const { epoch, commitment } = await stage(known.wallet, node, given);
+      const { epoch, commitment } = await stageShare(known.wallet, node, given);
       given.share.fill(0);
       const check =
         commitment === 'checked'
@@ -83,7 +83,7 @@ export const command = defineCommand({
           : known.wallet.verifier?.readsShare === true
             ? 'the verifier accepts it'
             : 'its content was not verified';
-      return await reportStaged(context, known, node, {
+      return await reportStagedEpoch(context, known, node, {
         epoch,
         wait: values.wait,
         note: `stored and read back; ${check}`,
@@ -94,20 +94,20 @@ export const command = defineCommand({
   },
 });
 
-function describedBy(values: Values): Described {
+function parseShareMetadata(values: Values): ShareMetadata {
   const { scheme, index, commitment, run } = values;
   const described = {
-    scheme: scheme === undefined ? undefined : parseScheme(scheme),
-    index: index === undefined ? undefined : parseIndex(index),
+    scheme: scheme === undefined ? undefined : parseSharingScheme(scheme),
+    index: index === undefined ? undefined : parseShareIndex(index),
     commitment: commitment && parseCommitment(commitment),
-    run: run === undefined ? undefined : parseRun(run),
+    run: run === undefined ? undefined : parseProtocolRunId(run),
     epoch: parseEpoch(values.epoch),
   };
-  if (values['from-json'] !== true) complete(described, new Uint8Array());
+  if (values['from-json'] !== true) buildNewShare(described, new Uint8Array());
   return described;
 }
 
-function complete({ scheme, index, commitment = [], run, epoch }: Described, share: Uint8Array): NewShare {
+function buildNewShare({ scheme, index, commitment = [], run, epoch }: ShareMetadata, share: Uint8Array): ShareToStage {
   if (scheme !== undefined && index !== undefined) return { share, scheme, index, commitment, run, epoch };
   const missing = scheme === undefined ? 'scheme' : 'index';
   throw new QuorateError('usage', `--${missing} is missing`, {
@@ -115,15 +115,15 @@ function complete({ scheme, index, commitment = [], run, epoch }: Described, sha
   });
 }
 
-async function readNewShare(context: Context, values: Values, described: Described): Promise<NewShare> {
+async function readNewShare(context: CommandContext, values: Values, described: ShareMetadata): Promise<ShareToStage> {
   const isDocument = values['from-json'] === true;
-  const bytes = await readInput(context, values, isDocument ? MAX_DOCUMENT_BYTES : MAX_SHARE_BYTES);
-  if (!isDocument) return complete(described, bytes);
+  const bytes = await readInput(context, values, isDocument ? MAX_SHARE_DOCUMENT_BYTES : MAX_MPC_SHARE_BYTES);
+  if (!isDocument) return buildNewShare(described, bytes);
   let document: ShareDocument | undefined;
   try {
     document = parseShareDocument(decodeText(bytes, 'the share document'));
     assertShareSize(document.share);
-    return complete(merge(described, document), document.share);
+    return buildNewShare(merge(described, document), document.share);
   } catch (error) {
     document?.share.fill(0);
     throw error;
@@ -133,8 +133,8 @@ async function readNewShare(context: Context, values: Values, described: Describ
 }
 
 /** Options fill in the values that a document lacks, and never overrule it. */
-function merge(options: Described, document: Described): Described {
-  const either = <K extends keyof Described>(key: K): Described[K] => {
+function merge(options: ShareMetadata, document: ShareMetadata): ShareMetadata {
+  const either = <K extends keyof ShareMetadata>(key: K): ShareMetadata[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
     throw new QuorateError('usage', `--${key} conflicts with the value in the JSON document`, {
@@ -150,7 +150,7 @@ function merge(options: Described, document: Described): Described {
   };
 }
 
-async function readInput(context: Context, values: Values, limit: number): Promise<Uint8Array> {
+async function readInput(context: CommandContext, values: Values, limit: number): Promise<Uint8Array> {
   const file = values['share-file'];
   const descriptor = values['share-fd'] ?? (file === undefined && values['from-json'] === true ? '0' : undefined);
   if ((file === undefined) === (descriptor === undefined)) {
@@ -159,13 +159,13 @@ async function readInput(context: Context, values: Values, limit: number): Promi
     });
   }
   if (file !== undefined) {
-    return readBounded(resolve(context.cwd, file), limit).catch((error: unknown) => {
+    return readFileWithLimit(resolve(context.cwd, file), limit).catch((error: unknown) => {
       if (!isQuorateError(error, 'file-missing')) throw error;
       // The name is not repeated: it may be the share itself.
       throw new QuorateError('file-missing', 'the file given with --share-file does not exist');
     });
   }
-  const secret = await readSecretDescriptor(wholeNumber(descriptor, '--share-fd', 0), { limit, form: 'bytes' });
+  const secret = await readSecretDescriptor(parseIntegerOption(descriptor, '--share-fd', 0), { limit, form: 'bytes' });
   try {
     return secret.expose((bytes) => Uint8Array.from(bytes));
   } finally {

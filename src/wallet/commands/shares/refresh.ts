@@ -1,27 +1,34 @@
 import { isDeepStrictEqual } from 'node:util';
 import { defineCommand } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
-import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
-import { abandon } from '../../shares/abandon.ts';
-import { isChecked } from '../../shares/commitment.ts';
-import { isHopeless, type Published, viewOf, type Wallet } from '../../shares/epochs.ts';
-import { republishRecord } from '../../shares/node-state.ts';
-import { relay } from '../../shares/relay.ts';
-import { statusOf } from '../../shares/status.ts';
-import { deadlineOf, FIRST_PAUSE_MS, followWallet, longer, pauseFor, reportProgress } from './node-steps.ts';
-import { onNodeOptions, openNode, walletArgument } from './open-node.ts';
-import { reportStatus } from './status-report.ts';
-import { exitFor, openStores } from './stores.ts';
-import { runPublicVerifier } from './verifier.ts';
-import { type DescribedWallet, knownWallet } from './wallet.ts';
-import { nodeWallet } from './given-wallet.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
+import { abandonEpochOrLostShare } from '../../shares/abandon.ts';
+import { isVerifiableScheme } from '../../shares/commitment.ts';
+import { isEpochUncommittable, type PublishedStatement, computeWalletState, type Wallet } from '../../shares/epochs.ts';
+import { republishCommitRecord } from '../../shares/node-state.ts';
+import { relayStatements } from '../../shares/relay.ts';
+import { computeWalletStatus } from '../../shares/status.ts';
+import {
+  parseWaitDeadline,
+  INITIAL_POLL_INTERVAL_MS,
+  runRefreshUntilSettled,
+  nextPollInterval,
+  sleepUnlessCancelled,
+  reportRefreshProgress,
+} from './node-steps.ts';
+import { nodeCommandOptions, openMpcNode, walletArgument } from './open-node.ts';
+import { reportWalletStatus } from './status-report.ts';
+import { exitStatusForStoreErrors, openNodeStores } from './stores.ts';
+import { runCommitmentVerifier } from './verifier.ts';
+import { type ConfiguredWallet, loadConfiguredWallet } from './wallet.ts';
+import { resolveNodeWallet } from './given-wallet.ts';
 
 /** `quorate shares refresh WALLET`: brings the nodes to the next epoch; run by operators and, with --node, on each node. */
 export const command = defineCommand({
   arguments: [walletArgument],
   options: {
-    ...onNodeOptions,
+    ...nodeCommandOptions,
     wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to switch to the new epoch' },
     next: { description: 'for an operator, with --wait: wait for a new epoch, even if no node has staged it yet' },
     abandon: {
@@ -43,7 +50,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '']) {
-    const until = deadlineOf(values.wait);
+    const until = parseWaitDeadline(values.wait);
     if ((values.abandon ?? values.republish) !== undefined && values.node === undefined) {
       throw new QuorateError('usage', '--abandon and --republish must be run on a node, with --node');
     }
@@ -51,45 +58,55 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--next requires --wait, and cannot be combined with --node');
     }
     if (values.node === undefined) {
-      return copyStatements(context, await knownWallet(context, name, values), until, values.next === true);
+      return copyStatements(context, await loadConfiguredWallet(context, name, values), until, values.next === true);
     }
-    const known = await nodeWallet(context, name, values);
-    const node = await openNode(context, known, values);
+    const known = await resolveNodeWallet(context, name, values);
+    const node = await openMpcNode(context, known, values);
     const done: string[] = [];
     if (values.republish === true) {
-      context.output.say(`republished the commit record of epoch ${await republishRecord(known.wallet, node)}`);
+      context.output.say(`republished the commit record of epoch ${await republishCommitRecord(known.wallet, node)}`);
     }
     if (values.abandon !== undefined) {
-      const epoch = wholeNumber(values.abandon, '--abandon');
-      const what = await abandon(known.wallet, node, epoch);
+      const epoch = parseIntegerOption(values.abandon, '--abandon');
+      const what = await abandonEpochOrLostShare(known.wallet, node, epoch);
       done.push(`abandoned ${what === 'share' ? 'its share of ' : ''}epoch ${epoch}`);
     }
-    return reportProgress(context, known, node, await followWallet(context, known, node, until, { done }));
+    return reportRefreshProgress(
+      context,
+      known,
+      node,
+      await runRefreshUntilSettled(context, known, node, until, { done }),
+    );
   },
 });
 
-async function copyStatements(context: Context, known: DescribedWallet, until: number, next: boolean): Promise<Exit> {
+async function copyStatements(
+  context: CommandContext,
+  known: ConfiguredWallet,
+  until: number,
+  next: boolean,
+): Promise<ExitStatus> {
   const { wallet } = known;
-  const { reached, shared } = await openStores(context, known);
+  const { reached, shared } = await openNodeStores(context, known);
   const check = verifyStagedEpochs(context, wallet);
-  let before: readonly Published[] | undefined;
+  let before: readonly PublishedStatement[] | undefined;
   let wanted: number | undefined;
-  for (let pause = FIRST_PAUSE_MS; ; pause = longer(pause)) {
-    const gathered = await relay(wallet, reached, check);
-    const status = statusOf(wallet, viewOf(wallet, gathered.statements));
+  for (let pause = INITIAL_POLL_INTERVAL_MS; ; pause = nextPollInterval(pause)) {
+    const gathered = await relayStatements(wallet, reached, check);
+    const status = computeWalletStatus(wallet, computeWalletState(wallet, gathered.statements));
     wanted ??= status.committed + (next ? 1 : 0);
     const isDone = status.settled && status.committed >= wanted;
     if (isDone || Date.now() >= until) {
       const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
-      reportStatus(context, known, copied, shared, { carried: gathered.carried });
+      reportWalletStatus(context, known, copied, shared, { carried: gathered.carried });
       if (status.committed < wanted) context.output.warn(`no new epoch was committed before --wait expired`);
-      if (gathered.faults.size > 0) return exitFor([...gathered.faults.values()]);
+      if (gathered.faults.size > 0) return exitStatusForStoreErrors([...gathered.faults.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }
     if (before === undefined) context.output.say('waiting for the nodes');
-    if (!isDeepStrictEqual(before, gathered.statements)) pause = FIRST_PAUSE_MS;
+    if (!isDeepStrictEqual(before, gathered.statements)) pause = INITIAL_POLL_INTERVAL_MS;
     before = gathered.statements;
-    await pauseFor(pause, context.signal);
+    await sleepUnlessCancelled(pause, context.signal);
   }
 }
 
@@ -97,17 +114,20 @@ async function copyStatements(context: Context, known: DescribedWallet, until: n
  * A verifier of public data may be installed on the operator's machine alone. While it refuses an epoch, the last staged
  * share is not copied, so the epoch cannot be committed.
  */
-function verifyStagedEpochs(context: Context, wallet: Wallet): (statements: readonly Published[]) => Promise<void> {
+function verifyStagedEpochs(
+  context: CommandContext,
+  wallet: Wallet,
+): (statements: readonly PublishedStatement[]) => Promise<void> {
   const { verifier } = wallet;
   const passed = new Set<number>();
   return async (statements) => {
     if (verifier === undefined || verifier.readsShare) return;
-    const { epochs, committed } = viewOf(wallet, statements);
+    const { epochs, committed } = computeWalletState(wallet, statements);
     for (const one of epochs.values()) {
       const headers = [...one.staged.values()].map(({ header }) => header);
-      const isComplete = one.epoch > committed && headers.length === wallet.nodes.size && !isHopeless(one);
-      if (!isComplete || passed.has(one.epoch) || headers.some(({ scheme }) => isChecked(scheme))) continue;
-      await runPublicVerifier(context, verifier.program, headers);
+      const isComplete = one.epoch > committed && headers.length === wallet.nodes.size && !isEpochUncommittable(one);
+      if (!isComplete || passed.has(one.epoch) || headers.some(({ scheme }) => isVerifiableScheme(scheme))) continue;
+      await runCommitmentVerifier(context, verifier.program, headers);
       passed.add(one.epoch);
     }
   };

@@ -1,19 +1,19 @@
-import { agree } from '../../../cli/changes.ts';
+import { requireConfirmation } from '../../../cli/changes.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
 import type { Config } from '../../../config/config.ts';
-import { appendYaml, hasEntry, replaceYamlString } from '../../../core/documents/append.ts';
+import { appendYaml, hasYamlEntry, replaceYamlString } from '../../../core/documents/append.ts';
 import { diffLines } from '../../../core/documents/difference.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
-import { hangingLines } from '../../../core/layout.ts';
-import { epochOf } from '../../shares/epochs.ts';
-import { gather, inspectStores } from '../../shares/relay.ts';
-import { isPinnedKey } from '../../shares/signing.ts';
+import { wrapWithHangingIndent } from '../../../core/layout.ts';
+import { getVerifiedStatementEpoch } from '../../shares/epochs.ts';
+import { collectStatements, findStoreAnomalies } from '../../shares/relay.ts';
+import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from './open-node.ts';
-import { openStores } from './stores.ts';
-import { type DescribedWallet, knownWallet, placeOf, walletOptions } from './wallet.ts';
+import { openNodeStores } from './stores.ts';
+import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from './wallet.ts';
 
 /** `quorate shares replace-key WALLET`: pins a node's new signing key, and keeps the old one for the epochs that it signed. */
 export const command = defineCommand({
@@ -36,18 +36,21 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     const { node, key } = values;
-    if (node === undefined || key === undefined || !isPinnedKey(key)) {
+    if (node === undefined || key === undefined || !isValidSigningKey(key)) {
       throw new QuorateError(
         'usage',
         'specify --node, and --key with the key that quorate shares enroll printed on that node',
       );
     }
-    const known = await knownWallet(context, name, values);
-    placeOf(known, node);
+    const known = await loadConfiguredWallet(context, name, values);
+    getShareLocation(known, node);
     const { wallet } = known;
     const old = wallet.nodes.get(node) ?? '';
     if (old === key) {
-      const signs = inspectStores(wallet, await gather(wallet, (await openStores(context, known)).reached));
+      const signs = findStoreAnomalies(
+        wallet,
+        await collectStatements(wallet, (await openNodeStores(context, known)).reached),
+      );
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
           'statement-invalid',
@@ -69,14 +72,14 @@ export const command = defineCommand({
     }
     const given = values['last-epoch'];
     const lastEpoch =
-      given === undefined ? await findLastEpoch(context, known, node) : wholeNumber(given, '--last-epoch', 0);
+      given === undefined ? await findLastEpoch(context, known, node) : parseIntegerOption(given, '--last-epoch', 0);
     const config = (await context.config()) as Config;
     const text = withNewKey(config.text, ['wallets', name, 'nodes', node], key, {
       'key': old,
       'last-epoch': lastEpoch,
     });
     for (const line of diffLines(config.text, text)) context.output.say(line);
-    await agree(
+    await requireConfirmation(
       context,
       values.yes === true,
       `Has ${node}'s operator confirmed this key to you, and should quorate.yaml be changed?`,
@@ -85,7 +88,7 @@ export const command = defineCommand({
     context.output.result({ wallet: name, node, changed: true, signingKey: key, lastEpoch }, () => [
       `${node} has a new key in quorate.yaml. The old key is valid up to epoch ${lastEpoch}.`,
       ...nextSteps(known, node).flatMap(([text, command], at) => [
-        ...hangingLines(`  ${at + 1}. `, text),
+        ...wrapWithHangingIndent(`  ${at + 1}. `, text),
         ...(command === undefined ? [] : [`       ${command}`]),
       ]),
     ]);
@@ -94,16 +97,19 @@ export const command = defineCommand({
 });
 
 /** The node's own store may be lost with it. Every epoch that can be committed is staged in the other stores too. */
-async function findLastEpoch(context: Context, known: DescribedWallet, node: string): Promise<number> {
+async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, node: string): Promise<number> {
   const { wallet } = known;
-  const { statements, faults } = await gather(wallet, (await openStores(context, known)).reached);
+  const { statements, faults } = await collectStatements(wallet, (await openNodeStores(context, known)).reached);
   for (const [other, { message }] of faults) {
     if (other === node) continue;
     throw new QuorateError('server-unreachable', `cannot read ${other}'s store: ${message}`, {
       hint: "That store is needed to find the epochs that the old key signed. If it is lost too, set --last-epoch to the last backup's epoch.",
     });
   }
-  const last = Math.max(0, ...statements.filter((one) => one.node === node).map((one) => epochOf(wallet, one) ?? 0));
+  const last = Math.max(
+    0,
+    ...statements.filter((one) => one.node === node).map((one) => getVerifiedStatementEpoch(wallet, one) ?? 0),
+  );
   if (last > 0) return last;
   throw new QuorateError('epoch-uncommitted', `no store has a statement signed with ${node}'s current key`, {
     hint: "If the stores are new, set --last-epoch to the last backup's epoch. For a wallet without shares, set it to 0.",
@@ -122,12 +128,15 @@ function withNewKey(text: string, node: readonly string[], key: string, former: 
     );
   }
   const list = [...node, 'former-signing-keys'];
-  return hasEntry(replaced, list)
+  return hasYamlEntry(replaced, list)
     ? appendYaml(replaced, list, [former])
     : appendYaml(replaced, node, { 'former-signing-keys': [former] });
 }
 
-function nextSteps({ wallet, tlsRoots }: DescribedWallet, node: string): (readonly [text: string, command?: string])[] {
+function nextSteps(
+  { wallet, tlsRoots }: ConfiguredWallet,
+  node: string,
+): (readonly [text: string, command?: string])[] {
   const on = `${wallet.name} --node ${node}`;
   const root = [`On ${node}, create its new tls-root for quorate.yaml:`, `quorate node tls ${on} --root`] as const;
   return [

@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
-import { acceptOptions, remoteOption } from '../../../ceremony/commands/ceremony-setting.ts';
-import { shareOptions } from '../../../ceremony/commands/share-sources.ts';
-import { ceremonyOptions, conductShort } from '../../../ceremony/commands/short-ceremony.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../../../ceremony/commands/ceremony-setting.ts';
+import { shareInputOptions } from '../../../ceremony/commands/share-sources.ts';
+import { ceremonyOptions, runCeremonyCommand } from '../../../ceremony/commands/short-ceremony.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { walletArgument } from './open-node.ts';
-import { homeOf, knownWallet, nodeOf, nodeOptions, placeOf } from './wallet.ts';
+import { resolveNodeHome, loadConfiguredWallet, resolveNodeName, nodeOptions, getShareLocation } from './wallet.ts';
 
 /** `quorate shares restore WALLET`: the `restore-share` ceremony without a script. */
 export const command = defineCommand({
@@ -17,14 +17,14 @@ export const command = defineCommand({
     'trial': { description: 'decrypt and verify the backup, but store nothing' },
     'go-back': { description: 'restore an earlier epoch; all nodes must revert to it' },
     'share-file': {
-      ...shareOptions['share-file'],
+      ...shareInputOptions['share-file'],
       description: "a custodian's file from the backup's pieces folder; repeat for each",
     },
-    'share-fd': shareOptions['share-fd'],
-    ...remoteOption,
+    'share-fd': shareInputOptions['share-fd'],
+    ...remoteFolderOption,
     'as': ceremonyOptions.as,
     'records': ceremonyOptions.records,
-    ...acceptOptions,
+    ...acceptFailedCheckOptions,
   },
   examples: [
     {
@@ -38,19 +38,27 @@ export const command = defineCommand({
   ],
   async run(context, values, [wallet = '']) {
     if (values.backup === undefined) throw new QuorateError('usage', '--backup is missing: specify the backup folder');
-    const node = nodeOf(context, values.node);
-    const { cluster } = placeOf(await knownWallet(context, wallet, { 'accept-shared-root': true }), node).choice;
+    const node = resolveNodeName(context, values.node);
+    const { cluster } = getShareLocation(
+      await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true }),
+      node,
+    ).choice;
     const script = {
       'title': `${values.trial === true ? 'Trial restore' : 'Restore'} of the share of ${node} in ${wallet}`,
       wallet,
       node,
-      'home': homeOf(context, values.home),
+      'home': resolveNodeHome(context, values.home),
       'backup': resolve(context.cwd, values.backup),
       'go-back': values['go-back'],
       'trial': values.trial,
       // A namespace from the environment is that of the node's store, and not one with a seal.
       'namespace': undefined,
     };
-    return conductShort(context, 'restore-share', { ...values, ...defined({ cluster }) }, { flags: () => script });
+    return runCeremonyCommand(
+      context,
+      'restore-share',
+      { ...values, ...omitUndefined({ cluster }) },
+      { flags: () => script },
+    );
   },
 });

@@ -1,20 +1,20 @@
 import { defineCommand } from '../../../cli/command.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { stageKept } from '../../shares/stage.ts';
-import { deadlineOf, waitOption } from './node-steps.ts';
-import { onNodeOptions, openNode, walletArgument } from './open-node.ts';
-import { epochOption, parseEpoch, reportStaged } from './staged.ts';
-import { nodeWallet } from './given-wallet.ts';
+import { stageRevertToEpoch } from '../../shares/stage.ts';
+import { parseWaitDeadline, waitForEpochOption } from './node-steps.ts';
+import { nodeCommandOptions, openMpcNode, walletArgument } from './open-node.ts';
+import { epochOption, parseEpoch, reportStagedEpoch } from './staged.ts';
+import { resolveNodeWallet } from './given-wallet.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */
 export const command = defineCommand({
   arguments: [walletArgument],
   options: {
-    ...onNodeOptions,
+    ...nodeCommandOptions,
     to: { value: 'EPOCH', description: 'earlier epoch whose shares all nodes revert to' },
     ...epochOption,
-    ...waitOption,
+    ...waitForEpochOption,
   },
   examples: [
     {
@@ -28,12 +28,12 @@ export const command = defineCommand({
         hint: 'Run quorate shares status to see which epochs are still kept.',
       });
     }
-    const [to, next] = [wholeNumber(values.to, '--to'), parseEpoch(values.epoch)];
-    deadlineOf(values.wait);
-    const known = await nodeWallet(context, name, values);
-    const node = await openNode(context, known, values);
-    const { epoch } = await stageKept(known.wallet, node, to, next);
-    return reportStaged(context, known, node, {
+    const [to, next] = [parseIntegerOption(values.to, '--to'), parseEpoch(values.epoch)];
+    parseWaitDeadline(values.wait);
+    const known = await resolveNodeWallet(context, name, values);
+    const node = await openMpcNode(context, known, values);
+    const { epoch } = await stageRevertToEpoch(known.wallet, node, to, next);
+    return reportStagedEpoch(context, known, node, {
       epoch,
       wait: values.wait,
       note: `reverts to the share of epoch ${to}`,

@@ -1,21 +1,32 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
-import { lookForLeftovers, runSetup, type SetupTarget } from '../../../cli/run-setup.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../../cli/run-setup.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { type Change, findChange, findChanges } from '../../../vault/setup/changes.ts';
+import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/changes.ts';
 import { readAuthMounts } from '../../../vault/setup/leftovers.ts';
-import { plain } from '../../../vault/setup/resource.ts';
-import { announceSetup } from '../../../watch/commands/announce.ts';
+import { createPlainResource } from '../../../vault/setup/resource.ts';
+import { recordPlannedSetupChanges } from '../../../watch/commands/announce.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
-import { nodeResources } from '../../setup/resources.ts';
-import { findLeftovers, groupByNamespace, type NodeLeftovers, type NodeSession } from '../../setup/leftovers.ts';
-import { nodePolicy, policyPath, policyTextWithoutParts } from '../../setup/policies.ts';
-import { issueSecretId, planSecretIds, type SecretIdFile } from '../../setup/secret-ids.ts';
-import { warnOfSingleLoss } from './status-report.ts';
-import { operatorLogins } from './stores.ts';
-import { type DescribedWallet, knownWallet, placeOf, sharedRootLines, walletOptions } from './wallet.ts';
+import { buildNodeResources } from '../../setup/resources.ts';
+import {
+  findObsoleteNodeResources,
+  groupNodesByNamespace,
+  type ObsoleteNodeResources,
+  type NodeAdminSession,
+} from '../../setup/leftovers.ts';
+import { getNodePolicyName, getAclPolicyPath, renderLegacyNodePolicy } from '../../setup/policies.ts';
+import { issueSecretId, planSecretIdFiles, type SecretIdFile } from '../../setup/secret-ids.ts';
+import { warnIfNoRedundancy } from './status-report.ts';
+import { createOperatorSessionCache } from './stores.ts';
+import {
+  type ConfiguredWallet,
+  loadConfiguredWallet,
+  getShareLocation,
+  formatSharedClusterWarnings,
+  walletOptions,
+} from './wallet.ts';
 
 /** `quorate shares setup WALLET`: creates the nodes' mounts, policies and roles, or reports how the servers differ. */
 export const command = defineCommand({
@@ -56,16 +67,18 @@ export const command = defineCommand({
         hint: 'Omit one of the two options.',
       });
     }
-    const known = await knownWallet(context, name, values);
+    const known = await loadConfiguredWallet(context, name, values);
     assertSeparateCustodians(name, known.config.nodes);
     const nodes = await logInAtNodes(context, known, values.node ?? Object.keys(known.config.nodes));
     const ids = new Map(nodes.flatMap(({ node, clusterId }) => (clusterId === undefined ? [] : [[node, clusterId]])));
     const shared = known.sharedBy(ids);
-    const pins = await unpinned(context, known, ids);
+    const pins = await listUnpinnedClusterHints(context, known, ids);
     const found = await searchLeftovers(context, name, nodes);
     const warnings = found.flatMap((one) => one.warnings);
     const secretIds =
-      folder === undefined ? undefined : await planSecretIds(name, known.config, nodes, resolve(context.cwd, folder));
+      folder === undefined
+        ? undefined
+        : await planSecretIdFiles(name, known.config, nodes, resolve(context.cwd, folder));
     if (secretIds?.length === 0) warnings.push('no secret id was issued: none of the nodes has an AppRole role');
     const missing = secretIds?.filter(({ exists }) => !exists) ?? [];
 
@@ -91,11 +104,11 @@ export const command = defineCommand({
         session,
         changes,
         leftovers: found.find((leftovers) => leftovers.node === node)?.leftovers ?? [],
-        announce: (paths) => announceSetup(context, session, 'quorate shares setup', [...paths, ...issued]),
+        announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate shares setup', [...paths, ...issued]),
       });
     }
     for (const warning of warnings) context.output.warn(warning);
-    warnOfSingleLoss(context, known);
+    warnIfNoRedundancy(context, known);
     if (context.output.format === 'table') {
       for (const { node, file } of missing) context.output.say(`${node}: ${file} (new secret id)`);
     }
@@ -120,21 +133,21 @@ export const command = defineCommand({
             secretIds: secretIds.map(({ node, file, exists }) => ({ node, file, state: exists ? 'kept' : 'issued' })),
           }),
         },
-        lines: [...(secretIds ?? []).map(describeSecretId), ...sharedRootLines(shared), ...pins],
+        lines: [...(secretIds ?? []).map(describeSecretId), ...formatSharedClusterWarnings(shared), ...pins],
       }),
     });
   },
 });
 
 async function logInAtNodes(
-  context: Context,
-  known: DescribedWallet,
+  context: CommandContext,
+  known: ConfiguredWallet,
   names: readonly string[],
-): Promise<NodeSession[]> {
+): Promise<NodeAdminSession[]> {
   // Reject a mistyped name before any login asks for a password.
-  for (const node of names) placeOf(known, node);
-  const loginAt = operatorLogins(context);
-  const nodes: NodeSession[] = [];
+  for (const node of names) getShareLocation(known, node);
+  const loginAt = createOperatorSessionCache(context);
+  const nodes: NodeAdminSession[] = [];
   for (const [node, config] of Object.entries(known.config.nodes)) {
     if (names.includes(node)) nodes.push({ node, config, ...(await loginAt(known, node)) });
   }
@@ -143,43 +156,45 @@ async function logInAtNodes(
 
 /** Searches each namespace separately, so that a denial on one cluster does not hide the leftovers of another. */
 async function searchLeftovers(
-  context: Context,
+  context: CommandContext,
   wallet: string,
-  nodes: readonly NodeSession[],
-): Promise<NodeLeftovers[]> {
+  nodes: readonly NodeAdminSession[],
+): Promise<ObsoleteNodeResources[]> {
   const { signal } = context;
   const wallets = (await context.config())?.wallets ?? {};
   const searchAt = <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> =>
-    lookForLeftovers(context, `roles and policies on the cluster of ${node}`, find);
+    findLeftoversIfPermitted(context, `roles and policies on the cluster of ${node}`, find);
   const readable = [];
   for (const one of nodes) {
     readable.push(
       ...(await searchAt(one.node, async () => [{ ...one, mounts: await readAuthMounts(one.session, signal) }])),
     );
   }
-  const found: NodeLeftovers[] = [];
-  for (const namespace of groupByNamespace(readable)) {
-    found.push(...(await searchAt(namespace.nodes[0].node, () => findLeftovers(wallets, wallet, namespace, signal))));
+  const found: ObsoleteNodeResources[] = [];
+  for (const namespace of groupNodesByNamespace(readable)) {
+    found.push(
+      ...(await searchAt(namespace.nodes[0].node, () => findObsoleteNodeResources(wallets, wallet, namespace, signal))),
+    );
   }
   return found;
 }
 
 /** Compares a node's resources. A check accepts the policy of earlier versions, so that an upgrade fails no nightly job. */
 async function compareNode(
-  context: Context,
+  context: CommandContext,
   wallet: string,
-  { node, config, session }: NodeSession,
+  { node, config, session }: NodeAdminSession,
   check: boolean,
-): Promise<{ readonly changes: readonly Change[]; readonly lacksParts: boolean }> {
+): Promise<{ readonly changes: readonly ResourceChange[]; readonly lacksParts: boolean }> {
   const { role, mount } = config;
   const folder = (await context.config())?.folder ?? context.cwd;
   const pem = role?.method === 'cert' ? await readCertificates(resolve(folder, role.certificate)) : undefined;
-  const changes = await findChanges(session, nodeResources(wallet, node, config, pem), context.signal);
-  const path = policyPath(nodePolicy(wallet, node));
+  const changes = await diffResources(session, buildNodeResources(wallet, node, config, pem), context.signal);
+  const path = getAclPolicyPath(getNodePolicyName(wallet, node));
   const index = changes.findIndex(({ resource, state }) => resource.path === path && state === 'changed');
   if (check && index !== -1) {
-    const earlier = plain(path, { policy: policyTextWithoutParts(mount, wallet) });
-    const change = await findChange(session, earlier, context.signal);
+    const earlier = createPlainResource(path, { policy: renderLegacyNodePolicy(mount, wallet) });
+    const change = await diffResource(session, earlier, context.signal);
     if (change.state === 'same') return { changes: changes.with(index, change), lacksParts: true };
   }
   return { changes, lacksParts: false };
@@ -192,9 +207,9 @@ function describeSecretId({ node, file, exists }: SecretIdFile): string {
 }
 
 /** An address may one day belong to another cluster; its id does not. */
-async function unpinned(
-  context: Context,
-  { config }: DescribedWallet,
+async function listUnpinnedClusterHints(
+  context: CommandContext,
+  { config }: ConfiguredWallet,
   ids: ReadonlyMap<string, string>,
 ): Promise<string[]> {
   const clusters = (await context.config())?.clusters ?? {};

@@ -1,12 +1,12 @@
 import * as v from 'valibot';
-import type { Context } from '../../../cli/context.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
-import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
-import type { Node } from '../../shares/ports.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
+import type { MpcNode } from '../../shares/ports.ts';
 import { epochSchema } from '../../shares/statement.ts';
-import { deadlineOf, followWallet, reportProgress } from './node-steps.ts';
-import { warnOfSingleLoss } from './status-report.ts';
-import type { KnownWallet } from './wallet.ts';
+import { parseWaitDeadline, runRefreshUntilSettled, reportRefreshProgress } from './node-steps.ts';
+import { warnIfNoRedundancy } from './status-report.ts';
+import type { ResolvedWallet } from './wallet.ts';
 
 /** The parts that the commands which stage an epoch have in common. */
 
@@ -19,26 +19,26 @@ export const epochOption = {
 
 export function parseEpoch(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
-  const epoch = wholeNumber(text, '--epoch');
+  const epoch = parseIntegerOption(text, '--epoch');
   if (v.is(epochSchema, epoch)) return epoch;
   throw new QuorateError('usage', '--epoch must be below 2^32');
 }
 
 /** Prints that an epoch is staged. With `wait`, the node first follows it until it is settled. */
-export async function reportStaged(
-  context: Context,
-  known: KnownWallet,
-  node: Node,
+export async function reportStagedEpoch(
+  context: CommandContext,
+  known: ResolvedWallet,
+  node: MpcNode,
   { epoch, wait, note }: { readonly epoch: number; readonly wait: string | undefined; readonly note: string },
-): Promise<Exit> {
+): Promise<ExitStatus> {
   const result = { wallet: known.wallet.name, node: node.name, epoch, staged: true };
   const line = `staged epoch ${epoch} of ${known.wallet.name}: ${note}`;
   if (wait === undefined) {
     context.output.result(result, () => [line]);
-    warnOfSingleLoss(context, known);
+    warnIfNoRedundancy(context, known);
     return EXIT.done;
   }
   context.output.say(line);
-  const progress = await followWallet(context, known, node, deadlineOf(wait), { staged: epoch });
-  return reportProgress(context, known, node, progress, result);
+  const progress = await runRefreshUntilSettled(context, known, node, parseWaitDeadline(wait), { staged: epoch });
+  return reportRefreshProgress(context, known, node, progress, result);
 }

@@ -1,32 +1,37 @@
-import type { Context } from '../../../cli/context.ts';
-import { counted, fittedTable, hangingLines, wrapLines } from '../../../core/layout.ts';
-import { viewOf } from '../../shares/epochs.ts';
-import { type Gathered, inspectStores } from '../../shares/relay.ts';
-import { statusOf, type WalletStatus, withDoubts } from '../../shares/status.ts';
-import { assessSurvival, singleLossWarning, type Survival } from '../../shares/survival.ts';
-import { type DescribedWallet, type KnownWallet, type SharedRoot, sharedRootLines } from './wallet.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/layout.ts';
+import { computeWalletState } from '../../shares/epochs.ts';
+import { type CollectedStatements, findStoreAnomalies } from '../../shares/relay.ts';
+import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
+import { assessLossTolerance, getNoRedundancyWarning, type LossTolerance } from '../../shares/survival.ts';
+import {
+  type ConfiguredWallet,
+  type ResolvedWallet,
+  type SharedClusterGroups,
+  formatSharedClusterWarnings,
+} from './wallet.ts';
 
 /** Prints a wallet's status as the command's result. @param extra more keys for the JSON. */
-export function reportStatus(
-  context: Context,
-  known: DescribedWallet,
-  gathered: Gathered,
-  shared: SharedRoot,
+export function reportWalletStatus(
+  context: CommandContext,
+  known: ConfiguredWallet,
+  gathered: CollectedStatements,
+  shared: SharedClusterGroups,
   extra: object = {},
 ): void {
   const { wallet, config } = known;
   const { lacks, faults } = gathered;
-  const view = viewOf(wallet, gathered.statements);
-  const signs = inspectStores(wallet, gathered);
-  const status = statusOf(wallet, view, signs);
+  const view = computeWalletState(wallet, gathered.statements);
+  const signs = findStoreAnomalies(wallet, gathered);
+  const status = computeWalletStatus(wallet, view, signs);
   const sites = Object.entries(config.nodes).map(([node, { cluster, region }]) => {
     // Two names in quorate.yaml can be one cluster.
     const [first = node] = shared.find((group) => group.includes(node)) ?? [];
     const name = config.nodes[first]?.cluster ?? cluster;
     return { node, cluster: name, region: region ?? name };
   });
-  const current = withDoubts(view, signs).epochs.get(view.committed);
-  const survival = current === undefined ? [] : assessSurvival(wallet, current, sites);
+  const current = markRolledBackSharesLost(view, signs).epochs.get(view.committed);
+  const survival = current === undefined ? [] : assessLossTolerance(wallet, current, sites);
   const nodes = status.nodes.map((one) => ({
     ...one,
     ...(faults.has(one.node) ? { fault: faults.get(one.node) } : { lacks: lacks.get(one.node) }),
@@ -36,14 +41,14 @@ export function reportStatus(
     '',
     ...stateLines(context, status),
     ...survivalLines(context, survival),
-    ...sharedRootLines(shared),
+    ...formatSharedClusterWarnings(shared),
   ]);
-  warnOfSingleLoss(context, known);
+  warnIfNoRedundancy(context, known);
 }
 
 /** A node without quorate.yaml cannot know whether the wallet accepts the risk. */
-export function warnOfSingleLoss({ output }: Context, { wallet, config }: KnownWallet): void {
-  const warning = config === undefined || config.backup === 'none' ? undefined : singleLossWarning(wallet);
+export function warnIfNoRedundancy({ output }: CommandContext, { wallet, config }: ResolvedWallet): void {
+  const warning = config === undefined || config.backup === 'none' ? undefined : getNoRedundancyWarning(wallet);
   if (warning !== undefined) output.warn(warning);
 }
 
@@ -58,21 +63,21 @@ const COLUMNS = [
 ] as const;
 
 /** Columns without an entry are left out, to keep the table narrow. */
-function nodeLines({ nodes }: WalletStatus, { lacks, faults }: Gathered, width: number): string[] {
+function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedStatements, width: number): string[] {
   const columns = COLUMNS.filter(([, key], at) => at < 3 || nodes.some((one) => one[key].length > 0));
   const store = (node: string): string => {
     const missing = lacks.get(node) ?? 0;
     if (faults.has(node)) return 'not read';
-    return missing === 0 ? 'up to date' : `lacks ${counted(missing, 'statement', 'statements')}`;
+    return missing === 0 ? 'up to date' : `lacks ${formatCount(missing, 'statement', 'statements')}`;
   };
   const rows = nodes.map((one) => [one.node, ...columns.map(([, key]) => one[key].join(' ')), store(one.node)]);
   return [
-    ...fittedTable(rows, ['node', ...columns.map(([title]) => title), 'store'], width),
+    ...formatTableToWidth(rows, ['node', ...columns.map(([title]) => title), 'store'], width),
     ...[...faults].flatMap(([node, { message }]) => wrapLines(`${node}: ${message}`)),
   ];
 }
 
-function stateLines({ output: { paint } }: Context, status: WalletStatus): string[] {
+function stateLines({ output: { paint } }: CommandContext, status: WalletStatus): string[] {
   const committed = status.committed === 0 ? 'no epoch is committed' : `epoch ${status.committed} is committed`;
   const next = status.next === undefined ? '' : `; epoch ${status.next} is in progress`;
   const isEverywhere = status.settled && status.nodes.every(({ lost }) => !lost.includes(status.committed));
@@ -86,19 +91,19 @@ function stateLines({ output: { paint } }: Context, status: WalletStatus): strin
           `${node} signed contradictory statements in epoch ${contradicted.join(' ')}: run quorate shares verify`,
       ),
     ...status.advice.flatMap(({ severity, text }) =>
-      hangingLines(severity === 'wrong' ? paint.bad('WRONG  ') : paint.strong('open   '), text),
+      wrapWithHangingIndent(severity === 'wrong' ? paint.bad('WRONG  ') : paint.strong('open   '), text),
     ),
   ];
 }
 
-const LOSSES: Readonly<Record<Survival['loss'], string>> = {
+const LOSSES: Readonly<Record<LossTolerance['loss'], string>> = {
   disk: "a node's disk",
   hsm: "a node's HSM",
   cluster: 'a cluster',
   region: 'a region',
 };
 
-function survivalLines({ output: { paint } }: Context, survival: readonly Survival[]): string[] {
+function survivalLines({ output: { paint } }: CommandContext, survival: readonly LossTolerance[]): string[] {
   if (survival.length === 0) return [];
   const words = {
     'yes': paint.good('yes    '),
@@ -110,7 +115,7 @@ function survivalLines({ output: { paint } }: Context, survival: readonly Surviv
     '',
     "According to the nodes' reports, the wallet survives the loss of:",
     ...survival.flatMap(({ loss, survives, reason }) =>
-      hangingLines(`  ${LOSSES[loss].padEnd(15)}${words[survives]}  `, reason),
+      wrapWithHangingIndent(`  ${LOSSES[loss].padEnd(15)}${words[survives]}  `, reason),
     ),
   ];
 }

@@ -1,10 +1,10 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { gather } from '../../shares/relay.ts';
+import { collectStatements } from '../../shares/relay.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { reportStatus } from './status-report.ts';
-import { exitFor, openStores } from './stores.ts';
-import { knownWallet, walletOptions } from './wallet.ts';
+import { reportWalletStatus } from './status-report.ts';
+import { exitStatusForStoreErrors, openNodeStores } from './stores.ts';
+import { loadConfiguredWallet, walletOptions } from './wallet.ts';
 
 /** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */
 export const command = defineCommand({
@@ -23,9 +23,9 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [name = '']) {
-    const known = await knownWallet(context, name, values);
-    const { reached, shared } = await openStores(context, known);
-    const gathered = await gather(known.wallet, reached);
+    const known = await loadConfiguredWallet(context, name, values);
+    const { reached, shared } = await openNodeStores(context, known);
+    const gathered = await collectStatements(known.wallet, reached);
     if (values.export !== undefined) {
       const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(gathered.lists) })}\n`;
       await replaceFile(resolve(context.cwd, values.export), text);
@@ -36,7 +36,7 @@ export const command = defineCommand({
         );
       }
     }
-    reportStatus(context, known, gathered, shared);
-    return exitFor([...gathered.faults.values()]);
+    reportWalletStatus(context, known, gathered, shared);
+    return exitStatusForStoreErrors([...gathered.faults.values()]);
   },
 });

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import * as v from 'valibot';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { createWhole, readText } from '../../../core/files/files.ts';
-import type { Token } from '../../../hsm/pkcs11/token.ts';
-import type { RemoteSession } from '../../../hsm/pkcs11/wire.ts';
-import type { tokenOptions } from '../../../hsm/commands/opening.ts';
-import type { PinValues } from '../../../hsm/commands/pin-options.ts';
+import { createFileAtomically, readTextFile } from '../../../core/files/files.ts';
+import type { HsmToken } from '../../../hsm/pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from '../../../hsm/pkcs11/wire.ts';
+import type { hsmTokenOptions } from '../../../hsm/commands/opening.ts';
+import type { PinOptionValues } from '../../../hsm/commands/pin-options.ts';
 
 /** Which token holds the keys of a node, in its folder; no secret. */
 const schema = v.strictObject({
@@ -14,16 +14,16 @@ const schema = v.strictObject({
   serial: v.string(),
   label: v.string(),
 });
-type NodeToken = v.InferOutput<typeof schema>;
+type NodeHsmToken = v.InferOutput<typeof schema>;
 
 /** What a token may be chosen by. */
-export type TokenValues = Partial<Record<keyof typeof tokenOptions, string>>;
+export type HsmTokenOptionValues = Partial<Record<keyof typeof hsmTokenOptions, string>>;
 
-const fileOf = (home: string): string => join(home, 'token.json');
+const getTokenFilePath = (home: string): string => join(home, 'token.json');
 
 /** The token that holds the keys of the node in `home`; undefined where they are in files. @throws QuorateError `file-invalid`. */
-export async function readNodeToken(home: string): Promise<NodeToken | undefined> {
-  const text = await readText(fileOf(home)).catch((error: unknown) => {
+export async function readNodeHsmToken(home: string): Promise<NodeHsmToken | undefined> {
+  const text = await readTextFile(getTokenFilePath(home)).catch((error: unknown) => {
     if (isQuorateError(error, 'file-missing')) return undefined;
     throw error;
   });
@@ -32,7 +32,7 @@ export async function readNodeToken(home: string): Promise<NodeToken | undefined
   if (result.success) return result.output;
   throw new QuorateError(
     'file-invalid',
-    `${fileOf(home)} is invalid: it does not identify the HSM token with this node's keys`,
+    `${getTokenFilePath(home)} is invalid: it does not identify the HSM token with this node's keys`,
     {
       hint: 'Restore the file, or enroll the node again with quorate shares enroll.',
     },
@@ -40,10 +40,10 @@ export async function readNodeToken(home: string): Promise<NodeToken | undefined
 }
 
 /** Remembers the token. @throws QuorateError `file-exists` for another one. */
-export async function keepNodeToken(home: string, token: NodeToken): Promise<void> {
-  const before = await readNodeToken(home);
+export async function saveNodeHsmToken(home: string, token: NodeHsmToken): Promise<void> {
+  const before = await readNodeHsmToken(home);
   if (before === undefined) {
-    await createWhole(fileOf(home), `${JSON.stringify(token)}\n`);
+    await createFileAtomically(getTokenFilePath(home), `${JSON.stringify(token)}\n`);
     return;
   }
   if (before.module === token.module && before.serial === token.serial) return;
@@ -54,24 +54,24 @@ export async function keepNodeToken(home: string, token: NodeToken): Promise<voi
 
 /**
  * A session with a token that may write, logged in, until `close`; and which token that is, where `choice` leaves it open.
- * @throws QuorateError as `withLogin`.
+ * @throws QuorateError as `withHsmSession`.
  */
-export async function holdSession(
-  context: Context,
-  choice: TokenValues,
-  pin: PinValues,
-): Promise<{ readonly session: RemoteSession; readonly token: NodeToken; readonly close: () => void }> {
-  const { withLogin } = await import('../../../hsm/commands/opening.ts');
+export async function openNodeHsmSession(
+  context: CommandContext,
+  choice: HsmTokenOptionValues,
+  pin: PinOptionValues,
+): Promise<{ readonly session: IsolatedPkcs11Session; readonly token: NodeHsmToken; readonly close: () => void }> {
+  const { withHsmSession } = await import('../../../hsm/commands/opening.ts');
   return new Promise((resolve, reject) => {
-    const use = (session: RemoteSession, { path }: { readonly path: string }, found: Token): Promise<void> =>
+    const use = (session: IsolatedPkcs11Session, { path }: { readonly path: string }, found: HsmToken): Promise<void> =>
       new Promise((close) => {
         resolve({ session, token: { module: path, serial: found.serial, label: found.label }, close });
       });
-    withLogin(context, { ...choice, ...givenPin(context, pin) }, { write: true }, use).catch(reject);
+    withHsmSession(context, { ...choice, ...resolvePinSource(context, pin) }, { write: true }, use).catch(reject);
   });
 }
 
-function givenPin({ env }: Context, pin: PinValues): PinValues {
+function resolvePinSource({ env }: CommandContext, pin: PinOptionValues): PinOptionValues {
   const named = [pin['pin-file'], pin['pin-fd'], pin['pin-credential']].some((one) => one !== undefined);
   if (named) return pin;
   const file = env['QUORATE_PIN_FILE'];

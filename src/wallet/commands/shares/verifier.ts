@@ -1,21 +1,21 @@
-import type { Context } from '../../../cli/context.ts';
-import { joined } from '../../../core/bytes.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { concatBytes } from '../../../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Header } from '../../shares/envelope.ts';
+import type { ShareHeader } from '../../shares/envelope.ts';
 import type { Wallet } from '../../shares/epochs.ts';
-import { base64Bytes } from '../../shares/hand-over.ts';
-import type { Node } from '../../shares/ports.ts';
+import { encodeBase64Bytes } from '../../shares/hand-over.ts';
+import type { MpcNode } from '../../shares/ports.ts';
 
 const VERIFIER_TIMEOUT_MS = 60_000;
 
-type Headers = readonly Omit<Header, 'hash'>[];
+type Headers = readonly Omit<ShareHeader, 'hash'>[];
 
 /**
  * Runs a wallet's verifier on an epoch's public data, and on a node's share where one is given.
  * @throws QuorateError `commitment-mismatch` when it refuses; `program-missing`, `program-failed`.
  */
-export async function runVerifier(
-  context: Context,
+export async function runShareVerifier(
+  context: CommandContext,
   program: string,
   headers: Headers,
   own?: { readonly node: string; readonly share: Uint8Array },
@@ -36,8 +36,10 @@ export async function runVerifier(
     node: own?.node,
   });
   const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
-  const share = own && base64Bytes(own.share);
-  const stdin = share ? joined([encode(`${json.slice(0, -1)},"share":"`), share, encode('"}\n')]) : encode(`${json}\n`);
+  const share = own && encodeBase64Bytes(own.share);
+  const stdin = share
+    ? concatBytes([encode(`${json.slice(0, -1)},"share":"`), share, encode('"}\n')])
+    : encode(`${json}\n`);
   try {
     const { status, stdout } = await run({
       program,
@@ -64,10 +66,10 @@ export async function runVerifier(
   );
 }
 
-/** As `runVerifier` without a share. Such a verifier has never had to be installed on every machine. */
-export async function runPublicVerifier(context: Context, program: string, headers: Headers): Promise<void> {
+/** As `runShareVerifier` without a share. Such a verifier has never had to be installed on every machine. */
+export async function runCommitmentVerifier(context: CommandContext, program: string, headers: Headers): Promise<void> {
   try {
-    await runVerifier(context, program, headers);
+    await runShareVerifier(context, program, headers);
   } catch (error) {
     if (!isQuorateError(error, 'program-missing')) throw error;
     context.output.warn(`the commitment was not checked here, because the verifier ${program} is not installed`);
@@ -75,9 +77,9 @@ export async function runPublicVerifier(context: Context, program: string, heade
 }
 
 /** The wallet's verifier as a node runs it; undefined where the wallet has none. */
-export function createVerifier(context: Context, { verifier }: Wallet): Node['verify'] {
+export function createShareVerifier(context: CommandContext, { verifier }: Wallet): MpcNode['verify'] {
   if (verifier === undefined) return undefined;
   const { program, readsShare } = verifier;
   return (headers, own) =>
-    readsShare ? runVerifier(context, program, headers, own) : runPublicVerifier(context, program, headers);
+    readsShare ? runShareVerifier(context, program, headers, own) : runCommitmentVerifier(context, program, headers);
 }

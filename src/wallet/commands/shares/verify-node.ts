@@ -1,44 +1,44 @@
-import type { Context } from '../../../cli/context.ts';
-import { assertFault } from '../../../core/errors.ts';
-import { findBackups, isOffDisk } from '../../backup/copies.ts';
-import { missingBackups } from '../../shares/confirmation.ts';
-import type { EpochView, Wallet } from '../../shares/epochs.ts';
-import { committedEpoch } from '../../shares/node-state.ts';
-import { readOwnHeader } from '../../shares/own-share.ts';
-import type { Node } from '../../shares/ports.ts';
-import { checkOwnShare } from '../../shares/retire.ts';
-import type { Finding } from '../../shares/verify.ts';
-import { backupPlan } from './open-node.ts';
-import type { KnownWallet, NodeValues } from './wallet.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { rethrowUnexpected } from '../../../core/errors.ts';
+import { findBackups, isOnSeparateFileSystem } from '../../backup/copies.ts';
+import { listNodesWithoutBackup } from '../../shares/confirmation.ts';
+import type { EpochState, Wallet } from '../../shares/epochs.ts';
+import { readCommittedEpoch } from '../../shares/node-state.ts';
+import { readVerifiedShareHeader } from '../../shares/own-share.ts';
+import type { MpcNode } from '../../shares/ports.ts';
+import { verifyStoredShare } from '../../shares/retire.ts';
+import type { WalletFinding } from '../../shares/verify.ts';
+import { loadBackupPlan } from './open-node.ts';
+import type { ResolvedWallet, NodeOptionValues } from './wallet.ts';
 
 /** Decrypts the shares that this node holds, and reads its backups. Changes nothing. */
-export async function verifyNode(
-  context: Context,
-  known: KnownWallet,
-  node: Node,
-  values: NodeValues,
-): Promise<Finding[]> {
+export async function verifyNodeShares(
+  context: CommandContext,
+  known: ResolvedWallet,
+  node: MpcNode,
+  values: NodeOptionValues,
+): Promise<WalletFinding[]> {
   const { absent } = node.keys.signer;
-  const findings: Finding[] =
+  const findings: WalletFinding[] =
     absent === undefined ? [] : [{ verdict: 'wrong', text: `${absent.message}. ${absent.hint ?? ''}` }];
   const attempt = async (
     epoch: number | undefined,
-    verdict: Finding['verdict'],
-    check: () => Promise<readonly Finding[]>,
+    verdict: WalletFinding['verdict'],
+    check: () => Promise<readonly WalletFinding[]>,
   ): Promise<void> => {
-    const found = await check().catch((error: unknown): Finding[] => {
-      assertFault(error);
+    const found = await check().catch((error: unknown): WalletFinding[] => {
+      rethrowUnexpected(error);
       if (error.code.startsWith('server-') || error.code === 'sealed') throw error;
       return [{ verdict, text: [error.message, error.hint].filter((part) => part !== undefined).join('. ') }];
     });
     findings.push(...found.map((one) => (epoch === undefined ? one : { ...one, epoch })));
   };
   await attempt(undefined, 'wrong', async () => {
-    const { current } = await committedEpoch(known.wallet, node);
+    const { current } = await readCommittedEpoch(known.wallet, node);
     await attempt(current.epoch, 'wrong', () => checkShare(known.wallet, node, current));
     for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
       await attempt(epoch, 'open', async () => {
-        await readOwnHeader(known.wallet, node, epoch);
+        await readVerifiedShareHeader(known.wallet, node, epoch);
         return [{ verdict: 'open', text: 'its share is still stored, and was decrypted' }];
       });
     }
@@ -48,8 +48,8 @@ export async function verifyNode(
   return findings.map((one) => ({ ...one, node: node.name }));
 }
 
-async function checkShare(wallet: Wallet, node: Node, current: EpochView): Promise<Finding[]> {
-  const check = await checkOwnShare(wallet, node, current);
+async function checkShare(wallet: Wallet, node: MpcNode, current: EpochState): Promise<WalletFinding[]> {
+  const check = await verifyStoredShare(wallet, node, current);
   const words = {
     commitment: 'matches its commitment',
     verifier: 'the verifier accepts it',
@@ -59,23 +59,23 @@ async function checkShare(wallet: Wallet, node: Node, current: EpochView): Promi
 }
 
 async function checkBackups(
-  context: Context,
-  known: KnownWallet,
-  { name }: Node,
-  current: EpochView,
-  values: NodeValues,
-): Promise<Finding[]> {
+  context: CommandContext,
+  known: ResolvedWallet,
+  { name }: MpcNode,
+  current: EpochState,
+  values: NodeOptionValues,
+): Promise<WalletFinding[]> {
   const { wallet } = known;
   if (wallet.backups?.has(name) !== true) return [];
-  const plan = known.config && (await backupPlan(context, known, name, values));
+  const plan = known.config && (await loadBackupPlan(context, known, name, values));
   if (plan === undefined || plan.config.copies.length === 0) {
     const text =
       'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
-    return missingBackups(wallet, current).includes(name) ? [] : [{ verdict: 'open', text }];
+    return listNodesWithoutBackup(wallet, current).includes(name) ? [] : [{ verdict: 'open', text }];
   }
-  const findings: Finding[] = [];
+  const findings: WalletFinding[] = [];
   for (const { folder } of plan.config.copies) {
-    const offDisk = await isOffDisk(folder, plan.home);
+    const offDisk = await isOnSeparateFileSystem(folder, plan.home);
     const found = await findBackups(wallet, name, current, plan.config, folder);
     const good = found.find((one) => 'backup' in one);
     const problem =

@@ -1,24 +1,24 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { resolve } from 'node:path';
 import type { AuthSettings } from '../../../config/logins.ts';
 import type { ClusterConfig, WalletConfig } from '../../../config/config.ts';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { Context } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Session } from '../../../vault/peer.ts';
+import type { PeerSession } from '../../../vault/peer.ts';
 import { pinOptions } from '../../../hsm/commands/pin-options.ts';
-import { logIn } from '../../../cli/log-in.ts';
-import type { ClusterChoice } from '../../../cli/connect-cluster.ts';
+import { logInToCluster } from '../../../cli/log-in.ts';
+import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
 import type { Wallet } from '../../shares/epochs.ts';
-import type { Node } from '../../shares/ports.ts';
-import { absentSigner } from '../../shares/signing.ts';
-import { holdSession, readNodeToken } from './token.ts';
+import type { MpcNode } from '../../shares/ports.ts';
+import { createUnavailableSigner } from '../../shares/signing.ts';
+import { openNodeHsmSession, readNodeHsmToken } from './token.ts';
 
 /** A wallet as quorate.yaml describes it, and as its statements are checked against it. */
-export interface KnownWallet {
+export interface ResolvedWallet {
   readonly wallet: Wallet;
   /** Where the nodes keep their shares: those of them that are known. */
-  readonly places: ReadonlyMap<string, Place>;
+  readonly places: ReadonlyMap<string, ShareLocation>;
   /** The root certificates for TLS between the nodes, by node: those that are pinned. */
   readonly tlsRoots: ReadonlyMap<string, string>;
   /** The part of quorate.yaml that describes the wallet, unless options and environment do. */
@@ -27,12 +27,12 @@ export interface KnownWallet {
    * Nodes that share a cluster, where that is accepted: by what is described, and by the ids that the clusters give
    * themselves. @throws QuorateError `policy` where it is not accepted.
    */
-  readonly sharedBy: (ids?: ReadonlyMap<string, string>) => SharedRoot;
+  readonly sharedBy: (ids?: ReadonlyMap<string, string>) => SharedClusterGroups;
 }
 
 /** Where a node keeps its share, and how to get there. */
-interface Place extends Pick<WalletConfig['nodes'][string], 'mount'> {
-  readonly choice: ClusterChoice;
+interface ShareLocation extends Pick<WalletConfig['nodes'][string], 'mount'> {
+  readonly choice: ClusterSelection;
   /** In which it is, and the node's login too; an operator's login is the cluster's. */
   readonly namespace?: string;
   readonly auth?: AuthSettings;
@@ -56,10 +56,10 @@ export const nodeOptions = {
   },
 } as const;
 
-const HOME = '/var/lib/quorate';
+const DEFAULT_NODE_HOME = '/var/lib/quorate';
 
 /** A wallet, and the part of quorate.yaml that describes it. */
-export interface DescribedWallet extends KnownWallet {
+export interface ConfiguredWallet extends ResolvedWallet {
   readonly config: WalletConfig;
 }
 
@@ -67,11 +67,11 @@ export interface DescribedWallet extends KnownWallet {
  * @throws QuorateError `usage` when quorate.yaml has no such wallet; `policy` where nodes share a place, or a cluster
  * and nobody accepts that; as `Context.config`.
  */
-export async function knownWallet(
-  context: Context,
+export async function loadConfiguredWallet(
+  context: CommandContext,
   name: string,
   values: { readonly 'accept-shared-root'?: boolean } = {},
-): Promise<DescribedWallet> {
+): Promise<ConfiguredWallet> {
   const config = await context.config();
   const found = config?.wallets[name];
   if (found === undefined) {
@@ -82,32 +82,32 @@ export async function knownWallet(
   }
   const clusters = config?.clusters ?? {};
   const accepted = found['accept-shared-root'] || values['accept-shared-root'] === true;
-  const sharedBy: KnownWallet['sharedBy'] = (ids) => {
-    const shared = sharedClusters(found, clusters, ids);
-    refuseSharedRoot(name, shared, accepted);
+  const sharedBy: ResolvedWallet['sharedBy'] = (ids) => {
+    const shared = findSharedClusters(found, clusters, ids);
+    assertSeparateClusters(name, shared, accepted);
     return shared;
   };
   sharedBy();
-  refuseSamePlace(name, found, clusters);
+  assertDistinctShareLocations(name, found, clusters);
   const places = new Map(
-    Object.entries(found.nodes).map(([node, { cluster, namespace, mount, auth }]): [string, Place] => {
+    Object.entries(found.nodes).map(([node, { cluster, namespace, mount, auth }]): [string, ShareLocation] => {
       const clusterId = clusters[cluster]?.['cluster-id'];
-      return [node, { choice: { cluster }, mount, ...defined({ namespace, clusterId, auth }) }];
+      return [node, { choice: { cluster }, mount, ...omitUndefined({ namespace, clusterId, auth }) }];
     }),
   );
   const tlsRoots = new Map(
     Object.entries(found.nodes).flatMap(([node, { 'tls-root': root }]) => (root === undefined ? [] : [[node, root]])),
   );
-  const { pinnedWallet } = await import('../../shares/pinned-wallet.ts');
-  return { wallet: pinnedWallet(name, found), places, tlsRoots, config: found, sharedBy };
+  const { buildWalletFromConfig } = await import('../../shares/pinned-wallet.ts');
+  return { wallet: buildWalletFromConfig(name, found), places, tlsRoots, config: found, sharedBy };
 }
 
-export function homeOf(context: Context, home: string | undefined): string {
-  return resolve(context.cwd, home ?? context.env['QUORATE_NODE_HOME'] ?? HOME);
+export function resolveNodeHome(context: CommandContext, home: string | undefined): string {
+  return resolve(context.cwd, home ?? context.env['QUORATE_NODE_HOME'] ?? DEFAULT_NODE_HOME);
 }
 
 /** Where a node of the wallet keeps its share. @throws QuorateError `usage` (no such node). */
-export function placeOf({ wallet, places }: KnownWallet, node: string): Place {
+export function getShareLocation({ wallet, places }: ResolvedWallet, node: string): ShareLocation {
   const place = places.get(node);
   if (place !== undefined) return place;
   throw new QuorateError('usage', `${wallet.name} has no node with that name`, {
@@ -116,7 +116,7 @@ export function placeOf({ wallet, places }: KnownWallet, node: string): Place {
 }
 
 /** @throws QuorateError `cluster-mismatch`, where an id is pinned and the cluster has another. */
-export function refuseOtherCluster(node: string, pinned: string | undefined, id: string | undefined): void {
+export function assertNodeClusterId(node: string, pinned: string | undefined, id: string | undefined): void {
   if (pinned === undefined || id?.toLowerCase() === pinned.toLowerCase()) return;
   throw new QuorateError(
     'cluster-mismatch',
@@ -127,22 +127,25 @@ export function refuseOtherCluster(node: string, pinned: string | undefined, id:
   );
 }
 
-export async function clusterIdOf(context: Context, { peer }: Session): Promise<string | undefined> {
+export async function fetchSessionClusterId(
+  context: CommandContext,
+  { peer }: PeerSession,
+): Promise<string | undefined> {
   return (await peer.sealStatus({ signal: context.signal })).clusterId;
 }
 
 /** Which node this machine is: the option, else QUORATE_NODE_NAME. @throws QuorateError `usage`. */
-export function nodeOf(context: Context, node: string | undefined): string {
+export function resolveNodeName(context: CommandContext, node: string | undefined): string {
   const name = node ?? context.env['QUORATE_NODE_NAME'];
   if (name !== undefined && name !== '') return name;
   throw new QuorateError('usage', 'no node specified: use --node NAME, or set QUORATE_NODE_NAME');
 }
 
 /** What says which node this machine is, and how its token is opened. */
-export type NodeValues = OptionValues<typeof nodeOptions>;
+export type NodeOptionValues = OptionValues<typeof nodeOptions>;
 
 /** This machine, as a node of a wallet that has not logged in yet. */
-export interface OpenKeys extends Omit<Node, 'store'> {
+export interface OpenedNodeKeys extends Omit<MpcNode, 'store'> {
   readonly close: () => void;
 }
 
@@ -152,28 +155,29 @@ export interface OpenKeys extends Omit<Node, 'store'> {
  * @throws QuorateError `usage` without a name; `file-missing`, `hsm-key-missing` or `key-unusable` when it does not have
  * the pinned signing key.
  */
-export async function openKeys(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues,
+export async function openNodeKeys(
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
   { reading = false } = {},
-): Promise<OpenKeys> {
-  const name = nodeOf(context, values.node);
-  const home = homeOf(context, values.home);
-  const { fileKeys, stateFile } = await import('../../shares/home.ts');
-  const token = await readNodeToken(home);
-  const held = token === undefined ? undefined : await holdSession(context, token, values).catch(withLostTokenHint);
+): Promise<OpenedNodeKeys> {
+  const name = resolveNodeName(context, values.node);
+  const home = resolveNodeHome(context, values.home);
+  const { openFileNodeKeys, openNodeStateFile } = await import('../../shares/home.ts');
+  const token = await readNodeHsmToken(home);
+  const held =
+    token === undefined ? undefined : await openNodeHsmSession(context, token, values).catch(withLostTokenHint);
   const keys =
     held === undefined
-      ? await fileKeys(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
-      : await (await import('../../shares/token-keys.ts')).tokenKeys(held.session, known.wallet.name);
-  const opened = { name, state: stateFile(home, known.wallet.name), keys, close: () => held?.close() };
+      ? await openFileNodeKeys(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
+      : await (await import('../../shares/token-keys.ts')).openHsmNodeKeys(held.session, known.wallet.name);
+  const opened = { name, state: openNodeStateFile(home, known.wallet.name), keys, close: () => held?.close() };
   const { key } = keys.signer;
-  const absent = keys.signer.absent ?? findOtherKey(known.wallet, name, key, home);
+  const absent = keys.signer.absent ?? findSigningKeyMismatch(known.wallet, name, key, home);
   if (absent === undefined) return opened;
   const isOtherNode = [...known.wallet.nodes.values()].includes(key);
   if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw absent;
-  return { ...opened, keys: { ...keys, signer: absentSigner(absent) } };
+  return { ...opened, keys: { ...keys, signer: createUnavailableSigner(absent) } };
 }
 
 function withLostTokenHint(error: unknown): never {
@@ -185,7 +189,7 @@ function withLostTokenHint(error: unknown): never {
   });
 }
 
-function findOtherKey(wallet: Wallet, node: string, key: string, home: string): QuorateError | undefined {
+function findSigningKeyMismatch(wallet: Wallet, node: string, key: string, home: string): QuorateError | undefined {
   if ((wallet.nodes.get(node) ?? key) === key) return undefined;
   if (wallet.formerKeys?.some((former) => former.key === key) === true) {
     return new QuorateError('key-unusable', `the signing key in ${home} was replaced`, {
@@ -204,43 +208,47 @@ function findOtherKey(wallet: Wallet, node: string, key: string, home: string): 
  * @throws QuorateError `usage` (no such node), `cluster-mismatch` (another cluster than the one that is pinned), and as
  * logins do.
  */
-export async function openStore(context: Context, known: KnownWallet, { name, state, keys }: OpenKeys): Promise<Node> {
-  for (const line of sharedRootLines(known.sharedBy())) context.output.warn(line);
-  const { choice, mount, namespace, auth, clusterId: pinned } = placeOf(known, name);
+export async function openNodeStore(
+  context: CommandContext,
+  known: ResolvedWallet,
+  { name, state, keys }: OpenedNodeKeys,
+): Promise<MpcNode> {
+  for (const line of formatSharedClusterWarnings(known.sharedBy())) context.output.warn(line);
+  const { choice, mount, namespace, auth, clusterId: pinned } = getShareLocation(known, name);
   const where = namespace === undefined ? choice : { ...choice, homeNamespace: namespace };
   // Loaded once the connection is under way, so that neither waits for the other.
   const loading = new Promise((resolve) => setImmediate(resolve)).then(() => import('../../shares/kv-store.ts'));
-  const { session } = await logIn(context, where, { unchecked: true, ...defined({ auth }) }).catch(
+  const { session } = await logInToCluster(context, where, { unchecked: true, ...omitUndefined({ auth }) }).catch(
     async (error: unknown) => {
       // Another cluster does not know the login: nobody is to issue a new one for that.
       if (pinned !== undefined && isQuorateError(error, 'denied')) {
         const { peers } = await context.cluster(where);
         const asked = peers.map((peer) => peer.sealStatus({ signal: context.signal }).catch(() => undefined));
         const id = (await Promise.all(asked)).find((status) => status?.clusterId !== undefined)?.clusterId;
-        if (id !== undefined) refuseOtherCluster(name, pinned, id);
+        if (id !== undefined) assertNodeClusterId(name, pinned, id);
       }
       throw error;
     },
   );
-  if (pinned !== undefined) refuseOtherCluster(name, pinned, await clusterIdOf(context, session));
-  const { kvStore } = await loading;
-  return { name, state, keys, store: kvStore(session, mount, known.wallet, context.signal) };
+  if (pinned !== undefined) assertNodeClusterId(name, pinned, await fetchSessionClusterId(context, session));
+  const { createKvNodeStore } = await loading;
+  return { name, state, keys, store: createKvNodeStore(session, mount, known.wallet, context.signal) };
 }
 
 type Clusters = Readonly<Record<string, ClusterConfig>>;
 
 /** Nodes that share a cluster; whoever is root there reads the stores of all of them. */
-export type SharedRoot = readonly (readonly string[])[];
+export type SharedClusterGroups = readonly (readonly string[])[];
 
 /**
  * The nodes that share a cluster by what quorate.yaml says: one address or one pinned id is one cluster, whatever names
  * it has. What the clusters themselves say comes to that with `live`, their ids by node.
  */
-function sharedClusters(
+function findSharedClusters(
   { nodes }: WalletConfig,
   clusters: Clusters,
   live: ReadonlyMap<string, string> = new Map(),
-): SharedRoot {
+): SharedClusterGroups {
   const groups: { readonly marks: Set<string>; readonly members: string[] }[] = [];
   for (const [node, { cluster }] of Object.entries(nodes)) {
     const described = clusters[cluster];
@@ -262,7 +270,7 @@ function sharedClusters(
 }
 
 /** @throws QuorateError `policy`, unless that is accepted. */
-function refuseSharedRoot(wallet: string, shared: SharedRoot, accepted: boolean): void {
+function assertSeparateClusters(wallet: string, shared: SharedClusterGroups, accepted: boolean): void {
   const [one] = shared;
   if (one === undefined || accepted) return;
   throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
@@ -271,7 +279,7 @@ function refuseSharedRoot(wallet: string, shared: SharedRoot, accepted: boolean)
 }
 
 /** @throws QuorateError `policy`: two nodes that write to one place would overwrite each other. */
-function refuseSamePlace(wallet: string, { nodes }: WalletConfig, clusters: Clusters): void {
+function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, clusters: Clusters): void {
   const places = new Map<string, string>();
   for (const [node, { cluster, namespace, mount }] of Object.entries(nodes)) {
     const inside = [clusters[cluster]?.namespace, namespace].filter((one) => one !== undefined).at(-1) ?? '';
@@ -286,6 +294,6 @@ function refuseSamePlace(wallet: string, { nodes }: WalletConfig, clusters: Clus
   }
 }
 
-export function sharedRootLines(shared: SharedRoot): string[] {
+export function formatSharedClusterWarnings(shared: SharedClusterGroups): string[] {
   return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their stores`);
 }

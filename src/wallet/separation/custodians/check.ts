@@ -1,36 +1,36 @@
-import type { Breach, Note, Proof, SmallestSet } from '../prove/findings.ts';
-import type { Person } from '../prove/people.ts';
-import type { Whom } from '../prove/who.ts';
-import type { World } from '../prove/world.ts';
-import type { Topology, TopologyWallet } from '../topology.ts';
-import { Identities } from './identities.ts';
-import { findOverlaps } from './overlaps.ts';
-import { listQuorums, type Quorum } from './quorums.ts';
-import { type Access, findSmallestSet } from './smallest-set.ts';
+import type { SeparationBreach, SeparationNote, SeparationProof, SmallestColludingSet } from '../prove/findings.ts';
+import type { PrincipalOwner } from '../prove/people.ts';
+import type { IdentityProfile } from '../prove/who.ts';
+import type { ClusterAccessModel } from '../prove/world.ts';
+import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import { CustodianIdentityResolver } from './identities.ts';
+import { findCustodianOverlaps } from './overlaps.ts';
+import { listCustodianQuorums, type CustodianQuorum } from './quorums.ts';
+import { type ShareAccessGroup, findSmallestColludingSet } from './smallest-set.ts';
 
 /**
  * Checks the seal and backup custodians of all wallets, against each other and against the logins that read shares.
  * @param known the names of all entities, also of those that reach no share.
  */
-export function checkCustodians(
-  topology: Topology,
-  worlds: ReadonlyMap<string, World>,
-  persons: readonly Person[],
-  known: readonly Whom[],
-): Pick<Proof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
+export function checkCustodianSeparation(
+  topology: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  persons: readonly PrincipalOwner[],
+  known: readonly IdentityProfile[],
+): Pick<SeparationProof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
   const logins = persons.flatMap(({ parts }) => parts.map(({ principal }) => principal.whom));
-  const identities = new Identities(topology, [...known, ...logins]);
+  const identities = new CustodianIdentityResolver(topology, [...known, ...logins]);
   const results = topology.wallets.map((wallet) => {
-    const quorums = listQuorums(wallet, topology, worlds);
+    const quorums = listCustodianQuorums(wallet, topology, worlds);
     const custody = quorums.map((quorum) => toAccess(quorum, identities));
     const readers = listReaders(wallet, persons, identities);
-    const smallest = findSmallestSet(wallet.name, wallet.threshold, [...custody, ...readers]);
+    const smallest = findSmallestColludingSet(wallet.name, wallet.threshold, [...custody, ...readers]);
     return {
       custodians: quorums.map(({ node, kind, threshold, holders }) => ({
         ...{ wallet: wallet.name, node, kind, threshold },
         names: holders.map(({ name }) => name),
       })),
-      breaches: [...findOverlaps(wallet.name, quorums, identities), ...findLoneCustodian(wallet, smallest)],
+      breaches: [...findCustodianOverlaps(wallet.name, quorums, identities), ...findLoneCustodian(wallet, smallest)],
       notes: noteCustodianLogins(wallet.name, custody, readers),
       smallest,
     };
@@ -44,13 +44,20 @@ export function checkCustodians(
   };
 }
 
-function toAccess({ node, kind, threshold, holders }: Quorum, identities: Identities): Access {
+function toAccess(
+  { node, kind, threshold, holders }: CustodianQuorum,
+  identities: CustodianIdentityResolver,
+): ShareAccessGroup {
   const members = holders.map((holder) => ({ id: identities.identifyHolder(holder), name: holder.name }));
   return { node, kind, threshold, members };
 }
 
 /** Lists, for each node, the people who read its share by a login. Machines, jobs and bare tokens are not people. */
-function listReaders(wallet: TopologyWallet, persons: readonly Person[], identities: Identities): readonly Access[] {
+function listReaders(
+  wallet: TopologyWallet,
+  persons: readonly PrincipalOwner[],
+  identities: CustodianIdentityResolver,
+): readonly ShareAccessGroup[] {
   const people = persons.flatMap(({ name, parts }, index) => {
     const whom = parts.map(({ principal }) => principal.whom).find(({ kinds }) => kinds.includes('person'));
     if (whom === undefined) return [];
@@ -68,12 +75,16 @@ function listReaders(wallet: TopologyWallet, persons: readonly Person[], identit
 }
 
 /** A custodian with a login to another node's share still needs other people, so this is a note and not a breach. */
-function noteCustodianLogins(wallet: string, custody: readonly Access[], readers: readonly Access[]): readonly Note[] {
+function noteCustodianLogins(
+  wallet: string,
+  custody: readonly ShareAccessGroup[],
+  readers: readonly ShareAccessGroup[],
+): readonly SeparationNote[] {
   return custody.flatMap(({ node, kind, members }) =>
     readers
       .filter((access) => access.node !== node)
       .flatMap((access) =>
-        members.flatMap(({ id, name }): readonly Note[] => {
+        members.flatMap(({ id, name }): readonly SeparationNote[] => {
           const login = access.members.find((one) => one.id === id);
           if (login === undefined) return [];
           const what = `${name} is a ${kind} custodian of ${node}, and can read the share of ${access.node} of ${wallet} as ${login.name}`;
@@ -86,8 +97,8 @@ function noteCustodianLogins(wallet: string, custody: readonly Access[], readers
 /** One person who fills a quorum alone and reads the other shares by logins. Other checks report the unmixed cases. */
 function findLoneCustodian(
   { name: wallet, threshold }: TopologyWallet,
-  smallest: SmallestSet | undefined,
-): readonly Breach[] {
+  smallest: SmallestColludingSet | undefined,
+): readonly SeparationBreach[] {
   const [person, second] = smallest?.people ?? [];
   if (person === undefined || second !== undefined) return [];
   const { who, ways } = person;

@@ -1,41 +1,41 @@
-import { pieceName } from '../../../config/wallet-backup.ts';
-import { joinNames } from '../prove/people.ts';
-import { type Names, type Whom, whomOfNames } from '../prove/who.ts';
-import type { Holder, Topology } from '../topology.ts';
+import { slugifyCustodianName } from '../../../config/wallet-backup.ts';
+import { linkIdentityNames } from '../prove/people.ts';
+import { type IdentityNameSets, type IdentityProfile, buildPersonProfile } from '../prove/who.ts';
+import type { TopologyCustodian, WalletTopology } from '../topology.ts';
 
 /** Decides which custodians and logins are one person: by name, by `people` in quorate.yaml, by entity, or by key. */
-export class Identities {
-  readonly #names: Names;
+export class CustodianIdentityResolver {
+  readonly #names: IdentityNameSets;
 
   /** @param logins the names of all logins and entities in the exports. */
-  constructor({ wallets, custodians, people = [] }: Topology, logins: readonly Whom[]) {
+  constructor({ wallets, custodians, people = [] }: WalletTopology, logins: readonly IdentityProfile[]) {
     const backups = wallets.flatMap(({ nodes }) => nodes.flatMap(({ backup }) => backup ?? []));
     const holders = [...custodians, ...backups].flatMap((one) => one.holders);
-    this.#names = joinNames([
+    this.#names = linkIdentityNames([
       ...logins,
-      ...people.map((names) => whomOfNames(names.flatMap(listSpellings))),
+      ...people.map((names) => buildPersonProfile(names.flatMap(listSpellings))),
       ...holders.map(describeCustodian),
     ]);
   }
 
   /** Returns a value that is equal for all entries of one person. */
-  identifyHolder(holder: Holder): string {
+  identifyHolder(holder: TopologyCustodian): string {
     return this.identifyLogin(describeCustodian(holder)) ?? holder.name;
   }
 
   /** Undefined for a role that admits more than one identity. */
-  identifyLogin({ names }: Whom): string | undefined {
+  identifyLogin({ names }: IdentityProfile): string | undefined {
     const [first] = names ?? [];
     return first === undefined ? undefined : this.#names.of(first);
   }
 }
 
-function describeCustodian({ name, keys }: Holder): Whom {
-  const whom = whomOfNames(listSpellings(name));
+function describeCustodian({ name, keys }: TopologyCustodian): IdentityProfile {
+  const whom = buildPersonProfile(listSpellings(name));
   return { ...whom, names: [...(whom.names ?? []), ...keys.map((key) => `key ${key}`)] };
 }
 
 /** Backups treat `Ann Example` and `ann-example` as one custodian, so the proof does too. */
 function listSpellings(name: string): readonly string[] {
-  return [name, pieceName(name.normalize('NFKC'))].filter((spelling) => spelling !== '');
+  return [name, slugifyCustodianName(name.normalize('NFKC'))].filter((spelling) => spelling !== '');
 }

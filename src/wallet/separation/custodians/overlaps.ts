@@ -1,13 +1,17 @@
-import type { Breach } from '../prove/findings.ts';
-import type { Identities } from './identities.ts';
-import type { Quorum } from './quorums.ts';
+import type { SeparationBreach } from '../prove/findings.ts';
+import type { CustodianIdentityResolver } from './identities.ts';
+import type { CustodianQuorum } from './quorums.ts';
 
 /**
  * Finds custodians who serve two nodes of a wallet. Fewer people than both thresholds together could then read both
  * shares. A breach between two seals has no wallet, because it is the same for every wallet behind them.
  */
-export function findOverlaps(wallet: string, quorums: readonly Quorum[], identities: Identities): readonly Breach[] {
-  const guards = (seal: Quorum, node: string): boolean =>
+export function findCustodianOverlaps(
+  wallet: string,
+  quorums: readonly CustodianQuorum[],
+  identities: CustodianIdentityResolver,
+): readonly SeparationBreach[] {
+  const guards = (seal: CustodianQuorum, node: string): boolean =>
     seal.kind === 'seal' &&
     quorums.some((one) => one.kind === 'seal' && one.source === seal.source && one.node === node);
   return quorums.flatMap((one, index) =>
@@ -19,7 +23,12 @@ export function findOverlaps(wallet: string, quorums: readonly Quorum[], identit
   );
 }
 
-function describeOverlap(wallet: string, one: Quorum, other: Quorum, identities: Identities): Breach | undefined {
+function describeOverlap(
+  wallet: string,
+  one: CustodianQuorum,
+  other: CustodianQuorum,
+  identities: CustodianIdentityResolver,
+): SeparationBreach | undefined {
   const others = new Set(other.holders.map((holder) => identities.identifyHolder(holder)));
   const both = one.holders.filter((holder) => others.has(identities.identifyHolder(holder)));
   if (both.length === 0) return undefined;

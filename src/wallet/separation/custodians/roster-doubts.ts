@@ -1,16 +1,16 @@
-import type { Doubt } from '../prove/findings.ts';
-import type { World } from '../prove/world.ts';
-import type { Topology } from '../topology.ts';
-import { findSeal, formatSealName } from './quorums.ts';
+import type { UnverifiedItem } from '../prove/findings.ts';
+import type { ClusterAccessModel } from '../prove/world.ts';
+import type { WalletTopology } from '../topology.ts';
+import { findNodeSealName, formatSealName } from './quorums.ts';
 
 /** Reports the seals without a roster, and the rosters that do not match their seal. */
-export function findRosterDoubts(
-  { wallets, custodians }: Topology,
-  worlds: ReadonlyMap<string, World>,
-): readonly Doubt[] {
-  const doubts: Doubt[] = [];
+export function findUnverifiedRosters(
+  { wallets, custodians }: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+): readonly UnverifiedItem[] {
+  const doubts: UnverifiedItem[] = [];
   const known = new Set(custodians.map(formatSealName));
-  for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findSeal(node, worlds))))) {
+  for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findNodeSealName(node, worlds))))) {
     if (known.has(seal)) continue;
     const what = `the custodians of ${seal}'s unseal or recovery key shares are unknown`;
     doubts.push({ code: 'custodians-unknown', cluster: seal, what, mend: 'Add its roster to quorate.yaml.' });

@@ -1,9 +1,9 @@
-import type { AccessKind, SmallestSet } from '../prove/findings.ts';
+import type { ShareAccessKind, SmallestColludingSet } from '../prove/findings.ts';
 
 /** One way to a node's share: `threshold` of the members together. A login has the threshold 1. */
-export interface Access {
+export interface ShareAccessGroup {
   readonly node: string;
-  readonly kind: AccessKind;
+  readonly kind: ShareAccessKind;
   readonly threshold: number;
   /** A person with two entries in a quorum is listed twice. */
   readonly members: readonly { readonly id: string; readonly name: string }[];
@@ -13,7 +13,7 @@ export interface Access {
 const MAX_COMBINATIONS = 20_000;
 
 interface Choice {
-  readonly access: Access;
+  readonly access: ShareAccessGroup;
   readonly ids: readonly string[];
 }
 
@@ -21,11 +21,11 @@ interface Choice {
  * Finds the fewest people who can together read `threshold` shares; undefined if all of them together cannot.
  * People who serve one node are chosen for each node separately, so only the others are searched.
  */
-export function findSmallestSet(
+export function findSmallestColludingSet(
   wallet: string,
   threshold: number,
-  accesses: readonly Access[],
-): SmallestSet | undefined {
+  accesses: readonly ShareAccessGroup[],
+): SmallestColludingSet | undefined {
   const entries = accesses.flatMap((access, index) => access.members.map((member) => ({ ...member, access, index })));
   const byPerson = Map.groupBy(entries, ({ id }) => id);
   const shared = [...byPerson].filter(([, own]) => new Set(own.map(({ access }) => access.node)).size > 1);
@@ -69,7 +69,7 @@ function* combine([first, ...rest]: readonly (readonly string[])[]): Generator<r
 
 /** Returns a function that fills the threshold with the shared people who are present, and then with as few others as possible. */
 function createChooser(
-  access: Access,
+  access: ShareAccessGroup,
   sharedIds: ReadonlySet<string>,
 ): (present: ReadonlySet<string>) => Choice | undefined {
   const weighted = [...Map.groupBy(access.members, ({ id }) => id)]

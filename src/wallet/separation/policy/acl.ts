@@ -1,8 +1,8 @@
-import type { Flavour } from '../../../vault/flavour.ts';
-import { CAN, type Parameters, type PolicyRule } from './parse.ts';
+import type { ServerProduct } from '../../../vault/flavour.ts';
+import { CAPABILITY_BITS, type ParameterConstraints, type ParsedPolicyRule } from './parse.ts';
 
 /** A rule in the place where it holds: its path starts with its namespace's. */
-export interface PlacedRule extends PolicyRule {
+export interface NamespacedPolicyRule extends ParsedPolicyRule {
   /** The policy that it is from, and that policy's namespace (`team/a/`, empty for the root). */
   readonly policy: string;
   readonly namespace: string;
@@ -13,9 +13,9 @@ export interface PlacedRule extends PolicyRule {
 /** What holds at a path: the rules that are merged for it. */
 interface Permissions {
   readonly bits: number;
-  readonly rules: readonly PlacedRule[];
-  readonly allowed: Parameters | undefined;
-  readonly denied: Parameters | undefined;
+  readonly rules: readonly NamespacedPolicyRule[];
+  readonly allowed: ParameterConstraints | undefined;
+  readonly denied: ParameterConstraints | undefined;
   readonly required: readonly string[];
 }
 
@@ -49,21 +49,21 @@ export class Acl {
   /**
    * @param rules in the order of their policies, without those that have expired.
    */
-  constructor(rules: readonly PlacedRule[]) {
+  constructor(rules: readonly NamespacedPolicyRule[]) {
     const segments = new Map<string, SegmentRule>();
     for (const rule of rules) {
       const path = rule.namespace + rule.path;
-      if (hasSegments(path)) {
+      if (hasSegmentWildcard(path)) {
         const known = segments.get(path);
-        if (known === undefined) segments.set(path, segmentRule(path, fresh(rule)));
-        else known.permissions = merged(known.permissions, rule);
+        if (known === undefined) segments.set(path, segmentRule(path, toPermissions(rule)));
+        else known.permissions = mergePermissions(known.permissions, rule);
         continue;
       }
       const isPrefix = path.endsWith('*');
       const tree = isPrefix ? this.#prefixes : this.#exact;
       const key = isPrefix ? path.slice(0, -1) : path;
       const known = tree.get(key);
-      tree.set(key, known === undefined ? fresh(rule) : merged(known, rule));
+      tree.set(key, known === undefined ? toPermissions(rule) : mergePermissions(known, rule));
     }
     this.#lengths = [...new Set([...this.#prefixes.keys()].map((key) => key.length))].sort((a, b) => b - a);
     this.#segments = [...segments.values()];
@@ -78,7 +78,7 @@ export class Acl {
    * The same for a list or a scan, as `sys/capabilities` reports them: the path without its last slash counts too. Among
    * the rules with wildcards, Vault tries that path first and OpenBao last.
    */
-  forListing(path: string, flavour: Flavour): Permissions | undefined {
+  forListing(path: string, flavour: ServerProduct): Permissions | undefined {
     if (!path.endsWith('/')) return this.at(path);
     const trimmed = path.slice(0, -1);
     const [first, second] = flavour === 'vault' ? [trimmed, path] : [path, trimmed];
@@ -91,7 +91,7 @@ export class Acl {
     const parts = path.split('/');
     let best: Candidate | undefined = prefix;
     for (const rule of this.#segments) {
-      if (matches(rule, parts) && (best === undefined || compare(rule, best) > 0)) best = rule;
+      if (matchesSegmentRule(rule, parts) && (best === undefined || compare(rule, best) > 0)) best = rule;
     }
     return best?.permissions;
   }
@@ -110,10 +110,10 @@ export class Acl {
 }
 
 /** What stands for `path` in the words of `sys/capabilities`: sorted; `deny` where nothing is allowed. */
-export function capabilitiesOf(permissions: Permissions | undefined): readonly string[] {
+export function listCapabilityNames(permissions: Permissions | undefined): readonly string[] {
   const bits = permissions?.bits ?? 0;
-  const words = Object.entries(CAN).filter(([, bit]) => (bits & bit) !== 0);
-  if (words.length === 0 || (bits & CAN.deny) !== 0) return ['deny'];
+  const words = Object.entries(CAPABILITY_BITS).filter(([, bit]) => (bits & bit) !== 0);
+  if (words.length === 0 || (bits & CAPABILITY_BITS.deny) !== 0) return ['deny'];
   return words.map(([word]) => word).sort();
 }
 
@@ -121,7 +121,7 @@ export function capabilitiesOf(permissions: Permissions | undefined): readonly s
  * Whether a request with one of `parameters` can pass what the rules say of parameters; one that they require is sent
  * along. Where a rule pins values, somebody may hold one of them: that passes.
  */
-export function passes({ allowed, denied, required }: Permissions, parameters: readonly string[]): boolean {
+export function allowsParameters({ allowed, denied, required }: Permissions, parameters: readonly string[]): boolean {
   const fits = (name: string): boolean => {
     if (denied?.has('*') === true) return false;
     const never = denied?.get(name);
@@ -132,7 +132,7 @@ export function passes({ allowed, denied, required }: Permissions, parameters: r
 }
 
 /** Whether a path with such a text is matched segment by segment. */
-export function hasSegments(path: string): boolean {
+export function hasSegmentWildcard(path: string): boolean {
   return path === '+' || path.startsWith('+/') || path.includes('/+');
 }
 
@@ -152,7 +152,7 @@ function segmentRule(path: string, permissions: Permissions): SegmentRule {
 }
 
 /** Whether a path, cut up as the rule's, is one of those that the rule is for. */
-export function matches(
+export function matchesSegmentRule(
   { parts, isPrefix }: Pick<SegmentRule, 'parts' | 'isPrefix'>,
   path: readonly string[],
 ): boolean {
@@ -173,7 +173,7 @@ function compare(a: Candidate, b: Candidate): number {
   return Buffer.compare(Buffer.from(a.text), Buffer.from(b.text));
 }
 
-function fresh(rule: PlacedRule): Permissions {
+function toPermissions(rule: NamespacedPolicyRule): Permissions {
   return {
     bits: rule.bits,
     rules: [rule],
@@ -183,9 +183,9 @@ function fresh(rule: PlacedRule): Permissions {
   };
 }
 
-function merged(known: Permissions, rule: PlacedRule): Permissions {
-  if ((known.bits & CAN.deny) !== 0) return known;
-  if ((rule.bits & CAN.deny) !== 0) return fresh(rule);
+function mergePermissions(known: Permissions, rule: NamespacedPolicyRule): Permissions {
+  if ((known.bits & CAPABILITY_BITS.deny) !== 0) return known;
+  if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return toPermissions(rule);
   return {
     bits: known.bits | rule.bits,
     rules: [...known.rules, rule],
@@ -196,7 +196,10 @@ function merged(known: Permissions, rule: PlacedRule): Permissions {
 }
 
 /** Any value, where one of both says so. */
-function mergedParameters(known: Parameters | undefined, more: Parameters | undefined): Parameters | undefined {
+function mergedParameters(
+  known: ParameterConstraints | undefined,
+  more: ParameterConstraints | undefined,
+): ParameterConstraints | undefined {
   if (known === undefined || more === undefined) return known ?? more;
   const all = new Map(known);
   for (const [name, values] of more) {

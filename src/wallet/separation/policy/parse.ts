@@ -1,9 +1,9 @@
-import { defined } from '../../../core/defined.ts';
-import { type HclEntry, type HclObject, type HclValue, isObject, parseHcl } from '../../../core/documents/hcl.ts';
+import { omitUndefined } from '../../../core/defined.ts';
+import { type HclEntry, type HclObject, type HclValue, isHclObject, parseHcl } from '../../../core/documents/hcl.ts';
 import { QuorateError } from '../../../core/errors.ts';
 
 /** What a rule allows, as bits: a rule of several policies for one path is the union of theirs. */
-export const CAN = {
+export const CAPABILITY_BITS = {
   deny: 1,
   create: 2,
   read: 4,
@@ -18,12 +18,12 @@ export const CAN = {
   subscribe: 1024,
 } as const;
 
-type Capability = keyof typeof CAN;
+type Capability = keyof typeof CAPABILITY_BITS;
 
 /** Values by parameter's name in lower case; an empty list means any value. */
-export type Parameters = ReadonlyMap<string, readonly unknown[]>;
+export type ParameterConstraints = ReadonlyMap<string, readonly unknown[]>;
 
-export interface PolicyRule {
+export interface ParsedPolicyRule {
   /** As it is written, without a slash at its start; templates are not filled in. */
   readonly path: string;
   /** `CAN` bits; `deny` stands alone. */
@@ -31,19 +31,19 @@ export interface PolicyRule {
   readonly line: number | undefined;
   /** After this time (milliseconds) the rule is not there. */
   readonly expires?: number;
-  readonly allowed?: Parameters;
-  readonly denied?: Parameters;
+  readonly allowed?: ParameterConstraints;
+  readonly denied?: ParameterConstraints;
   readonly required?: readonly string[];
 }
 
-const OLD_WORDS: Readonly<Record<string, readonly Capability[]>> = {
+const LEGACY_POLICY_CAPABILITIES: Readonly<Record<string, readonly Capability[]>> = {
   deny: ['deny'],
   read: ['read', 'list'],
   write: ['create', 'read', 'update', 'delete', 'list'],
   sudo: ['create', 'read', 'update', 'delete', 'list', 'sudo'],
 };
 
-const KEYS = new Set([
+const RULE_KEYS = new Set([
   'comment',
   'policy',
   'capabilities',
@@ -66,8 +66,8 @@ const KEYS = new Set([
  * @param name for messages.
  * @throws QuorateError `document-invalid` for what the server would not have taken, and for what this does not know.
  */
-export function parsePolicy(text: string, name: string): readonly PolicyRule[] {
-  const rules: PolicyRule[] = [];
+export function parseAclPolicy(text: string, name: string): readonly ParsedPolicyRule[] {
+  const rules: ParsedPolicyRule[] = [];
   for (const entry of parseHcl(text, name).entries) {
     const [key = '', ...labels] = entry.keys;
     if (key === 'name') continue;
@@ -83,33 +83,35 @@ function rulesBelow(
   labels: readonly string[],
   value: HclValue,
   line: number | undefined,
-): readonly PolicyRule[] {
+): readonly ParsedPolicyRule[] {
   if (Array.isArray(value)) return (value as readonly HclValue[]).flatMap((one) => rulesBelow(name, labels, one, line));
-  if (!isObject(value) || labels.length > 1) throw invalid(name, 'a path needs one name and a block', line);
+  if (!isHclObject(value) || labels.length > 1) throw invalid(name, 'a path needs one name and a block', line);
   const [path] = labels;
   if (path !== undefined) return [readRule(name, path, value, line)];
   return value.entries.flatMap((entry) => rulesBelow(name, entry.keys, entry.value, entry.line ?? line));
 }
 
-function readRule(name: string, path: string, body: HclObject, line: number | undefined): PolicyRule {
-  const unknown = body.entries.find(({ keys }) => !KEYS.has(keys[0] ?? ''));
+function readRule(name: string, path: string, body: HclObject, line: number | undefined): ParsedPolicyRule {
+  const unknown = body.entries.find(({ keys }) => !RULE_KEYS.has(keys[0] ?? ''));
   if (unknown !== undefined) throw invalid(name, `${unknown.keys.join(' ')} is not allowed in a rule`, unknown.line);
   if (path.includes('+*')) throw invalid(name, '+* is not allowed in a path', line);
   const words = [
-    ...body.entries.filter(({ keys }) => keys[0] === 'policy').flatMap(({ value }) => oldWords(name, value, line)),
+    ...body.entries
+      .filter(({ keys }) => keys[0] === 'policy')
+      .flatMap(({ value }) => expandLegacyPolicy(name, value, line)),
     ...body.entries.filter(({ keys }) => keys[0] === 'capabilities').flatMap((entry) => texts(name, entry)),
   ];
   let bits = 0;
   for (const word of words) {
-    const bit = Object.hasOwn(CAN, word) ? CAN[word as Capability] : undefined;
+    const bit = Object.hasOwn(CAPABILITY_BITS, word) ? CAPABILITY_BITS[word as Capability] : undefined;
     if (bit === undefined) throw invalid(name, 'unknown capability', line);
-    if (bit === CAN.deny) {
+    if (bit === CAPABILITY_BITS.deny) {
       bits = bit;
       break;
     }
     bits |= bit;
   }
-  const denies = bits === CAN.deny;
+  const denies = bits === CAPABILITY_BITS.deny;
   const [allowed, denied] = denies
     ? []
     : ['allowed_parameters', 'denied_parameters'].map((key) => maps(name, body, key));
@@ -121,13 +123,16 @@ function readRule(name: string, path: string, body: HclObject, line: number | un
     path: path.startsWith('/') ? path.slice(1) : path,
     bits,
     line,
-    ...defined({ expires, allowed, denied }),
+    ...omitUndefined({ expires, allowed, denied }),
     ...(required.length === 0 ? {} : { required: required.map((one) => one.toLowerCase()) }),
   };
 }
 
-function oldWords(name: string, value: HclValue, line: number | undefined): readonly string[] {
-  const words = typeof value === 'string' && Object.hasOwn(OLD_WORDS, value) ? OLD_WORDS[value] : undefined;
+function expandLegacyPolicy(name: string, value: HclValue, line: number | undefined): readonly string[] {
+  const words =
+    typeof value === 'string' && Object.hasOwn(LEGACY_POLICY_CAPABILITIES, value)
+      ? LEGACY_POLICY_CAPABILITIES[value]
+      : undefined;
   if (words === undefined) throw invalid(name, 'policy must be deny, read, write or sudo', line);
   return words;
 }
@@ -141,13 +146,13 @@ function texts(name: string, { value, line }: HclEntry): readonly string[] {
 }
 
 /** `allowed_parameters = { "name" = ["a", "b"], "*" = [] }`, also as a block. */
-function maps(name: string, body: HclObject, key: string): Parameters | undefined {
+function maps(name: string, body: HclObject, key: string): ParameterConstraints | undefined {
   const found = new Map<string, readonly unknown[]>();
   let given = false;
   const take = (value: HclValue, line: number | undefined): void => {
     if (Array.isArray(value)) {
       for (const one of value as readonly HclValue[]) take(one, line);
-    } else if (isObject(value)) {
+    } else if (isHclObject(value)) {
       for (const entry of value.entries) {
         const [parameter = '', ...more] = entry.keys;
         if (more.length > 0) throw invalid(name, 'a parameter needs a list of values', entry.line ?? line);
@@ -178,6 +183,6 @@ function expiration(name: string, body: HclObject): number | undefined {
 function invalid(name: string, message: string, line: number | undefined): QuorateError {
   const at = line === undefined ? '' : `:${line}`;
   return new QuorateError('document-invalid', `${name}${at}: ${message}`, {
-    faults: [{ message, ...defined({ line }) }],
+    faults: [{ message, ...omitUndefined({ line }) }],
   });
 }

@@ -1,8 +1,8 @@
-import type { PlacedRule } from './acl.ts';
-import { CAN } from './parse.ts';
+import type { NamespacedPolicyRule } from './acl.ts';
+import { CAPABILITY_BITS } from './parse.ts';
 
 /** Who a policy's templates are filled in for. */
-export interface TemplateEntity {
+export interface PolicyTemplateEntity {
   readonly id: string;
   readonly name: string;
   readonly metadata: Readonly<Record<string, string>>;
@@ -26,36 +26,36 @@ export interface TemplateEntity {
 }
 
 /** What the server lets values of an entity bring into a path. */
-export interface TemplateRules {
+export interface PolicyTemplateOptions {
   readonly slashes: boolean;
   readonly wildcards: boolean;
 }
 
-export function isTemplated(path: string): boolean {
+export function isTemplatedPath(path: string): boolean {
   return path.includes('{{');
 }
 
 /** A value that can be any text; no path has this character. */
-const ANYTHING = '\u{10fffc}';
+const ANY_VALUE_MARKER = '\u{10fffc}';
 
 /**
  * The rule for one entity, as OpenBao 2.7 fills it in (sdk/helper/identitytpl, mode ACL): undefined where a value is
  * missing or not let in, for then the rule is not there.
  */
-export function fillIn(
-  rule: PlacedRule,
-  entity: TemplateEntity | undefined,
-  allow: TemplateRules,
-): PlacedRule | undefined {
-  if (!isTemplated(rule.path)) return rule;
+export function renderRuleTemplate(
+  rule: NamespacedPolicyRule,
+  entity: PolicyTemplateEntity | undefined,
+  allow: PolicyTemplateOptions,
+): NamespacedPolicyRule | undefined {
+  if (!isTemplatedPath(rule.path)) return rule;
   // What the clock brings in cannot be known beforehand.
-  if (/\{\{\s*time\./.test(rule.path)) return fillInAny(rule);
+  if (/\{\{\s*time\./.test(rule.path)) return renderRuleForAnyEntity(rule);
   const [start = '', ...pieces] = rule.path.split('{{');
   let path = start;
   for (const piece of pieces) {
     const [inner = '', rest, ...more] = piece.split('}}');
     if (rest === undefined || more.length > 0) return undefined;
-    const value = valueOf(inner.trim(), entity, rule.namespace);
+    const value = resolveSelector(inner.trim(), entity, rule.namespace);
     if (value === undefined || value === '') return undefined;
     if ((!allow.slashes && value.includes('/')) || (!allow.wildcards && /[*+]/.test(value))) return undefined;
     path += value + rest;
@@ -64,46 +64,50 @@ export function fillIn(
 }
 
 /** Any text for what can be any: a segment, or more where slashes are let in. Who can be called anything gets around a `deny`. */
-function withAnything(rule: PlacedRule, allow: TemplateRules): PlacedRule | undefined {
-  const at = rule.path.indexOf(ANYTHING);
+function withAnything(rule: NamespacedPolicyRule, allow: PolicyTemplateOptions): NamespacedPolicyRule | undefined {
+  const at = rule.path.indexOf(ANY_VALUE_MARKER);
   if (at < 0) return rule;
-  if ((rule.bits & CAN.deny) !== 0) return undefined;
+  if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
   const segments = rule.path.split('/');
-  const whole = segments.every((segment) => segment === ANYTHING || !segment.includes(ANYTHING));
+  const whole = segments.every((segment) => segment === ANY_VALUE_MARKER || !segment.includes(ANY_VALUE_MARKER));
   if (!whole || allow.slashes) return { ...rule, path: `${rule.path.slice(0, at)}*` };
-  return { ...rule, path: segments.map((segment) => (segment === ANYTHING ? '+' : segment)).join('/') };
+  return { ...rule, path: segments.map((segment) => (segment === ANY_VALUE_MARKER ? '+' : segment)).join('/') };
 }
 
 /** The rule for somebody who is not known: what is filled in can be any text. */
-export function fillInAny(rule: PlacedRule): PlacedRule {
-  if (!isTemplated(rule.path)) return rule;
+export function renderRuleForAnyEntity(rule: NamespacedPolicyRule): NamespacedPolicyRule {
+  if (!isTemplatedPath(rule.path)) return rule;
   return { ...rule, path: rule.path.slice(0, rule.path.indexOf('{{')) + '*' };
 }
 
 /** A whole segment of a path, or a part of one, that an entity's name or metadata fills. */
-const OWN_WORD = /\{\{\s*identity\.entity\.(?:name|metadata\.[^}]*)\s*\}\}/;
-const OWN_SEGMENT = new RegExp(`(?<=^|/)${OWN_WORD.source}(?=/|$)`, 'g');
+const ENTITY_VALUE_PATTERN = /\{\{\s*identity\.entity\.(?:name|metadata\.[^}]*)\s*\}\}/;
+const ENTITY_SEGMENT_PATTERN = new RegExp(`(?<=^|/)${ENTITY_VALUE_PATTERN.source}(?=/|$)`, 'g');
 
 /**
  * The rule for somebody who gives their entity whatever name and metadata they like: `+` in place of these, or any text
  * where they are a part of a segment. They get around such a rule that denies: undefined.
  */
-export function freed(rule: PlacedRule): PlacedRule | undefined {
-  if (!OWN_WORD.test(rule.path)) return rule;
-  if ((rule.bits & CAN.deny) !== 0) return undefined;
-  const path = rule.path.replace(OWN_SEGMENT, '+');
-  return OWN_WORD.test(path) ? fillInAny(rule) : { ...rule, path };
+export function renderRuleForEditableEntity(rule: NamespacedPolicyRule): NamespacedPolicyRule | undefined {
+  if (!ENTITY_VALUE_PATTERN.test(rule.path)) return rule;
+  if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
+  const path = rule.path.replace(ENTITY_SEGMENT_PATTERN, '+');
+  return ENTITY_VALUE_PATTERN.test(path) ? renderRuleForAnyEntity(rule) : { ...rule, path };
 }
 
-function valueOf(selector: string, entity: TemplateEntity | undefined, namespace: string): string | undefined {
+function resolveSelector(
+  selector: string,
+  entity: PolicyTemplateEntity | undefined,
+  namespace: string,
+): string | undefined {
   if (entity === undefined) return undefined;
   const own = after(selector, 'identity.entity.');
-  if (own !== undefined) return ofEntity(own, entity);
+  if (own !== undefined) return resolveEntitySelector(own, entity);
   const group = after(selector, 'identity.groups.');
-  return group === undefined ? undefined : ofGroup(group, entity, namespace);
+  return group === undefined ? undefined : resolveGroupSelector(group, entity, namespace);
 }
 
-function ofEntity(selector: string, entity: TemplateEntity): string | undefined {
+function resolveEntitySelector(selector: string, entity: PolicyTemplateEntity): string | undefined {
   if (selector === 'id') return entity.id;
   if (selector === 'name') return entity.name;
   const key = after(selector, 'metadata.');
@@ -112,15 +116,15 @@ function ofEntity(selector: string, entity: TemplateEntity): string | undefined 
   const alias = entity.aliases.find(({ mountAccessor }) => mountAccessor === accessor);
   if (alias === undefined) return undefined;
   if (what === 'id') return alias.id;
-  if (what === 'name') return alias.anyName === true ? ANYTHING : alias.name;
+  if (what === 'name') return alias.anyName === true ? ANY_VALUE_MARKER : alias.name;
   const custom = after(what, 'custom_metadata.');
   if (custom !== undefined) return own(alias.customMetadata, custom);
   const metadata = after(what, 'metadata.');
   if (metadata === undefined) return undefined;
-  return own(alias.metadata, metadata) ?? (alias.anyMetadata === true ? ANYTHING : undefined);
+  return own(alias.metadata, metadata) ?? (alias.anyMetadata === true ? ANY_VALUE_MARKER : undefined);
 }
 
-function ofGroup(selector: string, entity: TemplateEntity, namespace: string): string | undefined {
+function resolveGroupSelector(selector: string, entity: PolicyTemplateEntity, namespace: string): string | undefined {
   const [by = '', rest = ''] = cut(selector);
   const [which = '', what = ''] = cut(rest);
   const group = entity.groups.find((one) =>

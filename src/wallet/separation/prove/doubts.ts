@@ -1,17 +1,20 @@
-import { isOld, type SeparationExport } from '../model.ts';
-import { showDuration } from '../../../core/duration.ts';
-import type { Topology, TopologyNode } from '../topology.ts';
-import { isTrusted } from './targets.ts';
-import type { Doubt, Note } from './findings.ts';
-import type { Reaching } from './people.ts';
-import { isOfNode } from './principals.ts';
-import { nameOf, type World } from './world.ts';
-import { minuteOf } from '../../../core/layout.ts';
+import { isLegacyExport, type SeparationExport } from '../model.ts';
+import { formatDuration } from '../../../core/duration.ts';
+import type { WalletTopology, TopologyNode } from '../topology.ts';
+import { certRoleTrustsCa } from './targets.ts';
+import type { UnverifiedItem, SeparationNote } from './findings.ts';
+import type { PrincipalAccess } from './people.ts';
+import { isNodeRole } from './principals.ts';
+import { getPolicyName, type ClusterAccessModel } from './world.ts';
+import { formatUtcMinute } from '../../../core/layout.ts';
 
 /** Everything that the exports do not say and would have to. */
-export function readDoubts(topology: Topology, worlds: ReadonlyMap<string, World>): readonly Doubt[] {
+export function findExportGaps(
+  topology: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+): readonly UnverifiedItem[] {
   const nodes = topology.wallets.flatMap((wallet) => wallet.nodes);
-  const doubts: Doubt[] = [];
+  const doubts: UnverifiedItem[] = [];
   for (const cluster of new Set(nodes.map((node) => node.cluster))) {
     const world = worlds.get(cluster);
     if (world === undefined) {
@@ -19,39 +22,45 @@ export function readDoubts(topology: Topology, worlds: ReadonlyMap<string, World
       doubts.push({ code: 'export-missing', cluster, what, mend: `quorate separation export --cluster ${cluster}` });
       continue;
     }
-    doubts.push(...otherCluster(world, topology.clusterIds?.[cluster]), ...partialDoubts(world, topology));
-    for (const node of nodes) if (node.cluster === cluster) doubts.push(...storeDoubts(world, node));
+    doubts.push(
+      ...findClusterMismatch(world, topology.clusterIds?.[cluster]),
+      ...findPartialExportGaps(world, topology),
+    );
+    for (const node of nodes) if (node.cluster === cluster) doubts.push(...findMissingStores(world, node));
   }
   return [...new Map(doubts.map((doubt) => [JSON.stringify(doubt), doubt])).values()];
 }
 
-function otherCluster({ export: { cluster, clusterId } }: World, pinned = clusterId): readonly Doubt[] {
+function findClusterMismatch(
+  { export: { cluster, clusterId } }: ClusterAccessModel,
+  pinned = clusterId,
+): readonly UnverifiedItem[] {
   if (pinned === clusterId) return [];
   const what = `the export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
   return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
 }
 
 /** Clocks may differ by so many seconds. */
-const SKEW = 300;
-const DAY = 86_400;
+const MAX_CLOCK_SKEW_SECONDS = 300;
+const DAY_SECONDS = 86_400;
 
 /**
  * Exports that say how it was long ago, or that a wrong clock has dated: nobody may take an old file for today's.
  * @param oldest how old they may be, in seconds. Without it they are only mentioned, from a day on.
  */
-export function ageFindings(
+export function checkExportAges(
   exports: readonly Pick<SeparationExport, 'cluster' | 'to'>[],
   now: number,
   oldest?: number,
-): { readonly doubts: readonly Doubt[]; readonly notes: readonly Note[] } {
-  const found = exports.flatMap(({ cluster, to }): readonly Doubt[] => {
+): { readonly doubts: readonly UnverifiedItem[]; readonly notes: readonly SeparationNote[] } {
+  const found = exports.flatMap(({ cluster, to }): readonly UnverifiedItem[] => {
     const age = (now - Date.parse(to)) / 1000;
-    if (age >= -SKEW && age <= (oldest ?? DAY)) return [];
-    const time = `${minuteOf(to)} UTC`;
+    if (age >= -MAX_CLOCK_SKEW_SECONDS && age <= (oldest ?? DAY_SECONDS)) return [];
+    const time = `${formatUtcMinute(to)} UTC`;
     const what =
       age < 0
         ? `the export of ${cluster} is dated ${time}, which is in the future: a clock is wrong`
-        : `the export of ${cluster} is from ${time}, ${showDuration(age)} ago: later changes are not included`;
+        : `the export of ${cluster} is from ${time}, ${formatDuration(age)} ago: later changes are not included`;
     return [
       { code: 'export-old', cluster, what, mend: `Export it again: quorate separation export --cluster ${cluster}` },
     ];
@@ -61,7 +70,7 @@ export function ageFindings(
 }
 
 /** Who lets whom in, where that matters and is not in the export: the first version had no place for it. */
-function trustDoubts(world: World, topology: Topology): readonly Doubt[] {
+function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopology): readonly UnverifiedItem[] {
   const { cluster, namespaces } = world.export;
   const byCertificate = world.roles.some(({ type }) => type === 'cert');
   const hasAuthority = namespaces.some(({ mounts }) => mounts.some(({ type }) => type === 'pki'));
@@ -69,10 +78,10 @@ function trustDoubts(world: World, topology: Topology): readonly Doubt[] {
     (role) =>
       ['jwt', 'oidc', 'kubernetes'].includes(role.type) &&
       world.mount(role.accessor)?.trusts === undefined &&
-      isOfNode(world, topology, role),
+      isNodeRole(world, topology, role),
   );
   const missing = [
-    ...(isOld(world.export) && byCertificate && hasAuthority ? ['which CAs the cert auth method trusts'] : []),
+    ...(isLegacyExport(world.export) && byCertificate && hasAuthority ? ['which CAs the cert auth method trusts'] : []),
     ...(isHidden ? ["which JWT issuers the nodes' auth methods trust"] : []),
   ];
   return missing.map((what) => ({
@@ -83,10 +92,10 @@ function trustDoubts(world: World, topology: Topology): readonly Doubt[] {
   }));
 }
 
-function partialDoubts(world: World, topology: Topology): readonly Doubt[] {
+function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopology): readonly UnverifiedItem[] {
   const { cluster, scope, unread } = world.export;
   const mend = 'Export it again with a token that has the policy from quorate separation export --print-policy.';
-  const whole: readonly Doubt[] =
+  const whole: readonly UnverifiedItem[] =
     scope === ''
       ? []
       : [
@@ -99,23 +108,26 @@ function partialDoubts(world: World, topology: Topology): readonly Doubt[] {
         ];
   return [
     ...whole,
-    ...trustDoubts(world, topology),
-    ...unread.map(({ namespace, path, why }): Doubt => ({
+    ...findMissingTrustData(world, topology),
+    ...unread.map(({ namespace, path, why }): UnverifiedItem => ({
       code: 'export-partial',
       cluster,
       what: `${namespace}${path} could not be read: ${why}`,
       mend,
     })),
-    ...world.strange.map(({ key, why }): Doubt => ({
+    ...world.strange.map(({ key, why }): UnverifiedItem => ({
       code: 'policy-strange',
       cluster,
-      what: `policy ${nameOf(key)} is not valid: ${why}`,
+      what: `policy ${getPolicyName(key)} is not valid: ${why}`,
       mend: 'Correct the policy, and export again.',
     })),
   ];
 }
 
-function storeDoubts(world: World, { name, cluster, namespace, mount }: TopologyNode): readonly Doubt[] {
+function findMissingStores(
+  world: ClusterAccessModel,
+  { name, cluster, namespace, mount }: TopologyNode,
+): readonly UnverifiedItem[] {
   const place = world.namespace(namespace);
   if (place === undefined) {
     const what = `${name} stores its share in ${namespace}, which is not in the export of ${cluster}`;
@@ -142,15 +154,18 @@ function storeDoubts(world: World, { name, cluster, namespace, mount }: Topology
 }
 
 /** Certificates that one cluster issues and another trusts: who may issue them is not followed from there to here. */
-export function authorityDoubts(all: readonly Reaching[], worlds: ReadonlyMap<string, World>): readonly Doubt[] {
+export function findCrossClusterCaTrust(
+  all: readonly PrincipalAccess[],
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+): readonly UnverifiedItem[] {
   return all.flatMap(({ principal: { cluster, name, role }, ways }) => {
     if (role?.type !== 'cert' || ways.length === 0) return [];
     const others = [...worlds.values()].filter((world) => world.export.cluster !== cluster);
     return others.flatMap(({ export: { cluster: other, namespaces } }) =>
       namespaces.flatMap(({ path, mounts }) =>
         mounts
-          .filter(({ type, signs }) => type === 'pki' && isTrusted(role, signs))
-          .map((mount): Doubt => ({
+          .filter(({ type, signs }) => type === 'pki' && certRoleTrustsCa(role, signs))
+          .map((mount): UnverifiedItem => ({
             code: 'logins-uncertain',
             cluster,
             what: `${name} may accept certificates issued at ${path}${mount.path} on ${other}`,

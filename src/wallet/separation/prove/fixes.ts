@@ -1,44 +1,44 @@
 import type { SeparationExport } from '../model.ts';
-import type { Topology } from '../topology.ts';
-import type { Breach, Change, Proof } from './findings.ts';
-import { prove, type ProveOptions } from './prove.ts';
+import type { WalletTopology } from '../topology.ts';
+import type { SeparationBreach, SuggestedFix, SeparationProof } from './findings.ts';
+import { proveSeparation, type SeparationProofOptions } from './prove.ts';
 
 /** How many logins may be looked at once more, in all that is tried: with so many, some seconds. */
-const MOST = 20_000;
+const MAX_REEVALUATED_PRINCIPALS = 20_000;
 
 /**
  * The proof with a change for each breach that ends it, as far as that was tried: everything is proved again as if it had
  * been made. Where no single one does, the first of those that are needed is named as such.
  * @param onProbe told what was asked of the policies that a change which is advised has changed.
  */
-export function tryFixes(
-  proof: Proof,
-  topology: Topology,
+export function simulateBreachFixes(
+  proof: SeparationProof,
+  topology: WalletTopology,
   exports: readonly SeparationExport[],
-  { onProbe }: ProveOptions = {},
-): Proof {
-  let left = MOST;
+  { onProbe }: SeparationProofOptions = {},
+): SeparationProof {
+  let left = MAX_REEVALUATED_PRINCIPALS;
   const size = exports
     .flatMap(({ namespaces, tokens }) => [
       tokens.length,
       ...namespaces.map((one) => one.entities.length + one.roles.length),
     ])
     .reduce((sum, count) => sum + count, 1);
-  const tried = new Map<string, Proof>();
-  const after = (change: Change): Proof | undefined => {
+  const tried = new Map<string, SeparationProof>();
+  const after = (change: SuggestedFix): SeparationProof | undefined => {
     const key = [change.cluster, change.rule ?? '', change.principal ?? ''].join('\n');
     const known = tried.get(key);
     if (known !== undefined || left < size) return known;
     left -= size;
-    const made = prove(topology, exports, { after: change });
+    const made = proveSeparation(topology, exports, { after: change });
     tried.set(key, made);
     return made;
   };
-  const asked = new Set<Change>();
-  const breaches = proof.breaches.map((breach): Breach => {
+  const asked = new Set<SuggestedFix>();
+  const breaches = proof.breaches.map((breach): SeparationBreach => {
     const { changes = [], ...rest } = breach;
     const results = changes.map((change) => ({ change, then: after(change) }));
-    const best = [isEnded, isOther].flatMap(
+    const best = [isBreachResolved, isBreachChanged].flatMap(
       (ends) => results.find(({ then }) => then !== undefined && ends(breach, then)) ?? [],
     );
     const [found] = best;
@@ -53,7 +53,7 @@ export function tryFixes(
   if (onProbe !== undefined) {
     for (const change of asked) {
       if (change.rule === undefined) continue;
-      prove(topology, exports, {
+      proveSeparation(topology, exports, {
         after: change,
         onProbe: (world, probe) => {
           const { token, identity } = probe.credential;
@@ -66,7 +66,7 @@ export function tryFixes(
 }
 
 /** Nobody who has a part in the breach has one in any other of its kind. */
-function isEnded({ code, wallet, ways }: Breach, { breaches }: Proof): boolean {
+function isBreachResolved({ code, wallet, ways }: SeparationBreach, { breaches }: SeparationProof): boolean {
   const names = new Set(ways.map(({ cluster, principal }) => `${cluster} ${principal}`));
   return !breaches.some(
     (one) =>
@@ -77,7 +77,7 @@ function isEnded({ code, wallet, ways }: Breach, { breaches }: Proof): boolean {
 }
 
 /** Not all who have a part in the breach have one in another of its kind. */
-function isOther({ code, wallet, ways }: Breach, { breaches }: Proof): boolean {
+function isBreachChanged({ code, wallet, ways }: SeparationBreach, { breaches }: SeparationProof): boolean {
   return !breaches.some((one) => {
     const names = new Set(one.ways.map(({ cluster, principal }) => `${cluster} ${principal}`));
     return (

@@ -1,19 +1,25 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import type { TopologyWallet } from '../topology.ts';
-import type { Breach, Change, Row, ShownStep, ShownWay } from './findings.ts';
-import type { People, Person, Reaching } from './people.ts';
-import type { Way } from './reach.ts';
-import type { Step } from './trail.ts';
-import { ruleKey } from './world.ts';
-import type { Power } from './targets.ts';
+import type {
+  SeparationBreach,
+  SuggestedFix,
+  AccessMatrixRow,
+  ReportedAccessStep,
+  ReportedAccessPath,
+} from './findings.ts';
+import type { PrincipalOwnerIndex, PrincipalOwner, PrincipalAccess } from './people.ts';
+import type { ShareAccessPath } from './reach.ts';
+import type { AccessStep } from './trail.ts';
+import { buildRuleKey } from './world.ts';
+import type { ShareOperation } from './targets.ts';
 
-interface Found {
-  readonly from: Reaching;
-  readonly way: Way;
+interface PrincipalPath {
+  readonly from: PrincipalAccess;
+  readonly way: ShareAccessPath;
 }
 
-interface Judgement {
-  readonly breaches: readonly { readonly breach: Breach; readonly person: Person }[];
+interface WalletEvaluation {
+  readonly breaches: readonly { readonly breach: SeparationBreach; readonly person: PrincipalOwner }[];
   /** False where there were too many logins to look at all that can be one somebody's. */
   readonly isWhole: boolean;
 }
@@ -22,13 +28,13 @@ interface Judgement {
  * What somebody breaks of one wallet: reading as many shares as make the key, or being able to overwrite or destroy so
  * many that fewer remain. Power over one node alone is no lack of separation, though a wallet without a spare may stop.
  */
-export function judge(wallet: TopologyWallet, people: People): Judgement {
+export function findThresholdBreaches(wallet: TopologyWallet, people: PrincipalOwnerIndex): WalletEvaluation {
   const { name, threshold, nodes } = wallet;
   const needed = Math.max(2, nodes.length - threshold + 1);
   const readers = people.reaching((parts) => reaches(wallet, parts, ['read'], threshold));
-  const harmers = people.reaching((parts) => reaches(wallet, parts, HARMS, needed));
+  const harmers = people.reaching((parts) => reaches(wallet, parts, DESTRUCTIVE_OPERATIONS, needed));
   const read = readers.persons.map((person) => {
-    const found = nearest(person, name, ['read']);
+    const found = findShortestPaths(person, name, ['read']);
     const what = `${person.name} can read ${found.length} shares of ${name}; ${threshold} reconstruct the key`;
     return {
       person,
@@ -36,7 +42,7 @@ export function judge(wallet: TopologyWallet, people: People): Judgement {
     };
   });
   const harmed = harmers.persons.map((person) => {
-    const found = nearest(person, name, HARMS);
+    const found = findShortestPaths(person, name, DESTRUCTIVE_OPERATIONS);
     const what = `${person.name} can overwrite or destroy ${found.length} of ${nodes.length} shares of ${name}: ${threshold} are needed`;
     return {
       person,
@@ -46,13 +52,13 @@ export function judge(wallet: TopologyWallet, people: People): Judgement {
   return { breaches: [...read, ...harmed], isWhole: readers.isWhole && harmers.isWhole };
 }
 
-const HARMS: readonly Power[] = ['overwrite', 'destroy'];
+const DESTRUCTIVE_OPERATIONS: readonly ShareOperation[] = ['overwrite', 'destroy'];
 
 /** Whether they have that power over so many nodes. That the root of one cluster has it over all there can be accepted. */
 function reaches(
   { name, acceptSharedRoot }: TopologyWallet,
-  parts: readonly Reaching[],
-  powers: readonly Power[],
+  parts: readonly PrincipalAccess[],
+  powers: readonly ShareOperation[],
   needed: number,
 ): boolean {
   const all = new Set<string>();
@@ -74,8 +80,12 @@ function reaches(
  * For each node of the wallet that is reached in one of these ways, the shortest one. What a login gives is said of the
  * login: to revoke one of its tokens changes nothing.
  */
-function nearest({ parts }: Person, wallet: string, powers: readonly Power[]): readonly Found[] {
-  const best = new Map<string, Found>();
+function findShortestPaths(
+  { parts }: PrincipalOwner,
+  wallet: string,
+  powers: readonly ShareOperation[],
+): readonly PrincipalPath[] {
+  const best = new Map<string, PrincipalPath>();
   for (const from of parts) {
     for (const way of from.ways) {
       if (way.node.wallet !== wallet || !powers.includes(way.power)) continue;
@@ -88,53 +98,57 @@ function nearest({ parts }: Person, wallet: string, powers: readonly Power[]): r
   return [...best.values()];
 }
 
-function evidence(found: readonly Found[]): Pick<Breach, 'nodes' | 'ways' | 'mend' | 'changes'> {
-  const changes = changesOf(found);
+function evidence(found: readonly PrincipalPath[]): Pick<SeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
+  const changes = suggestFixes(found);
   return {
     nodes: found.map(({ way }) => way.node),
-    ways: found.map(shownWay),
+    ways: found.map(toReportedPath),
     mend: changes[0]?.text ?? '',
     changes,
   };
 }
 
 /** What may end it. The longest way is the one that nobody meant; who is not meant at all is best kept out where they get in. */
-function changesOf(found: readonly Found[]): readonly Change[] {
+function suggestFixes(found: readonly PrincipalPath[]): readonly SuggestedFix[] {
   const byLength = [...found].sort((a, b) => b.way.steps.length - a.way.steps.length);
   const isJoined = new Set(found.map(({ from }) => from.principal.name)).size > 1;
-  const logins = byLength.flatMap(({ from: { principal } }): readonly Change[] => {
+  const logins = byLength.flatMap(({ from: { principal } }): readonly SuggestedFix[] => {
     const { cluster, name, fix, narrow } = principal;
     if (fix !== undefined) return [{ cluster, principal: name, text: `on ${cluster}, ${fix}` }];
     return narrow === undefined || !isJoined ? [] : [{ cluster, principal: name, text: `on ${cluster}, ${narrow}` }];
   });
   // Rules of later steps are of policies that others need.
-  const rules = byLength.flatMap(({ from: { principal }, way: { steps } }): readonly Change[] => {
+  const rules = byLength.flatMap(({ from: { principal }, way: { steps } }): readonly SuggestedFix[] => {
     const rule = steps.find((step) => step.rule !== undefined)?.rule;
     if (rule === undefined) return [];
     const inside = rule.namespace === '' ? '' : ` of ${rule.namespace}`;
     const text = `remove \`${rule.written ?? rule.path}\` from policy ${rule.policy}${inside} on ${principal.cluster}, or remove the policy from ${principal.name}`;
-    return [{ cluster: principal.cluster, rule: ruleKey(rule), text }];
+    return [{ cluster: principal.cluster, rule: buildRuleKey(rule), text }];
   });
   return [...logins, ...rules];
 }
 
-function shownWay({ from: { principal }, way: { node, power, steps } }: Found): ShownWay {
+function toReportedPath({ from: { principal }, way: { node, power, steps } }: PrincipalPath): ReportedAccessPath {
   const first = principal.entry === undefined ? [] : [{ text: principal.entry }];
-  const all = [...first, ...steps.map(shownStep)];
+  const all = [...first, ...steps.map(toReportedStep)];
   return { cluster: principal.cluster, principal: principal.name, node: node.node, power, steps: all };
 }
 
-function shownStep({ text, rule }: Step): ShownStep {
+function toReportedStep({ text, rule }: AccessStep): ReportedAccessStep {
   if (rule === undefined) return { text };
   return {
     text,
     policy: rule.namespace + rule.policy,
     rule: rule.written ?? rule.path,
-    ...defined({ line: rule.line }),
+    ...omitUndefined({ line: rule.line }),
   };
 }
 
-export function rowOf(wallets: readonly TopologyWallet[], person: Person, breach: boolean): Row {
+export function buildAccessMatrixRow(
+  wallets: readonly TopologyWallet[],
+  person: PrincipalOwner,
+  breach: boolean,
+): AccessMatrixRow {
   const reach = wallets.flatMap(({ name: wallet, nodes }) =>
     nodes.flatMap(({ name: node }) => {
       const ways = person.parts

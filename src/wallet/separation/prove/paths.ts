@@ -1,14 +1,17 @@
-import { hasSegments, matches } from '../policy/acl.ts';
+import { hasSegmentWildcard, matchesSegmentRule } from '../policy/acl.ts';
 
 /** A name that nobody gave to anything: where a rule allows it, it allows any that no other rule speaks of. */
-export const ANY_NAME = 'quorate-any-name';
+export const ANY_NAME_PLACEHOLDER = 'quorate-any-name';
 /** What such a name can begin with, so that another rule does not speak of it. */
-const LEADS = ['', ...[...'abcdefghijklmnopqrstuvwxyz0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_'].map((one) => `${one}.`)];
+const PLACEHOLDER_PREFIXES = [
+  '',
+  ...[...'abcdefghijklmnopqrstuvwxyz0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_'].map((one) => `${one}.`),
+];
 /** In no rule. */
-const NOWHERE = '\u{10fffd}';
+const UNMATCHED_MARKER = '\u{10fffd}';
 
 /** A kind of path: `auth/approle/role/` `{}` `/secret-id`. At most one name in it is open. */
-export interface PathKind {
+export interface ApiPathPattern {
   readonly segments: readonly string[];
   /** Which segment is the open name; -1 for none. */
   readonly open: number;
@@ -17,31 +20,31 @@ export interface PathKind {
 }
 
 /** `auth/approle/role/{}/secret-id`, `sys/raw/{...}`. */
-export function pathKind(path: string): PathKind {
+export function parseApiPathPattern(path: string): ApiPathPattern {
   const segments = path.split('/');
   const rest = segments.at(-1) === '{...}';
   return { segments, open: rest ? segments.length - 1 : segments.indexOf('{}'), rest };
 }
 
 /** The path of this kind with that name. */
-export function pathWith({ segments, open }: PathKind, name: string): string {
+export function fillApiPathPattern({ segments, open }: ApiPathPattern, name: string): string {
   return open < 0 ? segments.join('/') : segments.map((part, index) => (index === open ? name : part)).join('/');
 }
 
 /** The path of a rule, cut up once. */
-export interface RulePath {
+export interface PolicyRulePath {
   readonly parts: readonly string[];
   readonly isPrefix: boolean;
   readonly wild: boolean;
 }
 
-export function rulePath(path: string): RulePath {
+export function parsePolicyRulePath(path: string): PolicyRulePath {
   const isPrefix = path.endsWith('*');
-  return { parts: (isPrefix ? path.slice(0, -1) : path).split('/'), isPrefix, wild: hasSegments(path) };
+  return { parts: (isPrefix ? path.slice(0, -1) : path).split('/'), isPrefix, wild: hasSegmentWildcard(path) };
 }
 
-export function covers(rule: RulePath, path: string): boolean {
-  if (rule.wild) return matches(rule, path.split('/'));
+export function ruleCoversPath(rule: PolicyRulePath, path: string): boolean {
+  if (rule.wild) return matchesSegmentRule(rule, path.split('/'));
   const text = rule.parts.join('/');
   return rule.isPrefix ? path.startsWith(text) : path === text;
 }
@@ -50,7 +53,10 @@ export function covers(rule: RulePath, path: string): boolean {
  * The most general name with which the rule speaks of a path of this kind: the one in the rule, or one that nobody has.
  * Undefined when it speaks of none; empty when the kind has no open name.
  */
-export function nameFor({ parts, isPrefix, wild }: RulePath, kind: PathKind): string | undefined {
+export function findNameMatchingRule(
+  { parts, isPrefix, wild }: PolicyRulePath,
+  kind: ApiPathPattern,
+): string | undefined {
   const { segments, open, rest } = kind;
   const last = parts.length - 1;
   if (
@@ -62,7 +68,7 @@ export function nameFor({ parts, isPrefix, wild }: RulePath, kind: PathKind): st
   ) {
     return undefined;
   }
-  let name = open < 0 ? '' : ANY_NAME;
+  let name = open < 0 ? '' : ANY_NAME_PLACEHOLDER;
   for (const [index, segment] of segments.entries()) {
     if (index > last) break;
     const part = parts[index] ?? '';
@@ -72,9 +78,11 @@ export function nameFor({ parts, isPrefix, wild }: RulePath, kind: PathKind): st
       if (!fits) return undefined;
       continue;
     }
-    const own = (rest ? parts.slice(index) : [part]).map((one) => (wild && one === '+' ? ANY_NAME : one)).join('/');
+    const own = (rest ? parts.slice(index) : [part])
+      .map((one) => (wild && one === '+' ? ANY_NAME_PLACEHOLDER : one))
+      .join('/');
     // Where the rule's text is cut off, anything may follow.
-    name = isPrefix && (rest || cut) ? own + ANY_NAME : own;
+    name = isPrefix && (rest || cut) ? own + ANY_NAME_PLACEHOLDER : own;
   }
   return open >= 0 && name === '' ? undefined : name;
 }
@@ -83,22 +91,24 @@ export function nameFor({ parts, isPrefix, wild }: RulePath, kind: PathKind): st
  * A name for each way in which the rules together can treat a path of this kind: those in the rules, and for each
  * wildcard one that as few other rules as possible speak of.
  */
-export function namesFor(rules: readonly RulePath[], kind: PathKind): readonly string[] {
-  const own = rules.map((rule) => nameFor(rule, kind)).filter((name) => name !== undefined);
-  const speaking = rules.filter((rule) => nameFor(rule, kind) !== undefined);
+export function listNamesMatchingRules(rules: readonly PolicyRulePath[], kind: ApiPathPattern): readonly string[] {
+  const own = rules.map((rule) => findNameMatchingRule(rule, kind)).filter((name) => name !== undefined);
+  const speaking = rules.filter((rule) => findNameMatchingRule(rule, kind) !== undefined);
   return [...new Set(own)].flatMap((name) => {
-    if (!name.endsWith(ANY_NAME)) return [name];
-    const start = name.slice(0, -ANY_NAME.length);
+    if (!name.endsWith(ANY_NAME_PLACEHOLDER)) return [name];
+    const start = name.slice(0, -ANY_NAME_PLACEHOLDER.length);
     const count = (lead: string): number => {
-      const path = pathWith(kind, start + lead + ANY_NAME);
-      return speaking.filter((rule) => covers(rule, path)).length;
+      const path = fillApiPathPattern(kind, start + lead + ANY_NAME_PLACEHOLDER);
+      return speaking.filter((rule) => ruleCoversPath(rule, path)).length;
     };
-    const fewest = count(NOWHERE);
-    return [start + (LEADS.find((lead) => count(lead) <= fewest) ?? NOWHERE) + ANY_NAME];
+    const fewest = count(UNMATCHED_MARKER);
+    return [
+      start + (PLACEHOLDER_PREFIXES.find((lead) => count(lead) <= fewest) ?? UNMATCHED_MARKER) + ANY_NAME_PLACEHOLDER,
+    ];
   });
 }
 
 /** A path with a name that nobody has, for people. */
-export function shownPath(path: string): string {
-  return path.replaceAll(new RegExp(`(?:\\w\\.|${NOWHERE})?${ANY_NAME}`, 'gu'), '…');
+export function formatPlaceholderPath(path: string): string {
+  return path.replaceAll(new RegExp(`(?:\\w\\.|${UNMATCHED_MARKER})?${ANY_NAME_PLACEHOLDER}`, 'gu'), '…');
 }

@@ -1,42 +1,49 @@
 import type { Principal } from './principals.ts';
-import type { Way } from './reach.ts';
-import { covers, gather, type Kind, type Marked, Names, type Whom } from './who.ts';
+import type { ShareAccessPath } from './reach.ts';
+import {
+  globCovers,
+  groupCompatibleIdentities,
+  type IdentityKind,
+  type ConstrainedIdentity,
+  IdentityNameSets,
+  type IdentityProfile,
+} from './who.ts';
 
 /** A principal, and what it reaches. */
-export interface Reaching {
+export interface PrincipalAccess {
   readonly principal: Principal;
-  readonly ways: readonly Way[];
+  readonly ways: readonly ShareAccessPath[];
 }
 
 /** What can be one somebody's, on whatever clusters. */
-export interface Person {
+export interface PrincipalOwner {
   /** What it is called in the table. */
   readonly name: string;
-  readonly parts: readonly Reaching[];
+  readonly parts: readonly PrincipalAccess[];
 }
 
 /** A login with whom it lets in. */
-interface Login extends Marked {
-  readonly part: Reaching;
+interface OwnedPrincipal extends ConstrainedIdentity {
+  readonly part: PrincipalAccess;
   /** Who has it, where that is one somebody. */
   readonly owner?: string;
 }
 
 /** Somebody whose names nobody has told. */
-const STRANGER = 'somebody else';
+const UNKNOWN_OWNER = 'somebody else';
 
 /** Everybody who is in the exports, and who may be whom. */
-export class People {
-  readonly #logins: readonly Login[];
-  readonly #owners = new Map<Reaching, unknown>();
+export class PrincipalOwnerIndex {
+  readonly #logins: readonly OwnedPrincipal[];
+  readonly #owners = new Map<PrincipalAccess, unknown>();
   /** Who has a login of that name. */
   readonly #often = new Map<string, Set<unknown>>();
 
   /** @param known who is known to be one by several names, be there nothing that they reach by some of them. */
-  constructor(all: readonly Reaching[], known: readonly Whom[]) {
+  constructor(all: readonly PrincipalAccess[], known: readonly IdentityProfile[]) {
     const reaching = all.filter(({ ways }) => ways.length > 0);
-    const names = joinNames([...reaching.map(({ principal }) => principal.whom), ...known]);
-    const kinds = new Map<string, Set<Kind>>();
+    const names = linkIdentityNames([...reaching.map(({ principal }) => principal.whom), ...known]);
+    const kinds = new Map<string, Set<IdentityKind>>();
     for (const { principal } of reaching) {
       const owner = ownerOf(principal.whom, names);
       if (owner === undefined) continue;
@@ -44,7 +51,7 @@ export class People {
       for (const kind of principal.whom.kinds) there.add(kind);
       kinds.set(owner, there);
     }
-    this.#logins = reaching.map((part): Login => {
+    this.#logins = reaching.map((part): OwnedPrincipal => {
       const { whom } = part.principal;
       const owner = ownerOf(whom, names);
       if (owner !== undefined) {
@@ -61,7 +68,7 @@ export class People {
   }
 
   /** Everybody by themselves: logins that are known to be one's, and each other one. */
-  each(): readonly Person[] {
+  each(): readonly PrincipalOwner[] {
     const byOwner = Map.groupBy(this.#logins, ({ owner }) => owner);
     const others = byOwner.get(undefined) ?? [];
     byOwner.delete(undefined);
@@ -73,14 +80,14 @@ export class People {
    * from. For what anybody can do, nobody is accused in particular.
    * @param enough more of them are never less.
    */
-  reaching(enough: Enough): { readonly persons: readonly Person[]; readonly isWhole: boolean } {
-    const { sets, isWhole } = gather(this.#logins, (some) => enough(partsOf(some)));
+  reaching(enough: Enough): { readonly persons: readonly PrincipalOwner[]; readonly isWhole: boolean } {
+    const { sets, isWhole } = groupCompatibleIdentities(this.#logins, (some) => enough(partsOf(some)));
     const numbers = new Map(this.#logins.map(({ part }, number) => [part, number]));
-    const found = new Map<string, Person>();
+    const found = new Map<string, PrincipalOwner>();
     for (const set of sets) {
       const owned = partsOf(set.filter(({ owner }) => owner !== undefined));
       const open = partsOf(set.filter(({ owner }) => owner === undefined));
-      const some = enough(owned) ? owned : fewest(enough(open) ? open : [...owned, ...open], enough);
+      const some = enough(owned) ? owned : minimisePrincipals(enough(open) ? open : [...owned, ...open], enough);
       const parts = [...owned, ...open].filter((part) => some.includes(part));
       const key = parts.map((part) => numbers.get(part)).join();
       if (!found.has(key)) found.set(key, this.#personOf(parts));
@@ -88,9 +95,9 @@ export class People {
     return { persons: [...found.values()], isWhole };
   }
 
-  #personOf(parts: readonly Reaching[]): Person {
+  #personOf(parts: readonly PrincipalAccess[]): PrincipalOwner {
     // A token is told by a number; whoever has it by another login too has a better name.
-    const isToken = ({ principal: { kind } }: Reaching): boolean => kind === 'token';
+    const isToken = ({ principal: { kind } }: PrincipalAccess): boolean => kind === 'token';
     const known = [...parts.filter((part) => !isToken(part)), ...parts.filter(isToken)];
     const names = [...new Set(known.map(({ principal }) => principal.name))];
     const [one = ''] = names;
@@ -103,15 +110,15 @@ export class People {
   }
 }
 
-type Enough = (parts: readonly Reaching[]) => boolean;
+type Enough = (parts: readonly PrincipalAccess[]) => boolean;
 
-function partsOf(logins: readonly Login[]): readonly Reaching[] {
+function partsOf(logins: readonly OwnedPrincipal[]): readonly PrincipalAccess[] {
   return logins.map(({ part }) => part);
 }
 
 /** As few as do, the first ones rather than later ones. */
-function fewest(parts: readonly Reaching[], enough: Enough): readonly Reaching[] {
-  const needed: Reaching[] = [];
+function minimisePrincipals(parts: readonly PrincipalAccess[], enough: Enough): readonly PrincipalAccess[] {
+  const needed: PrincipalAccess[] = [];
   let left = parts;
   while (left.length > 0 && !enough(needed)) {
     let [low, high] = [1, left.length];
@@ -127,8 +134,8 @@ function fewest(parts: readonly Reaching[], enough: Enough): readonly Reaching[]
 }
 
 /** `alice` is `alice@example.com`, wherever both are. */
-export function joinNames(all: readonly Whom[]): Names {
-  const names = new Names();
+export function linkIdentityNames(all: readonly IdentityProfile[]): IdentityNameSets {
+  const names = new IdentityNameSets();
   for (const { names: own, oneOf } of all) {
     names.join(own ?? []);
     for (const name of oneOf ?? []) if (!name.includes('*')) names.join([name]);
@@ -141,24 +148,25 @@ export function joinNames(all: readonly Whom[]): Names {
   return names;
 }
 
-function ownerOf({ names: own }: Whom, names: Names): string | undefined {
+function ownerOf({ names: own }: IdentityProfile, names: IdentityNameSets): string | undefined {
   const [first] = own ?? [];
   return first === undefined ? undefined : names.of(first);
 }
 
 /** Who they are of those that have a name, and somebody else where they may be called otherwise too. */
-function someOf({ oneOf = [], isCalledOtherwise }: Whom, names: Names): readonly string[] {
+function someOf({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: IdentityNameSets): readonly string[] {
   const found = oneOf.flatMap((pattern) => {
     if (!pattern.includes('*')) return [names.of(pattern)];
     const [user = ''] = pattern.split('@');
-    const fits = (name: string): boolean => covers(pattern, name) || (!name.includes('@') && covers(user, name));
+    const fits = (name: string): boolean =>
+      globCovers(pattern, name) || (!name.includes('@') && globCovers(user, name));
     return [
       ...names
         .all()
         .filter(fits)
         .map((name) => names.of(name)),
-      STRANGER,
+      UNKNOWN_OWNER,
     ];
   });
-  return [...new Set([...found, ...(isCalledOtherwise === true ? [STRANGER] : [])])];
+  return [...new Set([...found, ...(isCalledOtherwise === true ? [UNKNOWN_OWNER] : [])])];
 }

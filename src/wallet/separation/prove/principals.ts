@@ -1,12 +1,25 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import type { ExportedToken } from '../model.ts';
-import { CAN } from '../policy/parse.ts';
-import type { Topology } from '../topology.ts';
-import type { Evaluator } from './evaluator.ts';
-import { entityLogins } from './logins.ts';
-import { type Whom, whomOfEntity, whomOfGroup, whomOfRole, whomOfToken } from './who.ts';
-import { keysOf, nameOf, type PlacedRole, type PolicyKey, type World, type Credential } from './world.ts';
-import { serverCli } from '../../../vault/server-cli.ts';
+import { CAPABILITY_BITS } from '../policy/parse.ts';
+import type { WalletTopology } from '../topology.ts';
+import type { PolicyEvaluator } from './evaluator.ts';
+import { listEntityLoginCredentials } from './logins.ts';
+import {
+  type IdentityProfile,
+  buildEntityProfile,
+  buildGroupProfile,
+  buildRoleProfile,
+  buildTokenProfile,
+} from './who.ts';
+import {
+  buildPolicyKeys,
+  getPolicyName,
+  type NamespacedRole,
+  type PolicyKey,
+  type ClusterAccessModel,
+  type ModelledCredential,
+} from './world.ts';
+import { getVaultCliName } from '../../../vault/server-cli.ts';
 
 type PrincipalKind = 'root' | 'token' | 'role' | 'user' | 'entity' | 'group';
 
@@ -16,10 +29,10 @@ export interface Principal {
   readonly kind: PrincipalKind;
   /** `approle node-1`, `token 3v1oBVy4 (userpass-bob)`. */
   readonly name: string;
-  readonly credentials: readonly Credential[];
-  readonly whom: Whom;
+  readonly credentials: readonly ModelledCredential[];
+  readonly whom: IdentityProfile;
   /** By which they log in, where that is one. */
-  readonly role?: PlacedRole;
+  readonly role?: NamespacedRole;
   /** How to let in fewer, where it is not clear whom it lets in. */
   readonly narrow?: string;
   /** Why anybody gets this far, where that is more than to be who it is for. */
@@ -29,15 +42,19 @@ export interface Principal {
 }
 
 /** All that can act on a cluster and whose policies can matter, or that have sudo anywhere; root tokens first. */
-export function principalsOf(world: World, evaluator: Evaluator, topology: Topology): readonly Principal[] {
-  const ofNodes = new Set(world.roles.filter((role) => isOfNode(world, topology, role)));
+export function listPrincipals(
+  world: ClusterAccessModel,
+  evaluator: PolicyEvaluator,
+  topology: WalletTopology,
+): readonly Principal[] {
+  const ofNodes = new Set(world.roles.filter((role) => isNodeRole(world, topology, role)));
   const byNodes = new Map(
     [...ofNodes].flatMap((role) =>
       evaluator
         .login(role)
         .map(({ namespace, token }) => [
           [namespace, `auth/${role.mount}login`, ...[...token].sort()].join(' '),
-          whomOfRole(world, role, true),
+          buildRoleProfile(world, role, true),
         ]),
     ),
   );
@@ -51,7 +68,9 @@ export function principalsOf(world: World, evaluator: Evaluator, topology: Topol
   ];
   return all.filter(
     (one) =>
-      one.kind === 'root' || policiesOf(one).some((key) => evaluator.matters(key)) || sudoPaths(world, one).length > 0,
+      one.kind === 'root' ||
+      policiesOf(one).some((key) => evaluator.matters(key)) ||
+      listSudoPaths(world, one).length > 0,
   );
 }
 
@@ -60,10 +79,10 @@ function policiesOf({ credentials }: Principal): readonly PolicyKey[] {
 }
 
 /** Where somebody may act as `sudo`: its policies' rules, by path. */
-export function sudoPaths(world: World, principal: Principal): readonly string[] {
+export function listSudoPaths(world: ClusterAccessModel, principal: Principal): readonly string[] {
   return policiesOf(principal).flatMap((key) =>
     (world.policies.get(key)?.rules ?? [])
-      .filter(({ bits }) => (bits & CAN.sudo) !== 0)
+      .filter(({ bits }) => (bits & CAPABILITY_BITS.sudo) !== 0)
       .map(({ namespace, path }) => namespace + path),
   );
 }
@@ -72,8 +91,8 @@ export function sudoPaths(world: World, principal: Principal): readonly string[]
  * Tokens that can do the same and come from the same place are one.
  * @param byNodes the logins of nodes: each is that node's own, whatever its entity is called elsewhere.
  */
-function tokens(world: World, byNodes: ReadonlyMap<string, Whom>): readonly Principal[] {
-  const alike = new Map<string, { readonly credential: Credential; readonly tokens: ExportedToken[] }>();
+function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, IdentityProfile>): readonly Principal[] {
+  const alike = new Map<string, { readonly credential: ModelledCredential; readonly tokens: ExportedToken[] }>();
   for (const token of world.export.tokens) {
     const credential = tokenCredential(world, token);
     if (credential === undefined) continue;
@@ -85,7 +104,7 @@ function tokens(world: World, byNodes: ReadonlyMap<string, Whom>): readonly Prin
   }
   return [...alike.values()].map(({ credential, tokens: some }): Principal => {
     const [first] = some;
-    const root = credential.token.some((key) => nameOf(key) === 'root');
+    const root = credential.token.some((key) => getPolicyName(key) === 'root');
     const node = byNodes.get([credential.namespace, first?.path, ...credential.token].join(' '));
     const owner = credential.entity;
     const accessor = (first?.accessor ?? '').slice(0, 8);
@@ -96,27 +115,35 @@ function tokens(world: World, byNodes: ReadonlyMap<string, Whom>): readonly Prin
       kind: root ? 'root' : 'token',
       name: `${root ? 'root ' : ''}token ${accessor}${display}${more}`,
       credentials: [credential],
-      whom: node ?? (owner === undefined ? whomOfToken(world, first?.accessor ?? '') : whomOfEntity(world, owner)),
-      fix: `revoke the token: ${serverCli(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
+      whom:
+        node ??
+        (owner === undefined ? buildTokenProfile(world, first?.accessor ?? '') : buildEntityProfile(world, owner)),
+      fix: `revoke the token: ${getVaultCliName(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
     };
   });
 }
 
 /** Undefined for a token of an entity that is disabled: the server refuses it. Exports leave out those of deleted ones. */
-function tokenCredential(world: World, token: ExportedToken): Credential | undefined {
-  const own = [...keysOf(token.namespace, token.policies)].sort();
+function tokenCredential(world: ClusterAccessModel, token: ExportedToken): ModelledCredential | undefined {
+  const own = [...buildPolicyKeys(token.namespace, token.policies)].sort();
   const entity = token.entity === undefined ? undefined : world.entity(token.entity);
   if (entity?.entity.disabled === true) return undefined;
   const reported = [
-    ...keysOf(token.namespace, token.identityPolicies),
-    ...Object.entries(token.externalPolicies).flatMap(([id, names]) => keysOf(world.namespaceById(id) ?? id, names)),
+    ...buildPolicyKeys(token.namespace, token.identityPolicies),
+    ...Object.entries(token.externalPolicies).flatMap(([id, names]) =>
+      buildPolicyKeys(world.namespaceById(id) ?? id, names),
+    ),
   ];
   const identity = [...new Set([...(entity?.policies ?? []), ...reported])].sort();
-  return { namespace: token.namespace, token: own, identity, ...defined({ entity }) };
+  return { namespace: token.namespace, token: own, identity, ...omitUndefined({ entity }) };
 }
 
 /** Whether it is the login of a node of this cluster. */
-export function isOfNode(world: World, { wallets }: Topology, { namespace, mount, name }: PlacedRole): boolean {
+export function isNodeRole(
+  world: ClusterAccessModel,
+  { wallets }: WalletTopology,
+  { namespace, mount, name }: NamespacedRole,
+): boolean {
   return wallets.some(({ nodes }) =>
     nodes.some(
       ({ cluster, namespace: own, login }) =>
@@ -128,10 +155,15 @@ export function isOfNode(world: World, { wallets }: Topology, { namespace, mount
   );
 }
 
-function rolePrincipal(world: World, evaluator: Evaluator, role: PlacedRole, isNode: boolean): Principal {
+function rolePrincipal(
+  world: ClusterAccessModel,
+  evaluator: PolicyEvaluator,
+  role: NamespacedRole,
+  isNode: boolean,
+): Principal {
   const { namespace, mount, kind, name, type } = role;
   const where = mount.replace(/\/$/, '');
-  const whom = whomOfRole(world, role, isNode);
+  const whom = buildRoleProfile(world, role, isNode);
   const isOpen = type === 'approle' && role.open;
   return {
     cluster: world.export.cluster,
@@ -150,18 +182,22 @@ function rolePrincipal(world: World, evaluator: Evaluator, role: PlacedRole, isN
 }
 
 /** Those whom the server knows, with what their logins give them. */
-function entities(world: World, evaluator: Evaluator, ofNodes: ReadonlySet<PlacedRole>): readonly Principal[] {
+function entities(
+  world: ClusterAccessModel,
+  evaluator: PolicyEvaluator,
+  ofNodes: ReadonlySet<NamespacedRole>,
+): readonly Principal[] {
   return world.entities().map((known): Principal => ({
     cluster: world.export.cluster,
     kind: 'entity',
     name: `${known.namespace}entity ${known.entity.name}`,
-    credentials: entityLogins(world, evaluator, known, ofNodes),
-    whom: whomOfEntity(world, known),
+    credentials: listEntityLoginCredentials(world, evaluator, known, ofNodes),
+    whom: buildEntityProfile(world, known),
   }));
 }
 
 /** Groups whose members a directory or an issuer names. Those of other groups are known, and looked at one by one. */
-function groups(world: World): readonly Principal[] {
+function groups(world: ClusterAccessModel): readonly Principal[] {
   return world.groups.flatMap(({ group, namespace }): readonly Principal[] => {
     if (group.type !== 'external' || group.alias === undefined) return [];
     const identity: readonly PolicyKey[] = world.groupPolicies(group.id);
@@ -170,8 +206,8 @@ function groups(world: World): readonly Principal[] {
         cluster: world.export.cluster,
         kind: 'group',
         name: `${namespace}group ${group.name} (external)`,
-        credentials: [{ namespace, token: keysOf(namespace, ['default']), identity, group: group.id }],
-        whom: whomOfGroup(world, group.alias.mountAccessor),
+        credentials: [{ namespace, token: buildPolicyKeys(namespace, ['default']), identity, group: group.id }],
+        whom: buildGroupProfile(world, group.alias.mountAccessor),
         narrow: `grant the policies of group ${group.name} to named people instead`,
       },
     ];

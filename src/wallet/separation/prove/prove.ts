@@ -1,25 +1,32 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { checkCustodians } from '../custodians/check.ts';
-import { findRosterDoubts } from '../custodians/roster-doubts.ts';
+import { checkCustodianSeparation } from '../custodians/check.ts';
+import { findUnverifiedRosters } from '../custodians/roster-doubts.ts';
 import type { SeparationExport } from '../model.ts';
-import type { Topology, TopologyWallet } from '../topology.ts';
-import { Evaluator, type Probe } from './evaluator.ts';
-import { authorityDoubts, readDoubts } from './doubts.ts';
-import type { Breach, Change, Doubt, Note, Proof, Row } from './findings.ts';
-import { judge, rowOf } from './judge.ts';
-import { People, type Person, type Reaching } from './people.ts';
-import { principalsOf, sudoPaths } from './principals.ts';
-import { Reach, type Way } from './reach.ts';
-import { indexEditors } from './removal/editors.ts';
-import { targetsOf } from './targets.ts';
-import { whomOfEntity, whomOfNames } from './who.ts';
-import { World } from './world.ts';
+import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import { PolicyEvaluator, type CapabilityProbe } from './evaluator.ts';
+import { findCrossClusterCaTrust, findExportGaps } from './doubts.ts';
+import type {
+  SeparationBreach,
+  SuggestedFix,
+  UnverifiedItem,
+  SeparationNote,
+  SeparationProof,
+  AccessMatrixRow,
+} from './findings.ts';
+import { findThresholdBreaches, buildAccessMatrixRow } from './judge.ts';
+import { PrincipalOwnerIndex, type PrincipalOwner, type PrincipalAccess } from './people.ts';
+import { listPrincipals, listSudoPaths } from './principals.ts';
+import { AccessPathSearch, type ShareAccessPath } from './reach.ts';
+import { indexPolicyEditors } from './removal/editors.ts';
+import { listSensitiveEndpoints } from './targets.ts';
+import { buildEntityProfile, buildPersonProfile } from './who.ts';
+import { ClusterAccessModel } from './world.ts';
 
-export interface ProveOptions {
+export interface SeparationProofOptions {
   /** Told every question that was put to a set of policies, for the second engine. */
-  readonly onProbe?: (world: World, probe: Probe) => void;
+  readonly onProbe?: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
   /** Proves it as if this had been done. */
-  readonly after?: Change;
+  readonly after?: SuggestedFix;
 }
 
 /**
@@ -27,22 +34,26 @@ export interface ProveOptions {
  * read, or not be understood, is a doubt, with which nothing is proved.
  * @throws QuorateError `usage` for two exports of one cluster, and when no wallet is described.
  */
-export function prove(topology: Topology, exports: readonly SeparationExport[], options: ProveOptions = {}): Proof {
+export function proveSeparation(
+  topology: WalletTopology,
+  exports: readonly SeparationExport[],
+  options: SeparationProofOptions = {},
+): SeparationProof {
   if (topology.wallets.length === 0) {
     throw new QuorateError('usage', 'quorate.yaml has no wallet to check', {
       hint: 'Define the wallets and their nodes in quorate.yaml.',
     });
   }
   const { after } = options;
-  const worlds = worldsOf(exports, after);
-  const doubts: Doubt[] = [...readDoubts(topology, worlds)];
-  const notes: Note[] = [];
-  const all: Reaching[] = [];
+  const worlds = buildClusterModels(exports, after);
+  const doubts: UnverifiedItem[] = [...findExportGaps(topology, worlds)];
+  const notes: SeparationNote[] = [];
+  const all: PrincipalAccess[] = [];
   for (const [cluster, world] of worlds) {
     const { onProbe } = options;
-    const evaluator = new Evaluator(
+    const evaluator = new PolicyEvaluator(
       world,
-      targetsOf(world, topology),
+      listSensitiveEndpoints(world, topology),
       onProbe === undefined
         ? undefined
         : (probe) => {
@@ -50,44 +61,46 @@ export function prove(topology: Topology, exports: readonly SeparationExport[], 
           },
     );
     // Many can do the same: what that leads to is followed once.
-    const followed = new Map<string, readonly Way[]>();
-    const principals = principalsOf(world, evaluator, topology).filter(
+    const followed = new Map<string, readonly ShareAccessPath[]>();
+    const principals = listPrincipals(world, evaluator, topology).filter(
       ({ name }) => after?.cluster !== cluster || after.principal !== name,
     );
-    const findEditors = indexEditors(principals, evaluator);
+    const findEditors = indexPolicyEditors(principals, evaluator);
     for (const principal of principals) {
       const credentials = principal.credentials.filter((one) => evaluator.leads(one));
       const editors = findEditors(principal);
       const key = [credentials.map((one) => evaluator.searchKey(one)), editors.map((one) => evaluator.keyOf(one))]
         .map((keys) => keys.sort().join('|'))
         .join('\n');
-      const ways = followed.get(key) ?? new Reach(world, evaluator, topology).from(credentials, editors);
+      const ways = followed.get(key) ?? new AccessPathSearch(world, evaluator, topology).from(credentials, editors);
       followed.set(key, ways);
       all.push({ principal, ways });
     }
     notes.push(
-      ...holders(
+      ...notePrivilegedPrincipals(
         world,
         all.filter((one) => one.principal.cluster === cluster),
       ),
     );
   }
-  doubts.push(...authorityDoubts(all, worlds));
-  const known = [...worlds.values()].flatMap((world) => world.entities().map((entity) => whomOfEntity(world, entity)));
-  const people = new People(all, [...known, ...(topology.people ?? []).map(whomOfNames)]);
-  const judged = topology.wallets.map((wallet) => judge(wallet, people));
-  if (judged.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY);
+  doubts.push(...findCrossClusterCaTrust(all, worlds));
+  const known = [...worlds.values()].flatMap((world) =>
+    world.entities().map((entity) => buildEntityProfile(world, entity)),
+  );
+  const people = new PrincipalOwnerIndex(all, [...known, ...(topology.people ?? []).map(buildPersonProfile)]);
+  const judged = topology.wallets.map((wallet) => findThresholdBreaches(wallet, people));
+  if (judged.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY_COMBINATIONS);
   const found = judged.flatMap(({ breaches: some }) => some);
-  const custody = checkCustodians(topology, worlds, people.each(), known);
-  doubts.push(...findRosterDoubts(topology, worlds));
+  const custody = checkCustodianSeparation(topology, worlds, people.each(), known);
+  doubts.push(...findUnverifiedRosters(topology, worlds));
   notes.push(...custody.notes);
   const breaches = [
-    ...sharedClusters(topology, worlds, notes),
+    ...findSharedClusterBreaches(topology, worlds, notes),
     ...found.map(({ breach }) => breach),
     ...custody.breaches,
   ];
   const accused = new Set(found.flatMap(({ person: { parts } }) => parts));
-  notes.push(...topology.wallets.flatMap((wallet) => byNameAlone(wallet, people, accused)));
+  notes.push(...topology.wallets.flatMap((wallet) => noteAssumedDistinctPeople(wallet, people, accused)));
   for (const { name, threshold, nodes } of topology.wallets) {
     if (threshold < nodes.length) continue;
     notes.push({
@@ -99,7 +112,7 @@ export function prove(topology: Topology, exports: readonly SeparationExport[], 
     breaches,
     doubts,
     notes,
-    rows: rowsOf(
+    rows: buildAccessMatrix(
       topology,
       people,
       found.map(({ person }) => person),
@@ -111,11 +124,11 @@ export function prove(topology: Topology, exports: readonly SeparationExport[], 
 }
 
 /** People who could make up the key if two of their names were one person's: that is in no export. */
-function byNameAlone(
+function noteAssumedDistinctPeople(
   { name, threshold }: TopologyWallet,
-  people: People,
-  accused: ReadonlySet<Reaching>,
-): readonly Note[] {
+  people: PrincipalOwnerIndex,
+  accused: ReadonlySet<PrincipalAccess>,
+): readonly SeparationNote[] {
   const readers = people.each().flatMap(({ name: who, parts }) => {
     const own = parts.filter(({ principal: { whom } }) => whom.names !== undefined && whom.kinds.includes('person'));
     const ways = own.flatMap((part) => part.ways).filter(({ node, power }) => node.wallet === name && power === 'read');
@@ -123,49 +136,59 @@ function byNameAlone(
     return [{ who, nodes: ways.map(({ node }) => node.node) }];
   });
   if (new Set(readers.flatMap(({ nodes }) => nodes)).size < threshold) return [];
-  const names = readers.slice(0, MOST_NAMES).map(({ who }) => who);
-  const more = readers.length > MOST_NAMES ? ` and ${readers.length - MOST_NAMES} more` : '';
+  const names = readers.slice(0, MAX_LISTED_READERS).map(({ who }) => who);
+  const more = readers.length > MAX_LISTED_READERS ? ` and ${readers.length - MAX_LISTED_READERS} more` : '';
   const what = `${names.join(', ')}${more} are assumed to be different people, because their names differ. If one person has several names, list them under people in quorate.yaml`;
   return [{ code: 'names-differ', what }];
 }
 
-const MOST_NAMES = 20;
+const MAX_LISTED_READERS = 20;
 
-const TOO_MANY: Doubt = {
+const TOO_MANY_COMBINATIONS: UnverifiedItem = {
   code: 'logins-uncertain',
   cluster: '',
   what: 'cannot check all combinations: too many roles and users could belong to the same person',
   mend: 'Bind roles to specific subjects, so that it is clear who can log in.',
 };
 
-function worldsOf(exports: readonly SeparationExport[], after?: Change): ReadonlyMap<string, World> {
-  const worlds = new Map<string, World>();
+function buildClusterModels(
+  exports: readonly SeparationExport[],
+  after?: SuggestedFix,
+): ReadonlyMap<string, ClusterAccessModel> {
+  const worlds = new Map<string, ClusterAccessModel>();
   for (const one of exports) {
     if (worlds.has(one.cluster)) {
       throw new QuorateError('usage', `there are two exports of ${one.cluster}`, {
         hint: 'Specify only the latest export of each cluster.',
       });
     }
-    worlds.set(one.cluster, new World(one, after?.cluster === one.cluster ? after.rule : undefined));
+    worlds.set(one.cluster, new ClusterAccessModel(one, after?.cluster === one.cluster ? after.rule : undefined));
   }
   return worlds;
 }
 
-function holders(world: World, all: readonly Reaching[]): readonly Note[] {
+function notePrivilegedPrincipals(
+  world: ClusterAccessModel,
+  all: readonly PrincipalAccess[],
+): readonly SeparationNote[] {
   const { cluster } = world.export;
-  return all.flatMap(({ principal }): readonly Note[] => {
+  return all.flatMap(({ principal }): readonly SeparationNote[] => {
     if (principal.kind === 'root') return [{ code: 'root-token', cluster, what: principal.name }];
-    const paths = sudoPaths(world, principal);
+    const paths = listSudoPaths(world, principal);
     if (paths.length === 0) return [];
     return [{ code: 'sudo', cluster, what: `${principal.name}: ${[...new Set(paths)].join(', ')}` }];
   });
 }
 
 /** Two nodes of a wallet behind one root. Two names for one cluster are found by its id. */
-function sharedClusters({ wallets }: Topology, worlds: ReadonlyMap<string, World>, notes: Note[]): readonly Breach[] {
+function findSharedClusterBreaches(
+  { wallets }: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  notes: SeparationNote[],
+): readonly SeparationBreach[] {
   return wallets.flatMap(({ name: wallet, nodes, acceptSharedRoot }) => {
     const groups = Map.groupBy(nodes, ({ cluster }) => worlds.get(cluster)?.export.clusterId ?? cluster);
-    return [...groups.values()].flatMap((shared): readonly Breach[] => {
+    return [...groups.values()].flatMap((shared): readonly SeparationBreach[] => {
       const [first] = shared;
       if (first === undefined || shared.length < 2) return [];
       const names = shared.map(({ name }) => name).join(' and ');
@@ -181,13 +204,17 @@ function sharedClusters({ wallets }: Topology, worlds: ReadonlyMap<string, World
   });
 }
 
-function rowsOf({ wallets }: Topology, people: People, guilty: readonly Person[]): readonly Row[] {
+function buildAccessMatrix(
+  { wallets }: WalletTopology,
+  people: PrincipalOwnerIndex,
+  guilty: readonly PrincipalOwner[],
+): readonly AccessMatrixRow[] {
   const shown = new Map(guilty.map((person) => [person.name, person]));
   const accused = new Set(guilty.flatMap(({ parts }) => parts));
   const others = people.each().filter(({ parts }) => !parts.every((part) => accused.has(part)));
   const rows = [
-    ...[...shown.values()].map((person) => rowOf(wallets, person, true)),
-    ...others.map((person) => rowOf(wallets, person, false)),
+    ...[...shown.values()].map((person) => buildAccessMatrixRow(wallets, person, true)),
+    ...others.map((person) => buildAccessMatrixRow(wallets, person, false)),
   ];
   return rows.sort(
     (a, b) => Number(b.breach) - Number(a.breach) || b.reach.length - a.reach.length || (a.who < b.who ? -1 : 1),

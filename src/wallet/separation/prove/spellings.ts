@@ -1,10 +1,10 @@
-import type { Flavour } from '../../../vault/flavour.ts';
+import type { ServerProduct } from '../../../vault/flavour.ts';
 
 /**
  * Lists ways to write a name that the server matches without regard to case. Policy paths are case-sensitive, so a rule
  * for the name as stored does not cover the others: all in upper case, or only the last letter, which keeps a prefix.
  */
-export function nameSpellings(name: string): readonly string[] {
+export function listNameCaseVariants(name: string): readonly string[] {
   const lastLetterChanged = name.replace(/[a-z](?=[^a-z]*$)/i, (letter) =>
     letter === letter.toLowerCase() ? letter.toUpperCase() : letter.toLowerCase(),
   );
@@ -12,6 +12,6 @@ export function nameSpellings(name: string): readonly string[] {
 }
 
 /** OpenBao converts a policy's name to lower case before it checks the ACL; Vault does so afterwards. */
-export function policySpellings(name: string, flavour: Flavour): readonly string[] {
-  return flavour === 'vault' ? nameSpellings(name) : [name];
+export function listPolicyCaseVariants(name: string, flavour: ServerProduct): readonly string[] {
+  return flavour === 'vault' ? listNameCaseVariants(name) : [name];
 }

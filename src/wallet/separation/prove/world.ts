@@ -7,65 +7,66 @@ import type {
   ExportedRole,
   SeparationExport,
 } from '../model.ts';
-import type { PlacedRule } from '../policy/acl.ts';
-import { parsePolicy } from '../policy/parse.ts';
-import type { TemplateEntity, TemplateRules } from '../policy/template.ts';
+import type { NamespacedPolicyRule } from '../policy/acl.ts';
+import { parseAclPolicy } from '../policy/parse.ts';
+import type { PolicyTemplateEntity, PolicyTemplateOptions } from '../policy/template.ts';
 
 /** A policy in its namespace: `team/a/|node-1`. */
 export type PolicyKey = string;
 
-export const policyKey = (namespace: string, name: string): PolicyKey => `${namespace}|${name.trim().toLowerCase()}`;
-export const namespaceOf = (key: PolicyKey): string => key.slice(0, key.indexOf('|'));
-export const nameOf = (key: PolicyKey): string => key.slice(key.indexOf('|') + 1);
+export const buildPolicyKey = (namespace: string, name: string): PolicyKey =>
+  `${namespace}|${name.trim().toLowerCase()}`;
+export const getPolicyNamespace = (key: PolicyKey): string => key.slice(0, key.indexOf('|'));
+export const getPolicyName = (key: PolicyKey): string => key.slice(key.indexOf('|') + 1);
 
-export interface KnownPolicy {
+export interface ParsedPolicy {
   readonly key: PolicyKey;
-  readonly allow: TemplateRules;
+  readonly allow: PolicyTemplateOptions;
   /** Without those that had expired when the export was made. */
-  readonly rules: readonly PlacedRule[];
+  readonly rules: readonly NamespacedPolicyRule[];
 }
 
 /** Names a rule among all of a cluster. */
-export const ruleKey = ({ namespace, policy, path, written = path }: PlacedRule): string =>
+export const buildRuleKey = ({ namespace, policy, path, written = path }: NamespacedPolicyRule): string =>
   [namespace, policy, written].join(' ');
 
-export interface PlacedRole extends ExportedRole {
+export interface NamespacedRole extends ExportedRole {
   readonly namespace: string;
   readonly type: string;
   readonly accessor: string;
 }
 
 /** The name by which the server knows everybody who logs in by the role, where that is one name. */
-export function loginName({ type, kind, name, roleId }: PlacedRole): string | undefined {
+export function getFixedAliasName({ type, kind, name, roleId }: NamespacedRole): string | undefined {
   if (type === 'approle') return roleId;
   return kind === 'user' ? name : undefined;
 }
 
-export interface KnownEntity {
+export interface ResolvedEntity {
   readonly entity: ExportedEntity;
   readonly namespace: string;
   /** From the entity itself and all groups that it is in, directly or not. */
   readonly policies: readonly PolicyKey[];
-  readonly template: TemplateEntity;
+  readonly template: PolicyTemplateEntity;
 }
 
 /** One cluster as its export tells it, looked up from every side. */
-export class World {
+export class ClusterAccessModel {
   readonly export: SeparationExport;
-  readonly policies = new Map<PolicyKey, KnownPolicy>();
+  readonly policies = new Map<PolicyKey, ParsedPolicy>();
   /** Policies whose text could not be understood. */
   readonly strange: { readonly key: PolicyKey; readonly why: string }[] = [];
-  readonly roles: readonly PlacedRole[];
+  readonly roles: readonly NamespacedRole[];
   readonly groups: readonly { readonly group: ExportedGroup; readonly namespace: string }[];
   /** Policies that somebody has, or can be given by what stands in the export. */
   readonly held = new Set<PolicyKey>();
-  readonly #entities = new Map<string, KnownEntity>();
-  readonly #byAccessor = new Map<string, KnownEntity[]>();
-  readonly #byAlias = new Map<string, KnownEntity[]>();
+  readonly #entities = new Map<string, ResolvedEntity>();
+  readonly #byAccessor = new Map<string, ResolvedEntity[]>();
+  readonly #byAlias = new Map<string, ResolvedEntity[]>();
   readonly #namespacesById = new Map<string, string>();
   readonly #mounts = new Map<string, ExportedMount>();
-  readonly #rolesAt: ReadonlyMap<string, readonly PlacedRole[]>;
-  readonly #openRolesAt: ReadonlyMap<string, readonly PlacedRole[]>;
+  readonly #rolesAt: ReadonlyMap<string, readonly NamespacedRole[]>;
+  readonly #openRolesAt: ReadonlyMap<string, readonly NamespacedRole[]>;
   /** Ids of the groups in which a group is a member. */
   readonly #parents = new Map<string, string[]>();
   /** Ids of the groups that list an entity as a member. */
@@ -75,7 +76,7 @@ export class World {
   /** Policies that are not as the export has them, for a change is tried. */
   readonly changed = new Set<PolicyKey>();
 
-  /** @param without a rule that is left out, by `ruleKey`. */
+  /** @param without a rule that is left out, by `buildRuleKey`. */
   constructor(exported: SeparationExport, without?: string) {
     this.export = exported;
     const { namespaces } = exported;
@@ -84,9 +85,9 @@ export class World {
       for (const mount of one.auth) this.#mounts.set(mount.accessor, mount);
       this.#readPolicies(one, Date.parse(exported.to), without);
     }
-    this.roles = namespaces.flatMap(placedRoles);
+    this.roles = namespaces.flatMap(listNamespacedRoles);
     this.#rolesAt = Map.groupBy(this.roles, ({ accessor }) => accessor);
-    const open = this.roles.filter((role) => loginName(role) === undefined && role.kind !== 'token');
+    const open = this.roles.filter((role) => getFixedAliasName(role) === undefined && role.kind !== 'token');
     this.#openRolesAt = Map.groupBy(open, ({ accessor }) => accessor);
     this.groups = namespaces.flatMap((one) => one.groups.map((group) => ({ group, namespace: one.path })));
     for (const placed of this.groups) {
@@ -115,54 +116,54 @@ export class World {
   }
 
   /** What hands out policies at a way to log in. */
-  rolesAt(accessor: string): readonly PlacedRole[] {
+  rolesAt(accessor: string): readonly NamespacedRole[] {
     return this.#rolesAt.get(accessor) ?? [];
   }
 
   /** Those of them that let in more than one. */
-  openRolesAt(accessor: string): readonly PlacedRole[] {
+  openRolesAt(accessor: string): readonly NamespacedRole[] {
     return this.#openRolesAt.get(accessor) ?? [];
   }
 
   /** By its id, or by that of one that was merged into it. */
-  entity(id: string): KnownEntity | undefined {
+  entity(id: string): ResolvedEntity | undefined {
     return this.#entities.get(id);
   }
 
-  entities(): readonly KnownEntity[] {
+  entities(): readonly ResolvedEntity[] {
     return [...new Set(this.#entities.values())];
   }
 
-  entitiesAt(accessor: string): readonly KnownEntity[] {
+  entitiesAt(accessor: string): readonly ResolvedEntity[] {
     return this.#byAccessor.get(accessor) ?? [];
   }
 
   /** Those that log in at a mount under that name, in whatever case. */
-  entitiesNamed(accessor: string, name: string): readonly KnownEntity[] {
+  entitiesNamed(accessor: string, name: string): readonly ResolvedEntity[] {
     return this.#byAlias.get(`${accessor} ${name.toLowerCase()}`) ?? [];
   }
 
   /** The policies of a group's members: its own, and those of the groups that it is in. */
   groupPolicies(id: string): readonly PolicyKey[] {
-    return this.#upwards([id]).flatMap(({ group, namespace }) => keysOf(namespace, group.policies));
+    return this.#upwards([id]).flatMap(({ group, namespace }) => buildPolicyKeys(namespace, group.policies));
   }
 
-  directGroups(entityId: string): World['groups'] {
+  directGroups(entityId: string): ClusterAccessModel['groups'] {
     return (this.#memberships.get(entityId) ?? []).flatMap((id) => this.#groupsById.get(id) ?? []);
   }
 
-  parentGroups(groupId: string): World['groups'] {
+  parentGroups(groupId: string): ClusterAccessModel['groups'] {
     return (this.#parents.get(groupId) ?? []).flatMap((id) => this.#groupsById.get(id) ?? []);
   }
 
   #readPolicies({ path, policies }: ExportedNamespace, now: number, without: string | undefined): void {
     for (const { name, text, slashes, wildcards } of policies) {
-      const key = policyKey(path, name);
+      const key = buildPolicyKey(path, name);
       try {
-        const all = parsePolicy(text, name)
+        const all = parseAclPolicy(text, name)
           .filter(({ expires }) => expires === undefined || expires > now)
-          .map((rule): PlacedRule => ({ ...rule, policy: name, namespace: path, written: rule.path }));
-        const rules = without === undefined ? all : all.filter((rule) => ruleKey(rule) !== without);
+          .map((rule): NamespacedPolicyRule => ({ ...rule, policy: name, namespace: path, written: rule.path }));
+        const rules = without === undefined ? all : all.filter((rule) => buildRuleKey(rule) !== without);
         if (rules.length < all.length) this.changed.add(key);
         this.policies.set(key, { key, allow: { slashes, wildcards }, rules });
       } catch (error) {
@@ -178,8 +179,8 @@ export class World {
       for (const entity of entities) {
         const groups = this.#upwards(this.#memberships.get(entity.id) ?? []);
         const policies = [
-          ...keysOf(path, entity.policies),
-          ...groups.flatMap(({ group, namespace }) => keysOf(namespace, group.policies)),
+          ...buildPolicyKeys(path, entity.policies),
+          ...groups.flatMap(({ group, namespace }) => buildPolicyKeys(namespace, group.policies)),
         ];
         const template = {
           ...entity,
@@ -204,7 +205,7 @@ export class World {
 
   #collectHeld(): void {
     const add = (namespace: string, names: readonly string[]): void => {
-      for (const key of keysOf(namespace, names)) this.held.add(key);
+      for (const key of buildPolicyKeys(namespace, names)) this.held.add(key);
     };
     for (const { namespace, policies, identityPolicies } of this.export.tokens) {
       add(namespace, policies);
@@ -221,11 +222,11 @@ export class World {
   }
 }
 
-export function keysOf(namespace: string, names: readonly string[]): readonly PolicyKey[] {
-  return names.map((name) => policyKey(namespace, name));
+export function buildPolicyKeys(namespace: string, names: readonly string[]): readonly PolicyKey[] {
+  return names.map((name) => buildPolicyKey(namespace, name));
 }
 
-function placedRoles({ path, auth, roles }: ExportedNamespace): readonly PlacedRole[] {
+function listNamespacedRoles({ path, auth, roles }: ExportedNamespace): readonly NamespacedRole[] {
   const mounts = new Map(auth.map((mount): [string, ExportedMount] => [mount.path, mount]));
   return roles.map((role) => {
     const mount = mounts.get(role.mount);
@@ -240,14 +241,14 @@ function append<V>(map: Map<string, V[]>, key: string, value: V): void {
 }
 
 /** What somebody holds at one moment: a token's own policies, and those of who it belongs to. */
-export interface Credential {
+export interface ModelledCredential {
   /** Where the token lives: a token without sudo makes others only there. */
   readonly namespace: string;
   readonly token: readonly PolicyKey[];
   readonly identity: readonly PolicyKey[];
-  readonly entity?: KnownEntity;
+  readonly entity?: ResolvedEntity;
   /** The role by which the holder can log in again; none for a bare token. */
-  readonly role?: PlacedRole;
+  readonly role?: NamespacedRole;
   /** The id of the group that provides the identity policies, for a member without a known entity. */
   readonly group?: string;
   /** It gives its entity whatever name and metadata it likes. */

@@ -1,10 +1,10 @@
-import { defined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { listPath, readPath, writePath } from '../../../vault/api/commands.ts';
 import { isRecord } from '../../../vault/fields.ts';
-import type { SealStatus, Session } from '../../../vault/peer.ts';
+import type { SealStatus, PeerSession } from '../../../vault/peer.ts';
 import {
-  EXPORT_FORMAT,
+  SEPARATION_EXPORT_FORMAT,
   type ExportedEntity,
   type ExportedGroup,
   type ExportedMount,
@@ -13,19 +13,19 @@ import {
   type SeparationExport,
 } from '../model.ts';
 import {
-  type Answer,
-  answersOf,
-  countOf,
-  flagOf,
-  listsOf,
-  notRefused,
-  pairsOf,
-  Reader,
-  textOf,
-  textsOf,
+  type ResponseData,
+  getObjectListField,
+  getCountField,
+  getBooleanField,
+  getListMapField,
+  isFieldNotFalse,
+  getStringMapField,
+  ClusterExportReader,
+  getStringField,
+  getStringListField,
 } from './reader.ts';
-import { withoutRefused } from './refused-tokens.ts';
-import { readRoles, signingAuthorities, trustedIssuers } from './roles.ts';
+import { omitTokensOfDeletedEntities } from './refused-tokens.ts';
+import { exportAuthMethodRoles, readPkiSigningCas, readTrustedJwtIssuers } from './roles.ts';
 
 interface ReadOptions {
   /** As `quorate.yaml` calls it. */
@@ -37,7 +37,7 @@ interface ReadOptions {
   readonly now?: () => Date;
 }
 
-interface Place {
+interface NamespaceInfo {
   readonly path: string;
   readonly id: string;
   readonly seal: SeparationExport['seal'] | null;
@@ -48,15 +48,15 @@ interface Place {
  * `unread`. Lists are read whole, then what is on them, several at a time: what changes meanwhile may be in or not.
  * @throws QuorateError `sealed`; `server-response` when the server does not tell its cluster's id; as sessions do.
  */
-export async function readCluster(session: Session, options: ReadOptions): Promise<SeparationExport> {
+export async function exportClusterAccess(session: PeerSession, options: ReadOptions): Promise<SeparationExport> {
   const { signal, now = () => new Date() } = options;
   const from = now().toISOString();
-  const status = await session.peer.sealStatus(defined({ signal }));
+  const status = await session.peer.sealStatus(omitUndefined({ signal }));
   const id = clusterId(session, status);
-  const reader = new Reader(session, options.progress, signal);
+  const reader = new ClusterExportReader(session, options.progress, signal);
   const scope = options.scope === '' ? '' : `${options.scope}/`;
   const places = await findNamespaces(reader, scope);
-  // Before any entity is read: see `withoutRefused`.
+  // Before any entity is read: see `omitTokensOfDeletedEntities`.
   const earlier = new Set<string>();
   for (const { path } of places) for (const accessor of await listTokens(reader, path)) earlier.add(accessor);
   const namespaces: ExportedNamespace[] = [];
@@ -67,7 +67,7 @@ export async function readCluster(session: Session, options: ReadOptions): Promi
   }
   const [audit, server] = scope === '' ? await readServer(reader) : [[], null];
   return {
-    format: EXPORT_FORMAT,
+    format: SEPARATION_EXPORT_FORMAT,
     cluster: options.cluster,
     clusterId: id,
     flavour: status.flavour,
@@ -79,16 +79,16 @@ export async function readCluster(session: Session, options: ReadOptions): Promi
     server,
     audit,
     namespaces,
-    tokens: withoutRefused(tokens, {
+    tokens: omitTokensOfDeletedEntities(tokens, {
       earlier,
       entities: namespaces.flatMap(({ entities }) => entities),
       isWhole: scope === '' && sawAllEntities(reader),
     }),
-    unread: [...reader.unread].sort(byPlace),
+    unread: [...reader.unread].sort(compareByPath),
   };
 }
 
-function clusterId({ peer }: Session, { clusterId: id }: SealStatus): string {
+function clusterId({ peer }: PeerSession, { clusterId: id }: SealStatus): string {
   if (id !== undefined) return id;
   throw new QuorateError('server-response', `${peer.name} does not report its cluster id`, {
     hint: 'Unseal the server: it reports its cluster id only while unsealed.',
@@ -96,18 +96,18 @@ function clusterId({ peer }: Session, { clusterId: id }: SealStatus): string {
 }
 
 /** The namespace at `scope` and all below, parents first. The free edition of Vault has none, and says so by a 404. */
-async function findNamespaces(reader: Reader, scope: string): Promise<readonly Place[]> {
-  const found: Place[] = [{ path: scope, id: scope === '' ? 'root' : '', seal: null }];
+async function findNamespaces(reader: ClusterExportReader, scope: string): Promise<readonly NamespaceInfo[]> {
+  const found: NamespaceInfo[] = [{ path: scope, id: scope === '' ? 'root' : '', seal: null }];
   for (const parent of found) {
     // What is in a sealed one is not told.
     if (parent.seal !== null && reader.unread.some(({ namespace }) => namespace === parent.path)) continue;
     const listed = (await reader.listAll(parent.path, listPath('listNamespaces'))) ?? {};
     const info = isRecord(listed['key_info']) ? listed['key_info'] : {};
-    const children = await reader.each(textsOf(listed, 'keys'), async (name): Promise<Place> => {
+    const children = await reader.each(getStringListField(listed, 'keys'), async (name): Promise<NamespaceInfo> => {
       const own = name.replace(/\/$/, '');
       const told = info[name];
-      const seal = await sealOf(reader, parent.path, own);
-      return { path: `${parent.path}${own}/`, id: isRecord(told) ? textOf(told, 'id') : '', seal };
+      const seal = await readNamespaceSeal(reader, parent.path, own);
+      return { path: `${parent.path}${own}/`, id: isRecord(told) ? getStringField(told, 'id') : '', seal };
     });
     found.push(...children);
   }
@@ -115,19 +115,30 @@ async function findNamespaces(reader: Reader, scope: string): Promise<readonly P
 }
 
 /** A namespace's own seal; null where it opens with its parent (OpenBao 2.7 answers 400 `not sealable` then). */
-async function sealOf(reader: Reader, parent: string, name: string): Promise<Place['seal']> {
+async function readNamespaceSeal(
+  reader: ClusterExportReader,
+  parent: string,
+  name: string,
+): Promise<NamespaceInfo['seal']> {
   const answer = await reader.readSeal(parent, readPath('readNamespaceSealStatus', { name }));
   if (answer === undefined) return null;
-  return { type: textOf(answer, 'type'), shares: countOf(answer, 'n'), threshold: countOf(answer, 't') };
+  return {
+    type: getStringField(answer, 'type'),
+    shares: getCountField(answer, 'n'),
+    threshold: getCountField(answer, 't'),
+  };
 }
 
-async function readNamespace(reader: Reader, { path, id, seal }: Place): Promise<ExportedNamespace> {
+async function readNamespace(
+  reader: ClusterExportReader,
+  { path, id, seal }: NamespaceInfo,
+): Promise<ExportedNamespace> {
   const mounts = await reader.each(mountsOf(await reader.read(path, readPath('mounts'))), async (mount) => {
-    const signs = mount.type === 'pki' ? await signingAuthorities(reader, path, mount) : undefined;
+    const signs = mount.type === 'pki' ? await readPkiSigningCas(reader, path, mount) : undefined;
     return signs === undefined ? mount : { ...mount, signs: [...signs] };
   });
   const auth = await reader.each(mountsOf(await reader.read(path, readPath('auths'))), async (mount) => {
-    const trusts = await trustedIssuers(reader, path, mount);
+    const trusts = await readTrustedJwtIssuers(reader, path, mount);
     return trusts === undefined ? mount : { ...mount, trusts: [...trusts] };
   });
   const policies = await reader.readAll(path, listPath('listAclPolicies'), (answer, name) =>
@@ -136,13 +147,13 @@ async function readNamespace(reader: Reader, { path, id, seal }: Place): Promise
       ? undefined
       : {
           name,
-          text: textOf(answer, 'policy'),
-          slashes: notRefused(answer, 'allow_slashes_in_identity_templates'),
-          wildcards: notRefused(answer, 'allow_wildcards_in_identity_templates'),
+          text: getStringField(answer, 'policy'),
+          slashes: isFieldNotFalse(answer, 'allow_slashes_in_identity_templates'),
+          wildcards: isFieldNotFalse(answer, 'allow_wildcards_in_identity_templates'),
         },
   );
   const roles: ExportedNamespace['roles'] = [];
-  for (const mount of auth) roles.push(...(await readRoles(reader, path, mount)));
+  for (const mount of auth) roles.push(...(await exportAuthMethodRoles(reader, path, mount)));
   return {
     path,
     id,
@@ -156,19 +167,30 @@ async function readNamespace(reader: Reader, { path, id, seal }: Place): Promise
   };
 }
 
-function mountsOf(answer: Answer | undefined): ExportedMount[] {
+function mountsOf(answer: ResponseData | undefined): ExportedMount[] {
   return Object.entries(answer ?? {}).flatMap(([path, mount]) => {
     if (!path.endsWith('/') || !isRecord(mount)) return [];
-    const options = Object.fromEntries(Object.entries(pairsOf(mount, 'options')).filter(([key]) => key === 'version'));
+    const options = Object.fromEntries(
+      Object.entries(getStringMapField(mount, 'options')).filter(([key]) => key === 'version'),
+    );
     // In namespaces OpenBao calls its own `ns_token`.
-    return [{ path, type: textOf(mount, 'type').replace(/^ns_/, ''), accessor: textOf(mount, 'accessor'), options }];
+    return [
+      {
+        path,
+        type: getStringField(mount, 'type').replace(/^ns_/, ''),
+        accessor: getStringField(mount, 'accessor'),
+        options,
+      },
+    ];
   });
 }
 
-async function readServer(reader: Reader): Promise<[SeparationExport['audit'], SeparationExport['server']]> {
+async function readServer(
+  reader: ClusterExportReader,
+): Promise<[SeparationExport['audit'], SeparationExport['server']]> {
   const devices = await reader.read('', readPath('audits'));
   const audit = Object.entries(devices ?? {}).flatMap(([path, device]) =>
-    path.endsWith('/') && isRecord(device) ? [{ path, type: textOf(device, 'type') }] : [],
+    path.endsWith('/') && isRecord(device) ? [{ path, type: getStringField(device, 'type') }] : [],
   );
   const config = await reader.read('', readPath('readServerConfig'));
   if (config === undefined) return [audit, null];
@@ -177,80 +199,80 @@ async function readServer(reader: Reader): Promise<[SeparationExport['audit'], S
   return [audit, { rawStorage: config['raw_storage_endpoint'] !== false, auditByApi }];
 }
 
-function byPlace(a: { readonly namespace: string; readonly path: string }, b: typeof a): number {
+function compareByPath(a: { readonly namespace: string; readonly path: string }, b: typeof a): number {
   return a.namespace.localeCompare(b.namespace) || a.path.localeCompare(b.path);
 }
 
-function readEntities(reader: Reader, namespace: string): Promise<readonly ExportedEntity[]> {
+function readEntities(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedEntity[]> {
   return reader.readAll(namespace, listPath('listEntities'), (answer) => ({
-    id: textOf(answer, 'id'),
-    name: textOf(answer, 'name'),
-    disabled: flagOf(answer, 'disabled'),
-    policies: textsOf(answer, 'policies'),
-    metadata: pairsOf(answer, 'metadata'),
-    aliases: answersOf(answer, 'aliases').map((alias) => ({
-      id: textOf(alias, 'id'),
-      name: textOf(alias, 'name'),
-      mountAccessor: textOf(alias, 'mount_accessor'),
-      metadata: pairsOf(alias, 'metadata'),
-      customMetadata: pairsOf(alias, 'custom_metadata'),
+    id: getStringField(answer, 'id'),
+    name: getStringField(answer, 'name'),
+    disabled: getBooleanField(answer, 'disabled'),
+    policies: getStringListField(answer, 'policies'),
+    metadata: getStringMapField(answer, 'metadata'),
+    aliases: getObjectListField(answer, 'aliases').map((alias) => ({
+      id: getStringField(alias, 'id'),
+      name: getStringField(alias, 'name'),
+      mountAccessor: getStringField(alias, 'mount_accessor'),
+      metadata: getStringMapField(alias, 'metadata'),
+      customMetadata: getStringMapField(alias, 'custom_metadata'),
     })),
-    merged: textsOf(answer, 'merged_entity_ids'),
+    merged: getStringListField(answer, 'merged_entity_ids'),
   }));
 }
 
-function readGroups(reader: Reader, namespace: string): Promise<readonly ExportedGroup[]> {
+function readGroups(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedGroup[]> {
   return reader.readAll(namespace, listPath('listGroups'), (answer) => ({
-    id: textOf(answer, 'id'),
-    name: textOf(answer, 'name'),
-    type: textOf(answer, 'type') === 'external' ? ('external' as const) : ('internal' as const),
-    policies: textsOf(answer, 'policies'),
-    metadata: pairsOf(answer, 'metadata'),
-    entities: textsOf(answer, 'member_entity_ids'),
-    groups: textsOf(answer, 'member_group_ids'),
+    id: getStringField(answer, 'id'),
+    name: getStringField(answer, 'name'),
+    type: getStringField(answer, 'type') === 'external' ? ('external' as const) : ('internal' as const),
+    policies: getStringListField(answer, 'policies'),
+    metadata: getStringMapField(answer, 'metadata'),
+    entities: getStringListField(answer, 'member_entity_ids'),
+    groups: getStringListField(answer, 'member_group_ids'),
     ...aliasOf(answer['alias']),
   }));
 }
 
 function aliasOf(alias: unknown): Pick<ExportedGroup, 'alias'> {
-  if (!isRecord(alias) || textOf(alias, 'name') === '') return {};
-  return { alias: { name: textOf(alias, 'name'), mountAccessor: textOf(alias, 'mount_accessor') } };
+  if (!isRecord(alias) || getStringField(alias, 'name') === '') return {};
+  return { alias: { name: getStringField(alias, 'name'), mountAccessor: getStringField(alias, 'mount_accessor') } };
 }
 
 /** Whether none can be in a namespace out of sight, or went away between a list and the look at what is on it. */
-function sawAllEntities({ unread, incomplete }: Reader): boolean {
+function sawAllEntities({ unread, incomplete }: ClusterExportReader): boolean {
   const missed = [...incomplete, ...unread.map(({ path }) => path)];
   return !missed.some((path) => /^(identity\/entity|sys\/namespaces)/.test(path));
 }
 
 /** Accessors; what cannot be listed is noted when the tokens are read. */
-async function listTokens(reader: Reader, namespace: string): Promise<readonly string[]> {
-  return textsOf((await reader.peek(namespace, listPath('tokenAccessors'), { list: 'true' })) ?? {}, 'keys');
+async function listTokens(reader: ClusterExportReader, namespace: string): Promise<readonly string[]> {
+  return getStringListField((await reader.peek(namespace, listPath('tokenAccessors'), { list: 'true' })) ?? {}, 'keys');
 }
 
 /** The tokens that live in a namespace, by accessor. Batch tokens have none: what hands them out is in the export. */
-async function readTokens(reader: Reader, namespace: string): Promise<readonly ExportedToken[]> {
+async function readTokens(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedToken[]> {
   const accessors = await reader.list(namespace, listPath('tokenAccessors'));
   return reader.each(accessors, async (accessor) => {
     const path = writePath('tokenLookupAccessor');
     const answer = await reader.look(namespace, path, { accessor }, 'invalid accessor');
     if (answer === undefined) return undefined;
-    const meta = pairsOf(answer, 'meta');
-    const role = textOf(answer, 'role') || (meta['role_name'] ?? meta['role'] ?? meta['username'] ?? '');
-    const entity = textOf(answer, 'entity_id');
+    const meta = getStringMapField(answer, 'meta');
+    const role = getStringField(answer, 'role') || (meta['role_name'] ?? meta['role'] ?? meta['username'] ?? '');
+    const entity = getStringField(answer, 'entity_id');
     return {
       accessor,
       namespace,
-      displayName: textOf(answer, 'display_name'),
-      path: textOf(answer, 'path'),
-      policies: textsOf(answer, 'policies'),
-      identityPolicies: textsOf(answer, 'identity_policies'),
-      externalPolicies: listsOf(answer, 'external_namespace_policies'),
+      displayName: getStringField(answer, 'display_name'),
+      path: getStringField(answer, 'path'),
+      policies: getStringListField(answer, 'policies'),
+      identityPolicies: getStringListField(answer, 'identity_policies'),
+      externalPolicies: getListMapField(answer, 'external_namespace_policies'),
       ...(entity === '' ? {} : { entity }),
       ...(role === '' ? {} : { role }),
-      type: textOf(answer, 'type'),
-      ttl: countOf(answer, 'ttl'),
-      uses: countOf(answer, 'num_uses'),
+      type: getStringField(answer, 'type'),
+      ttl: getCountField(answer, 'ttl'),
+      uses: getCountField(answer, 'num_uses'),
     };
   });
 }
@@ -259,7 +281,7 @@ async function readTokens(reader: Reader, namespace: string): Promise<readonly E
  * What an export asks for, below the path of a namespace. Servers list with a slash at the end, and `+` stands for an
  * empty name too: `auth/+/role/` beats `auth/+/role/+` then, `auth/+/role` would not be looked at.
  */
-const RULES: readonly (readonly [path: string, capabilities: readonly string[], why?: string])[] = [
+const EXPORT_POLICY_RULES: readonly (readonly [path: string, capabilities: readonly string[], why?: string])[] = [
   ['sys/policies/acl', ['list'], 'Policies.'],
   ['sys/policies/acl/*', ['read']],
   ['sys/mounts', ['read'], 'Mounts. Their options contain no secrets.'],
@@ -292,7 +314,7 @@ const RULES: readonly (readonly [path: string, capabilities: readonly string[], 
   ['sys/namespaces/+/seal-status', ['read']],
 ];
 
-const ROOT_RULES: typeof RULES = [
+const EXPORT_POLICY_ROOT_RULES: typeof EXPORT_POLICY_RULES = [
   ['auth/token/lookup-self', ['read'], 'To look up and revoke the token itself.'],
   ['auth/token/revoke-self', ['create', 'update']],
   ['sys/audit', ['read', 'sudo'], 'Audit devices, and server settings that allow other access.'],
@@ -304,8 +326,8 @@ const ROOT_RULES: typeof RULES = [
  * one, because `+` before `sys/` would match mounts too.
  * @param namespaces from the root on, such as `team/a`.
  */
-export function exportPolicy(namespaces: readonly string[]): string {
-  const block = (title: string, prefix: string, rules: typeof RULES): string =>
+export function renderSeparationExportPolicy(namespaces: readonly string[]): string {
+  const block = (title: string, prefix: string, rules: typeof EXPORT_POLICY_RULES): string =>
     [
       `# ${title}`,
       ...rules.flatMap(([path, capabilities, why]) => [
@@ -315,8 +337,8 @@ export function exportPolicy(namespaces: readonly string[]): string {
     ].join('\n');
   return [
     '# For the token that runs `quorate separation export`. It can read permissions, but no secrets.',
-    block('The root namespace.', '', [...RULES, ...ROOT_RULES]),
-    ...namespaces.map((path) => block(`The namespace ${path}.`, `${path}/`, RULES)),
+    block('The root namespace.', '', [...EXPORT_POLICY_RULES, ...EXPORT_POLICY_ROOT_RULES]),
+    ...namespaces.map((path) => block(`The namespace ${path}.`, `${path}/`, EXPORT_POLICY_RULES)),
     '',
   ].join('\n\n');
 }

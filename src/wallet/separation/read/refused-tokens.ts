@@ -1,6 +1,6 @@
 import type { ExportedEntity, ExportedToken } from '../model.ts';
 
-interface Seen {
+interface EntitySnapshot {
   /** Accessors of the tokens that were there before any entity was read. */
   readonly earlier: ReadonlySet<string>;
   readonly entities: readonly ExportedEntity[];
@@ -15,9 +15,9 @@ interface Seen {
  * An entity that was not read may also be newer, or out of sight. So a token is left out only where it is older than what was
  * read, and all entities were.
  */
-export function withoutRefused(
+export function omitTokensOfDeletedEntities(
   tokens: readonly ExportedToken[],
-  { earlier, entities, isWhole }: Seen,
+  { earlier, entities, isWhole }: EntitySnapshot,
 ): ExportedToken[] {
   const known = new Set(entities.flatMap(({ id, merged }) => [id, ...merged]));
   return tokens.filter(

@@ -1,9 +1,18 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import type { ExportedMount, ExportedRole } from '../model.ts';
-import { type Answer, flagOf, listsOf, type Reader, textOf, textsOf } from './reader.ts';
+import {
+  type ResponseData,
+  getBooleanField,
+  getListMapField,
+  type ClusterExportReader,
+  getStringField,
+  getStringListField,
+} from './reader.ts';
 
 /** The lists that each kind of login keeps below its mount, and what is on them. */
-const LISTS: Readonly<Record<string, readonly (readonly [list: string, kind: ExportedRole['kind']])[]>> = {
+const ROLE_LISTS_BY_AUTH_TYPE: Readonly<
+  Record<string, readonly (readonly [list: string, kind: ExportedRole['kind']])[]>
+> = {
   token: [['roles', 'token']],
   approle: [['role', 'role']],
   jwt: [
@@ -26,7 +35,7 @@ const LISTS: Readonly<Record<string, readonly (readonly [list: string, kind: Exp
 };
 
 /** What a login must be. Everything else of a role stays where it is. */
-const BOUND_TEXTS = [
+const BOUND_FIELDS = [
   'bound_service_account_names',
   'bound_service_account_namespaces',
   'bound_service_account_namespace_selector',
@@ -43,12 +52,12 @@ const BOUND_TEXTS = [
 ];
 
 /** Everything below one mount that hands out policies. A kind of login that is not known is noted as unread. */
-export async function readRoles(
-  reader: Reader,
+export async function exportAuthMethodRoles(
+  reader: ClusterExportReader,
   namespace: string,
   { path, type }: ExportedMount,
 ): Promise<readonly ExportedRole[]> {
-  const lists = LISTS[type];
+  const lists = ROLE_LISTS_BY_AUTH_TYPE[type];
   const below = `auth/${path.replace(/\/$/, '')}`;
   if (lists === undefined) {
     reader.miss(namespace, below, `quorate does not know the auth method ${type}`);
@@ -57,17 +66,17 @@ export async function readRoles(
   const roles = lists.map(([list, kind]) => {
     const from = `${below}/${list}`;
     // What a program in CEL hands out is known when it runs.
-    if (kind === 'cel') return readPrograms(reader, namespace, path, from);
+    if (kind === 'cel') return readCelRoles(reader, namespace, path, from);
     return reader.readAll(namespace, from, async (answer, name) => {
       const id = type === 'approle' ? await reader.read(namespace, `${from}/${name}/role-id`) : undefined;
-      return roleOf(answer, { mount: path, kind, name }, id === undefined ? '' : textOf(id, 'role_id'));
+      return roleOf(answer, { mount: path, kind, name }, id === undefined ? '' : getStringField(id, 'role_id'));
     });
   });
   return (await Promise.all(roles)).flat();
 }
 
-async function readPrograms(
-  reader: Reader,
+async function readCelRoles(
+  reader: ClusterExportReader,
   namespace: string,
   mount: string,
   from: string,
@@ -77,42 +86,48 @@ async function readPrograms(
   return names.map((name) => roleOf({}, { mount, kind: 'cel', name }, ''));
 }
 
-function roleOf(answer: Answer, what: Pick<ExportedRole, 'mount' | 'kind' | 'name'>, roleId: string): ExportedRole {
+function roleOf(
+  answer: ResponseData,
+  what: Pick<ExportedRole, 'mount' | 'kind' | 'name'>,
+  roleId: string,
+): ExportedRole {
   return {
     ...what,
-    policies: [...new Set([...textsOf(answer, 'token_policies'), ...textsOf(answer, 'policies')])].sort(),
-    noDefault: flagOf(answer, 'token_no_default_policy'),
+    policies: [
+      ...new Set([...getStringListField(answer, 'token_policies'), ...getStringListField(answer, 'policies')]),
+    ].sort(),
+    noDefault: getBooleanField(answer, 'token_no_default_policy'),
     open: answer['bind_secret_id'] === false,
     ...(roleId === '' ? {} : { roleId }),
     bound: boundOf(answer),
-    groups: what.kind === 'user' ? textsOf(answer, 'groups') : [],
+    groups: what.kind === 'user' ? getStringListField(answer, 'groups') : [],
     ...(what.kind === 'token' ? { token: tokenRole(answer) } : {}),
   };
 }
 
-function tokenRole(answer: Answer): NonNullable<ExportedRole['token']> {
+function tokenRole(answer: ResponseData): NonNullable<ExportedRole['token']> {
   return {
-    allowed: textsOf(answer, 'allowed_policies'),
-    allowedGlobs: textsOf(answer, 'allowed_policies_glob'),
-    disallowed: textsOf(answer, 'disallowed_policies'),
-    disallowedGlobs: textsOf(answer, 'disallowed_policies_glob'),
-    aliases: textsOf(answer, 'allowed_entity_aliases'),
-    orphan: flagOf(answer, 'orphan'),
+    allowed: getStringListField(answer, 'allowed_policies'),
+    allowedGlobs: getStringListField(answer, 'allowed_policies_glob'),
+    disallowed: getStringListField(answer, 'disallowed_policies'),
+    disallowedGlobs: getStringListField(answer, 'disallowed_policies_glob'),
+    aliases: getStringListField(answer, 'allowed_entity_aliases'),
+    orphan: getBooleanField(answer, 'orphan'),
   };
 }
 
-function boundOf(answer: Answer): Record<string, string[]> {
+function boundOf(answer: ResponseData): Record<string, string[]> {
   const bound: Record<string, string[]> = {};
-  for (const key of BOUND_TEXTS) {
-    const values = textsOf(answer, key);
+  for (const key of BOUND_FIELDS) {
+    const values = getStringListField(answer, key);
     if (values.length > 0) bound[key] = values.sort();
   }
-  const certificate = textOf(answer, 'certificate').trim();
+  const certificate = getStringField(answer, 'certificate').trim();
   if (certificate !== '') {
     bound['certificate'] = [`sha256:${createHash('sha256').update(certificate).digest('hex')}`];
-    bound['authority'] = [...trustedAuthorities(certificate)];
+    bound['authority'] = [...listTrustedCas(certificate)];
   }
-  for (const [claim, values] of Object.entries(listsOf(answer, 'bound_claims')))
+  for (const [claim, values] of Object.entries(getListMapField(answer, 'bound_claims')))
     bound[`claim ${claim}`] = values.sort();
   return bound;
 }
@@ -120,7 +135,7 @@ function boundOf(answer: Answer): Record<string, string[]> {
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** What certificates are known by: their keys (`key:`), and the names of those who signed them, or their own (`name:`). */
-interface Marks {
+interface CertificateIdentifiers {
   readonly own: readonly string[];
   readonly signers: readonly string[];
 }
@@ -130,7 +145,7 @@ function sha256(value: string | Uint8Array): string {
 }
 
 /** Undefined for what is no certificate. */
-function marksOf(pem: string): Marks | undefined {
+function identifyCertificate(pem: string): CertificateIdentifiers | undefined {
   try {
     const certificate = new X509Certificate(pem);
     const key = `key:${sha256(certificate.publicKey.export({ type: 'spki', format: 'der' }))}`;
@@ -146,8 +161,8 @@ function marksOf(pem: string): Marks | undefined {
 }
 
 /** By what the authorities that a login trusts are known. */
-function trustedAuthorities(pem: string): readonly string[] {
-  const all = (pem.match(CERTIFICATE) ?? []).flatMap((one) => marksOf(one)?.own ?? []);
+function listTrustedCas(pem: string): readonly string[] {
+  const all = (pem.match(CERTIFICATE) ?? []).flatMap((one) => identifyCertificate(one)?.own ?? []);
   return [...new Set(all)].sort();
 }
 
@@ -155,8 +170,8 @@ function trustedAuthorities(pem: string): readonly string[] {
  * By what the authorities are known that stand behind the certificates of a PKI mount. All that is asked for needs no
  * permission. Undefined where the server does not tell.
  */
-export async function signingAuthorities(
-  reader: Reader,
+export async function readPkiSigningCas(
+  reader: ClusterExportReader,
   namespace: string,
   { path }: ExportedMount,
 ): Promise<readonly string[] | undefined> {
@@ -164,21 +179,23 @@ export async function signingAuthorities(
   const answers =
     issuers === undefined
       ? [await reader.peek(namespace, `${path}cert/ca_chain`), await reader.peek(namespace, `${path}cert/ca`)]
-      : await reader.each(textsOf(issuers, 'keys'), (id) => reader.peek(namespace, `${path}issuer/${id}/json`));
+      : await reader.each(getStringListField(issuers, 'keys'), (id) =>
+          reader.peek(namespace, `${path}issuer/${id}/json`),
+        );
   if (answers.every((answer) => answer === undefined)) return issuers === undefined ? undefined : [];
   const chains = answers.flatMap((answer) =>
-    answer === undefined ? [] : [textOf(answer, 'certificate'), ...textsOf(answer, 'ca_chain')],
+    answer === undefined ? [] : [getStringField(answer, 'certificate'), ...getStringListField(answer, 'ca_chain')],
   );
   const certificates = chains.flatMap((text) => text.match(CERTIFICATE) ?? []);
-  return [...new Set(certificates.flatMap((one) => marksOf(one)?.signers ?? []))].sort();
+  return [...new Set(certificates.flatMap((one) => identifyCertificate(one)?.signers ?? []))].sort();
 }
 
 /** Names that mean another machine in each place: every Kubernetes cluster calls itself so. */
-const NEAR = /^(?:[^.]*|.*\.(?:svc|local|internal|localhost)|[\d.]+|\[.*\])$/i;
+const LOCAL_HOST_PATTERN = /^(?:[^.]*|.*\.(?:svc|local|internal|localhost)|[\d.]+|\[.*\])$/i;
 
 /** Whose tokens let in at a mount: none for a name that others have too, undefined where it is not told. */
-export async function trustedIssuers(
-  reader: Reader,
+export async function readTrustedJwtIssuers(
+  reader: ClusterExportReader,
   namespace: string,
   { path, type }: ExportedMount,
 ): Promise<readonly string[] | undefined> {
@@ -188,19 +205,21 @@ export async function trustedIssuers(
   return type === 'kubernetes' ? hostOf(config) : issuerOf(config);
 }
 
-function issuerOf(config: Answer): readonly string[] {
-  const issuer = textOf(config, 'oidc_discovery_url') || textOf(config, 'bound_issuer');
-  const keys = textsOf(config, 'jwt_validation_pubkeys').map((key) => `key:${sha256(key.trim())}`);
-  return [...farName(issuer), ...keys];
+function issuerOf(config: ResponseData): readonly string[] {
+  const issuer = getStringField(config, 'oidc_discovery_url') || getStringField(config, 'bound_issuer');
+  const keys = getStringListField(config, 'jwt_validation_pubkeys').map((key) => `key:${sha256(key.trim())}`);
+  return [...toGlobalIssuerName(issuer), ...keys];
 }
 
-function hostOf(config: Answer): readonly string[] {
-  const authority = textOf(config, 'kubernetes_ca_cert').trim();
-  return authority === '' ? farName(textOf(config, 'kubernetes_host')) : [`key:${sha256(authority)}`];
+function hostOf(config: ResponseData): readonly string[] {
+  const authority = getStringField(config, 'kubernetes_ca_cert').trim();
+  return authority === ''
+    ? toGlobalIssuerName(getStringField(config, 'kubernetes_host'))
+    : [`key:${sha256(authority)}`];
 }
 
-function farName(address: string): readonly string[] {
+function toGlobalIssuerName(address: string): readonly string[] {
   if (!URL.canParse(address)) return [];
   const { host, hostname, pathname } = new URL(address);
-  return NEAR.test(hostname) ? [] : [`issuer:${host}${pathname.replace(/\/+$/, '')}`];
+  return LOCAL_HOST_PATTERN.test(hostname) ? [] : [`issuer:${host}${pathname.replace(/\/+$/, '')}`];
 }

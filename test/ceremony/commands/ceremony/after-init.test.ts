@@ -2,12 +2,12 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { loadConfig } from '../../../../src/config/config.ts';
-import { ceremonyLogin } from '../../../../src/ceremony/kinds/init/login.ts';
+import { ceremonyAuthSchema } from '../../../../src/ceremony/kinds/init/login.ts';
 import type { LoadedScript } from '../../../../src/ceremony/load.ts';
-import { afterInit } from '../../../../src/ceremony/commands/ceremony/after-init.ts';
-import { closingLines } from '../../../../src/ceremony/commands/ceremony/closing.ts';
+import { runPostInitSetup } from '../../../../src/ceremony/commands/ceremony/after-init.ts';
+import { formatCeremonySummary } from '../../../../src/ceremony/commands/ceremony/closing.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
-import type { Context } from '../../../../src/cli/context.ts';
+import type { CommandContext } from '../../../../src/cli/context.ts';
 import * as v from 'valibot';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import type { ConnectedCluster } from '../../../../src/cli/connect-cluster.ts';
@@ -26,15 +26,15 @@ it('prints a whole quorate.yaml after an init without one', async () => {
     'policies': ['ceremony'],
     'secret-id-file': 'login.secret-id',
   };
-  const loaded = { kind: { name: 'init' }, script: { 'ceremony-login': v.parse(ceremonyLogin, login) } };
+  const loaded = { kind: { name: 'init' }, script: { 'ceremony-login': v.parse(ceremonyAuthSchema, login) } };
   const context = { cwd, config: () => Promise.resolve(undefined) };
-  const after = await afterInit(
-    context as unknown as Context,
+  const after = await runPostInitSetup(
+    context as unknown as CommandContext,
     { name: 'server', peers: [{ address: 'https://vault.example:8200' }] } as unknown as ConnectedCluster,
     loaded as unknown as LoadedScript,
     { folder, scriptFolder: join(cwd, 'ceremonies') },
   );
-  const lines = closingLines({ folder, result: 'complete', head: 'ab'.repeat(32), signers: [] }, after);
+  const lines = formatCeremonySummary({ folder, result: 'complete', head: 'ab'.repeat(32), signers: [] }, after);
   const start = lines.indexOf('clusters:');
   const text = lines.slice(start, lines.indexOf('', start)).join('\n');
   await writeFile(join(cwd, 'quorate.yaml'), text);
@@ -54,10 +54,10 @@ it('says where the new roster is when that of another cluster is in its place, w
   const made = renderRoster(rosterOf(new QuorumServers()));
   await writeFile(join(folder, 'roster.yaml'), made);
   const warned: string[] = [];
-  const context = { cwd, output: { warn: (line: string) => warned.push(line) } } as unknown as Context;
+  const context = { cwd, output: { warn: (line: string) => warned.push(line) } } as unknown as CommandContext;
   const cluster = { config: { roster: place } } as unknown as ConnectedCluster;
   const loaded = { kind: { name: 'init' }, script: {} } as unknown as LoadedScript;
-  const after = (): Promise<unknown> => afterInit(context, cluster, loaded, { folder, scriptFolder: cwd });
+  const after = (): Promise<unknown> => runPostInitSetup(context, cluster, loaded, { folder, scriptFolder: cwd });
 
   expect(await after()).toEqual({ roster: place });
   expect(await after()).toEqual({});

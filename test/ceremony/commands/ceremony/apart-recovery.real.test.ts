@@ -1,7 +1,7 @@
 import { access, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { defined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/defined.ts';
 import {
   administrate,
   type Apart,
@@ -24,7 +24,7 @@ import { PATHS } from '../../../support/server.ts';
 import type { TestTerminal } from '../../../support/terminal.ts';
 import { ticketFor } from '../../../support/tickets.ts';
 import { waitUntil } from '../../../support/wait.ts';
-import { dataOf } from '../../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../../src/vault/responses.ts';
 
 /** Recovery shares from afar, and an administrator's machine that dies while receipts are on their way. */
 
@@ -38,7 +38,7 @@ beforeAll(async () => {
 /** One call of a test that is no custodian. */
 function ask(method: string, path: string, body?: unknown): ReturnType<typeof callPeer> {
   const { cluster, rootToken: token } = apart.live;
-  return callPeer(cluster, 0, method, path, { token, ...defined({ body }) });
+  return callPeer(cluster, 0, method, path, { token, ...omitUndefined({ body }) });
 }
 
 async function events<E extends string>(event: E) {
@@ -80,7 +80,7 @@ describe('a drill of recovery shares', () => {
     const { invitation } = await invitationTo(apart, 'drill');
     const body = { key: apart.people[0].share, nonce: invitation.task.nonce };
     // A share counts there, and its receipt never comes.
-    expect(at(dataOf((await ask('PUT', `${PATHS.rotateRecovery}/update`, body)).body), 'progress')).toBe(1);
+    expect(at(unwrapResponseData((await ask('PUT', `${PATHS.rotateRecovery}/update`, body)).body), 'progress')).toBe(1);
     expect((await desk.exit).code, desk.screen()).toBe(2);
     expect(desk.screen()).toContain('deadline-passed');
     expect(await underWay(apart.live, INIT)).toEqual([]);
@@ -157,7 +157,7 @@ describe('a rotation of the recovery key', () => {
     const settle = await invitationTo(apart, 'settle', seen);
     expect(settle.invitation.task.nonce).toBe(verify.invitation.task.nonce);
     await joinWith(alice, settle, ...own(alice));
-    expect(at(dataOf((await ask('GET', `${PATHS.rotateRecovery}/verify`)).body), 'progress')).toBe(1);
+    expect(at(unwrapResponseData((await ask('GET', `${PATHS.rotateRecovery}/verify`)).body), 'progress')).toBe(1);
     await give(verify, [bo]);
 
     await give(await invitationTo(apart, 'live', seen), [alice, bo]);

@@ -1,7 +1,7 @@
 import { cp, readdir, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { loadPrograms } from '../../../../src/core/programs/programs.ts';
+import { loadExternalPrograms } from '../../../../src/core/programs/programs.ts';
 import {
   administrate,
   type Apart,
@@ -203,7 +203,7 @@ describe('a rotation of the root key', () => {
 /** Each receipt beside the record is one that stock tools find signed. */
 async function expectSigned(): Promise<void> {
   const { folder } = await lastRecord(apart.desk);
-  const { run } = await loadPrograms(process.env);
+  const { run } = await loadExternalPrograms(process.env);
   const names = (await readdir(join(folder, 'receipts'))).filter((name) => name.endsWith('.json'));
   expect(names.length).toBe(2 + 3 + 2 + 2 + 2);
   for (const name of names) {

@@ -60,11 +60,13 @@ describe('an unseal', () => {
 
     // In Alice's name, by Cleo's key; then Alice's own twice.
     const own = (await readFile(await receiptOf(alice, invitation), 'utf8')).trim();
-    const { parseReceipt, RECEIPT_NAMESPACE, renderReceipt } =
+    const { parseReceipt, RECEIPT_SIGNATURE_NAMESPACE, renderReceipt } =
       await import('../../../../src/ceremony/remote/receipt.ts');
-    const { sshKeygen } = await (await import('../../../../src/core/programs/programs.ts')).loadPrograms(process.env);
+    const { sshKeygen } = await (
+      await import('../../../../src/core/programs/programs.ts')
+    ).loadExternalPrograms(process.env);
     const { bytes } = parseReceipt(own);
-    const signature = await sshKeygen.sign({ key: cleo.sshKeyFile, namespace: RECEIPT_NAMESPACE, bytes });
+    const signature = await sshKeygen.sign({ key: cleo.sshKeyFile, namespace: RECEIPT_SIGNATURE_NAMESPACE, bytes });
     desk.enter(renderReceipt({ bytes, signature }));
     await desk.waitFor('in the name of Alice was signed by Cleo');
     desk.enter(own.slice(0, -40));

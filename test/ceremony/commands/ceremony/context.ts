@@ -1,9 +1,9 @@
-import type { Context } from '../../../../src/cli/context.ts';
-import { loadPrograms } from '../../../../src/core/programs/programs.ts';
+import type { CommandContext } from '../../../../src/cli/context.ts';
+import { loadExternalPrograms } from '../../../../src/core/programs/programs.ts';
 import { NO_PAINT } from '../../../support/paint.ts';
 
 interface Captured {
-  readonly context: Context;
+  readonly context: CommandContext;
   readonly results: unknown[];
   readonly lines: string[];
 }
@@ -28,7 +28,7 @@ export function capture(cwd: string): Captured {
       warn: () => undefined,
       progress: <T>(_: string, work: (update: (text: string) => void) => Promise<T>) => work(() => undefined),
     },
-    programs: () => loadPrograms(process.env),
+    programs: () => loadExternalPrograms(process.env),
   };
-  return { context: context as unknown as Context, results, lines };
+  return { context: context as unknown as CommandContext, results, lines };
 }

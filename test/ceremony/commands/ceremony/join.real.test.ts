@@ -3,8 +3,12 @@ import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { invitationWords, parseInvitation, renderInvitation } from '../../../../src/ceremony/remote/invitation.ts';
-import { createSessionKey } from '../../../../src/ceremony/remote/session-key.ts';
+import {
+  deriveVerificationWords,
+  parseInvitation,
+  renderInvitation,
+} from '../../../../src/ceremony/remote/invitation.ts';
+import { createSessionSigningKey } from '../../../../src/ceremony/remote/session-key.ts';
 import { renderYaml } from '../../../../src/core/documents/document.ts';
 import { restartAsAsked } from '../../../support/apart-rotation.ts';
 import { callPeer, freshCluster, leaderIndex, reseal } from '../../../support/cluster.ts';
@@ -248,10 +252,10 @@ describe('an open join', () => {
 
     const { session: _, ...genuine } = parseInvitation(await readFile(file, 'utf8'));
     const task = { give: 'root-token', nonce: genuine.task.nonce } as const;
-    const forged = createSessionKey().sign('invitation', { ...genuine, task });
+    const forged = createSessionSigningKey().sign('invitation', { ...genuine, task });
     await writeFile(join(alice.cwd, 'Downloads', 'forged.invitation'), `${renderInvitation(forged)}\n`);
     await deceived.waitFor(asks('Does the administrator read the same words'));
-    expect(await wordsOn(deceived)).toBe(invitationWords(forged).join(' '));
+    expect(await wordsOn(deceived)).toBe(deriveVerificationWords(forged).join(' '));
     expect(await wordsOn(deceived)).not.toBe(await wordsOn(desk));
     deceived.enter('n');
     await expectExit(deceived, 130);

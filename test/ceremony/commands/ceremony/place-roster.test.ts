@@ -1,7 +1,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { placeRoster } from '../../../../src/ceremony/commands/ceremony/place-roster.ts';
+import { installNewRoster } from '../../../../src/ceremony/commands/ceremony/place-roster.ts';
 import type { LoadedScript } from '../../../../src/ceremony/load.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
 import type { ConnectedCluster } from '../../../../src/cli/connect-cluster.ts';
@@ -22,7 +22,7 @@ async function namedAfter(kind: string): Promise<string> {
   await writeFile(join(folder, 'roster.yaml'), renderRoster(roster));
   const cluster = { config: { roster: place } } as unknown as ConnectedCluster;
   const loaded = { kind: { name: kind }, script: {} } as unknown as LoadedScript;
-  await placeRoster(capture(cwd).context, cluster, loaded, folder);
+  await installNewRoster(capture(cwd).context, cluster, loaded, folder);
   return /^generation: .*$/m.exec(await readFile(place, 'utf8'))?.[0] ?? '';
 }
 

@@ -7,12 +7,16 @@ import { command as sign } from '../../../../src/ceremony/commands/ceremony/sign
 import { command as verify } from '../../../../src/ceremony/commands/ceremony/verify.ts';
 import { makeSignedFolder } from '../../record/signed-folder.ts';
 import type { Command } from '../../../../src/cli/command.ts';
-import type { Context } from '../../../../src/cli/context.ts';
+import type { CommandContext } from '../../../../src/cli/context.ts';
 import { capture } from './context.ts';
 
 /** As the command line does: its values are what the command's options say. */
-const run = async (command: Command, context: Context, values: Record<string, unknown>, args: readonly string[]) =>
-  await command.run(context, values as Parameters<Command['run']>[1], args);
+const run = async (
+  command: Command,
+  context: CommandContext,
+  values: Record<string, unknown>,
+  args: readonly string[],
+) => await command.run(context, values as Parameters<Command['run']>[1], args);
 
 const { base, made, head, ada, dana, copy } = await makeSignedFolder();
 afterAll(() => {

@@ -3,10 +3,10 @@ import { chmod, copyFile, mkdir, mkdtemp, readFile, rm, stat, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { parseProof } from '../../../../src/ceremony/proof.ts';
+import { parseDecryptionProof } from '../../../../src/ceremony/proof.ts';
 import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
-import { fingerprintShare, hasFingerprint } from '../../../../src/ceremony/share.ts';
-import { defined } from '../../../../src/core/defined.ts';
+import { fingerprintShare, matchesShareFingerprint } from '../../../../src/ceremony/share.ts';
+import { omitUndefined } from '../../../../src/core/defined.ts';
 import { type GnupgHome, gnupgHome } from '../../../support/gnupg.ts';
 import { sealTo } from '../../../support/pgp.ts';
 import { type Ended, errorCode, quorate } from '../../../support/quorate.ts';
@@ -38,7 +38,7 @@ const sealed = async (text: string) => await sealTo(await home.exportKey(alice),
 
 /** Runs `quorate custodian ...` with its standard output in a pipe. */
 const custodian = (args: readonly string[], input?: string): Promise<Ended> =>
-  quorate(['custodian', ...args], { cwd: folder, env: { GNUPGHOME: home.path }, ...defined({ input }) });
+  quorate(['custodian', ...args], { cwd: folder, env: { GNUPGHOME: home.path }, ...omitUndefined({ input }) });
 
 describe('custodian check', () => {
   test('shows a usable key, in groups of four', async () => {
@@ -132,7 +132,7 @@ describe('custodian decrypt', () => {
     expect(status).toBe(0);
     expect(stdout.trimEnd().split('\n')).toHaveLength(1);
     const ciphertext = Uint8Array.from(await readFile(at('alice.pgp')));
-    const proof = parseProof(stdout, { holder: 'Alice Example', ciphertext, ceremony: 'init-19fe' });
+    const proof = parseDecryptionProof(stdout, { holder: 'Alice Example', ciphertext, ceremony: 'init-19fe' });
     expect(fingerprintShare(sample(1), proof.salt).sha256).toBe(proof.sha256);
     expect(stdout).not.toContain(sampleText(1).slice(0, 16));
   });
@@ -141,7 +141,7 @@ describe('custodian decrypt', () => {
     const ciphertext = Uint8Array.from(await readFile(at('alice.pgp')));
     await writeFile(at('alice.b64'), Buffer.from(ciphertext).toString('base64'));
     const { stdout } = await custodian(['decrypt', 'alice.b64', '--proof']);
-    expect(parseProof(stdout, { holder: 'Alice Example', ciphertext }).x).toBe(sample(1).x);
+    expect(parseDecryptionProof(stdout, { holder: 'Alice Example', ciphertext }).x).toBe(sample(1).x);
   });
 
   test('decrypts with a key file, and without gpg', async () => {
@@ -202,7 +202,9 @@ describe('custodian enroll', () => {
       ['Bo Example', 'claimed', undefined],
       ['Cleo Example', 'claimed', undefined],
     ]);
-    expect(shares.every(({ fingerprint }, index) => hasFingerprint(sample(index + 1), fingerprint))).toBe(true);
+    expect(shares.every(({ fingerprint }, index) => matchesShareFingerprint(sample(index + 1), fingerprint))).toBe(
+      true,
+    );
 
     // Any other file that is there stays as it is; the roster itself takes claims that come late.
     const late = ['enroll', '--merge', 'roster.yaml', 'Al.claim.yaml', 'Cl.claim.yaml', '--output'];

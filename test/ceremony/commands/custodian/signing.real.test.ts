@@ -3,8 +3,8 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
-import { fileNameOf } from '../../../../src/ceremony/script.ts';
-import type { MadeUpCustodian } from '../../../../src/rehearsal/custodians.ts';
+import { slugifyPersonName } from '../../../../src/ceremony/script.ts';
+import type { SimulatedCustodian } from '../../../../src/rehearsal/custodians.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { madeUpCustodians } from '../../../support/custodians.ts';
 import { type Ended, quorate } from '../../../support/quorate.ts';
@@ -13,7 +13,7 @@ import { type Ended, quorate } from '../../../support/quorate.ts';
 
 const NAMES = ['Alice', 'Bo', 'Chris'] as const;
 let folder: string;
-let people: readonly MadeUpCustodian[];
+let people: readonly SimulatedCustodian[];
 
 const run = (...args: readonly string[]): Promise<Ended> => quorate(['custodian', ...args], { cwd: folder });
 
@@ -36,7 +36,7 @@ beforeAll(async () => {
   });
   await writeFile(join(folder, 'roster.yaml'), roster);
   const lines = people.map(
-    async ({ name, sshPublicFile }) => `${fileNameOf(name)} ${await readFile(sshPublicFile, 'utf8')}`,
+    async ({ name, sshPublicFile }) => `${slugifyPersonName(name)} ${await readFile(sshPublicFile, 'utf8')}`,
   );
   await writeFile(join(folder, 'allowed'), (await Promise.all(lines)).join(''));
 });

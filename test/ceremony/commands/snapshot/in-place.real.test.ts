@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { roleData } from '../../../../src/ceremony/approle.ts';
-import { linesOf } from '../../../../src/ceremony/record/events.ts';
+import { buildAppRoleSettings } from '../../../../src/ceremony/approle.ts';
+import { filterRecordLines } from '../../../../src/ceremony/record/events.ts';
 import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
 import { examples } from '../../../structure/manual.ts';
 import { transitSeal } from '../../../support/auto-seal.ts';
@@ -67,14 +67,19 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
     expect([ended.status, await valueOf(live)], ended.stderr).toEqual([0, 'in the snapshot']);
     const { folder, lines } = await lastRecord(desk.folder);
     expect([await faultsOf(folder), await compareWithAuditLogs(desk, live)]).toEqual([[], []]);
-    const undone = await desk.run('snapshot', 'restore', linesOf(lines, 'snapshot')[0]?.file ?? '', ...IN_PLACE);
+    const undone = await desk.run(
+      'snapshot',
+      'restore',
+      filterRecordLines(lines, 'snapshot')[0]?.file ?? '',
+      ...IN_PLACE,
+    );
     expect([undone.status, await valueOf(live), await lockHolder(live)], undone.stderr).toEqual([0, 'later', '']);
   });
 
   it('restores with the rules of the manual, which the restore takes away again', async () => {
     const own = await createOperationsDesk(live);
     const role = 'auth/approle/role/ceremony';
-    await asRoot(live, 'POST', role, roleData(['ceremony']));
+    await asRoot(live, 'POST', role, buildAppRoleSettings(['ceremony']));
     const read = async (method: string, path: string, field: string): Promise<unknown> =>
       at((await asRoot(live, method, path)).body, 'data', field);
     await writeFile(join(own.folder, 'secret-id'), String(await read('POST', `${role}/secret-id`, 'secret_id')), {

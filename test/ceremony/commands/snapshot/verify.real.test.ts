@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { checksOf } from '../../../../src/ceremony/record/events.ts';
+import { findRecordedChecks } from '../../../../src/ceremony/record/events.ts';
 import { keyService } from '../../../support/auto-seal.ts';
 import { autoUnsealed } from '../../../support/auto-unseal.ts';
 import { initialisedCluster, type LiveCluster } from '../../../support/cluster.ts';
@@ -36,7 +36,7 @@ const listCopies = async ({ folder }: OperationsDesk): Promise<string[]> =>
   (await readdir(folder)).filter((name) => name.startsWith('quorate-snapshot-'));
 
 async function readCounts(desk: OperationsDesk): Promise<Readonly<Record<string, unknown>> | undefined> {
-  return checksOf((await lastRecord(desk.folder)).lines, 'snapshot-readable').at(-1)?.facts;
+  return findRecordedChecks((await lastRecord(desk.folder)).lines, 'snapshot-readable').at(-1)?.facts;
 }
 
 describe('quorate snapshot verify --open, beside production', () => {

@@ -2,7 +2,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RecordLine } from '../../../../src/ceremony/record/events.ts';
-import { DEFAULT_POLICY } from '../../../../src/cli/connect-cluster.ts';
+import { DEFAULT_CEREMONY_POLICY } from '../../../../src/cli/connect-cluster.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { CEREMONY_POLICY, initScriptText, prepareCeremony, type TestCeremony } from '../../../support/ceremony.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
@@ -307,7 +307,7 @@ describe('the end of an init', () => {
 
 it('an init takes a single custodian where the policy does', async () => {
   const pair = crew.slice(1);
-  const policy = { ...DEFAULT_POLICY, 'smallest-threshold': 1 };
+  const policy = { ...DEFAULT_CEREMONY_POLICY, 'smallest-threshold': 1 };
   const ceremony = await prepare({ crew: pair, script: initScriptText(pair, { threshold: 1 }), setting: { policy } });
   await ceremony.start();
   await expectComplete(ceremony.folder);

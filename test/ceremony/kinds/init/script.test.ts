@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { loadScript } from '../../../../src/ceremony/load.ts';
+import { loadCeremonyScript } from '../../../../src/ceremony/load.ts';
 import { renderYaml } from '../../../../src/core/documents/document.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
 
@@ -20,7 +20,7 @@ const SOUND = {
 
 async function faultsOf(changes: Readonly<Record<string, unknown>>): Promise<readonly string[]> {
   try {
-    await loadScript(renderYaml({ ...SOUND, ...changes }), 'init.yaml');
+    await loadCeremonyScript(renderYaml({ ...SOUND, ...changes }), 'init.yaml');
     return [];
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;

@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
-import { stanzaLines } from '../../../../src/ceremony/kinds/migrate-seal/bring-over.ts';
+import { formatSealStanzas } from '../../../../src/ceremony/kinds/migrate-seal/bring-over.ts';
 import type { MigrateSealScript } from '../../../../src/ceremony/kinds/migrate-seal/script.ts';
-import { readServerConfig } from '../../../../src/hsm/server-config.ts';
-import { pluginStanza } from '../../../../src/hsm/kms/install.ts';
+import { parseServerConfig } from '../../../../src/hsm/server-config.ts';
+import { renderPluginStanza } from '../../../../src/hsm/kms/install.ts';
 
-const plugin = pluginStanza({ path: '/etc/openbao/plugins/quorate-kms', sha256: '0a'.repeat(32) }).join('\n');
+const plugin = renderPluginStanza({ path: '/etc/openbao/plugins/quorate-kms', sha256: '0a'.repeat(32) }).join('\n');
 const seal = (lib: string): string => `${plugin}\n\nseal "quorate-kms" {\n  lib = "${lib}"\n}\n`;
 
-function printed(from: string, to: string): ReturnType<typeof readServerConfig> {
+function printed(from: string, to: string): ReturnType<typeof parseServerConfig> {
   const stanzas = { 'stanza': to === 'shamir' ? undefined : seal('/new.so'), 'old-stanza': seal('/old.so') };
   const script = { from, to, ...stanzas } as unknown as MigrateSealScript;
-  return readServerConfig([{ name: 'bao.hcl', text: stanzaLines(script, 'before').join('\n') }]);
+  return parseServerConfig([{ name: 'bao.hcl', text: formatSealStanzas(script, 'before').join('\n') }]);
 }
 
 it('are printed as a server takes them: both seals, and their one plugin once', () => {

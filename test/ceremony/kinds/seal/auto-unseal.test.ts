@@ -1,21 +1,21 @@
 import { expect, it } from 'vitest';
-import { assertSealAnswers } from '../../../../src/ceremony/kinds/seal/auto-unseal.ts';
-import type { PeerSurvey } from '../../../../src/ceremony/survey.ts';
-import type { Session } from '../../../../src/vault/peer.ts';
+import { assertAutoUnsealWorks } from '../../../../src/ceremony/kinds/seal/auto-unseal.ts';
+import type { PeerStatus } from '../../../../src/ceremony/survey.ts';
+import type { PeerSession } from '../../../../src/vault/peer.ts';
 import { fakeRun } from '../../quorum/fakes.ts';
 
 const failing = {
   inNamespace: () => ({ request: () => Promise.resolve({ status: 500, errors: ['cannot encrypt'] }) }),
   close: () => undefined,
-} as unknown as Session;
+} as unknown as PeerSession;
 
 it.each([
   ['transit', /^Do not restart.*at the risk of losing its data/],
   ['quorate-kms', /^A seal with several HSMs.*only its threshold to unseal.*To seal it anyway/],
 ])('says what follows from a %s seal that does not encrypt', async (type, hint) => {
   const { run } = fakeRun([], { login: () => Promise.resolve(failing) });
-  const active = { peer: { name: 'vault-1' }, state: 'active', seal: { type, storageType: 'raft' } } as PeerSurvey;
-  await expect(assertSealAnswers(run, [active])).rejects.toMatchObject({
+  const active = { peer: { name: 'vault-1' }, state: 'active', seal: { type, storageType: 'raft' } } as PeerStatus;
+  await expect(assertAutoUnsealWorks(run, [active])).rejects.toMatchObject({
     code: 'preflight-failed',
     message: expect.stringContaining('may be unable to unseal') as string,
     hint: expect.stringMatching(hint) as string,

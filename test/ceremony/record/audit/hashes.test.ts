@@ -1,14 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import { hashedIn, recordAuditHashes } from '../../../../src/ceremony/record/audit/hashes.ts';
+import { findAuditHashInput, recordAuditHashes } from '../../../../src/ceremony/record/audit/hashes.ts';
 import type { RecordEvent, RecordLine } from '../../../../src/ceremony/record/events.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
-import type { Reply, Session } from '../../../../src/vault/peer.ts';
+import type { VaultResponse, PeerSession } from '../../../../src/vault/peer.ts';
 import { hmac, rootToken } from './samples.ts';
 
-const reply = (status: number, data?: unknown): Reply => ({ status, body: { data }, errors: [] });
+const reply = (status: number, data?: unknown): VaultResponse => ({ status, body: { data }, errors: [] });
 
 /** A session that answers these paths, and counts what was asked. */
-function sessionOf(answers: Readonly<Record<string, Reply>>): { readonly session: Session; readonly asked: string[] } {
+function sessionOf(answers: Readonly<Record<string, VaultResponse>>): {
+  readonly session: PeerSession;
+  readonly asked: string[];
+} {
   const asked: string[] = [];
   const session = {
     inNamespace: (): unknown => session,
@@ -18,10 +21,10 @@ function sessionOf(answers: Readonly<Record<string, Reply>>): { readonly session
     },
     close: () => asked.push('closed'),
   };
-  return { session: session as unknown as Session, asked };
+  return { session: session as unknown as PeerSession, asked };
 }
 
-async function recorded(open: () => Promise<Session>, before: readonly RecordEvent[] = []): Promise<RecordEvent[]> {
+async function recorded(open: () => Promise<PeerSession>, before: readonly RecordEvent[] = []): Promise<RecordEvent[]> {
   const events = [...before] as RecordLine[];
   const record = (event: RecordEvent): Promise<void> => {
     events.push(event as RecordLine);
@@ -38,7 +41,7 @@ describe('what audit devices write in place of a nonce', () => {
       'sys/audit-hash/main': reply(200, { hash: hmac('n1') }),
       'sys/audit-hash/remote': reply(200, { hash: hmac('n1', '1') }),
     });
-    const open = (): Promise<Session> => Promise.resolve(session);
+    const open = (): Promise<PeerSession> => Promise.resolve(session);
     const events = await recorded(open);
     const hashes = { main: hmac('n1'), remote: hmac('n1', '1') };
     expect(events).toEqual([{ event: 'audit.hashes', nonce: 'n1', hashes }]);
@@ -48,7 +51,7 @@ describe('what audit devices write in place of a nonce', () => {
 
   it('is said to be missing, and stops nothing', async () => {
     const device = reply(200, { 'main/': { type: 'file' } });
-    const missing = async (answers: Readonly<Record<string, Reply>>): Promise<unknown> => {
+    const missing = async (answers: Readonly<Record<string, VaultResponse>>): Promise<unknown> => {
       const [event] = await recorded(() => Promise.resolve(sessionOf(answers).session));
       return event?.event === 'audit.hashes' ? event.missing : undefined;
     };
@@ -67,16 +70,16 @@ describe('what audit devices write in place of a nonce', () => {
   });
 
   it('is not waited for where a server does not answer', async () => {
-    const events = await recorded(() => new Promise<Session>(() => undefined));
+    const events = await recorded(() => new Promise<PeerSession>(() => undefined));
     expect(events).toMatchObject([{ missing: 'no answer' }]);
   });
 
   it('is wanted for operations of the ceremony, not for what it found, and not for an unseal', () => {
     const [start, share] = rootToken('n1') as [RecordEvent, RecordEvent];
-    expect([start, share].map(hashedIn)).toEqual([{ nonce: 'n1' }, { nonce: 'n1' }]);
+    expect([start, share].map(findAuditHashInput)).toEqual([{ nonce: 'n1' }, { nonce: 'n1' }]);
     const given = { peer: 'p', expected: {}, actual: { started: true, nonce: 'theirs' } };
-    expect(hashedIn({ event: 'request', request: 'PUT sys/generate-root/update', ...given })).toBeUndefined();
-    expect(hashedIn({ ...share, request: 'POST sys/unseal' } as RecordEvent)).toBeUndefined();
-    expect(hashedIn({ event: 'token.revoked', accessor: 'a1', proof: '' })).toEqual({ accessor: 'a1' });
+    expect(findAuditHashInput({ event: 'request', request: 'PUT sys/generate-root/update', ...given })).toBeUndefined();
+    expect(findAuditHashInput({ ...share, request: 'POST sys/unseal' } as RecordEvent)).toBeUndefined();
+    expect(findAuditHashInput({ event: 'token.revoked', accessor: 'a1', proof: '' })).toEqual({ accessor: 'a1' });
   });
 });

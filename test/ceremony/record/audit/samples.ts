@@ -1,4 +1,4 @@
-import { defined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/defined.ts';
 import type { RecordEvent, RecordLine } from '../../../../src/ceremony/record/events.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 
@@ -58,7 +58,7 @@ export function call(seconds: number, path: string, made: Made = {}): readonly A
   const id = made.id ?? `call-${(calls += 1)}`;
   const request = { id, operation: 'update', path, remote_address: '10.0.0.9', data: made.request ?? null };
   const auth = { display_name: 'approle', metadata: { role_name: 'ceremony' } };
-  const error = defined({ error: made.error });
+  const error = omitUndefined({ error: made.error });
   return [
     { type: 'request', time: at(seconds), auth, request },
     { type: 'response', time: at(seconds), auth, request, response: { data: made.response ?? null }, ...error },

@@ -4,17 +4,17 @@ import { basename, dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { command } from '../../../../src/ceremony/commands/ceremony/verify.ts';
 import { RecordedCeremonies } from '../../../../src/ceremony/record/audit/ceremonies.ts';
-import { type AuditOptions, verifyAudit } from '../../../../src/ceremony/record/audit/verify.ts';
-import { openLog } from '../../../../src/vault/audit/read.ts';
+import { type AuditVerificationOptions, verifyAgainstAuditLogs } from '../../../../src/ceremony/record/audit/verify.ts';
+import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { VerificationJson } from '../../../../src/ceremony/record/verify.ts';
 import type { Command } from '../../../../src/cli/command.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
-import type { Finding } from '../../../../src/watch/finding.ts';
+import type { WatchFinding } from '../../../../src/watch/finding.ts';
 import { AuditLogParser } from '../../../../src/vault/audit/parser.ts';
-import { makeRules } from '../../../../src/watch/rules.ts';
-import { Watcher } from '../../../../src/watch/watcher.ts';
-import { dataOf } from '../../../../src/vault/responses.ts';
+import { createWatchRules } from '../../../../src/watch/rules.ts';
+import { AuditLogWatcher } from '../../../../src/watch/watcher.ts';
+import { unwrapResponseData } from '../../../../src/vault/responses.ts';
 import { peersOf } from '../../../support/ceremony.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { eventsOf } from '../../../support/completion.ts';
@@ -25,7 +25,7 @@ import { planOf } from '../../../support/root-token.ts';
 import { prepareRotation, restarting, rosterOf, rotationScript } from '../../../support/rotation.ts';
 import { FLAVOUR, PATHS, SERVER } from '../../../support/server.ts';
 import { capture } from '../../commands/ceremony/context.ts';
-import { askAuditHashes } from '../../../../src/vault/audit/hashes.ts';
+import { fetchAuditHashes } from '../../../../src/vault/audit/hashes.ts';
 import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
 
 describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
@@ -98,7 +98,7 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     const base = PATHS.generateRoot;
     const asked = { token: live.rootToken };
     const attempt = await callPeer(cluster, 0, 'PUT', `${base}/attempt`, { ...asked, body: {} });
-    const nonce = at(dataOf(attempt.body), 'nonce');
+    const nonce = at(unwrapResponseData(attempt.body), 'nonce');
     for (const key of [...rotation.newShares().values()]) {
       const given = await callPeer(cluster, 0, 'PUT', `${base}/update`, { ...asked, body: { key, nonce } });
       expect(given.status).toBe(200);
@@ -111,12 +111,12 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     const ceremonies = new RecordedCeremonies(records);
     await ceremonies.refresh();
     const owners: (string | undefined)[] = [];
-    const isRecorded = ({ rule }: Finding, entry: AuditEntry): boolean => {
+    const isRecorded = ({ rule }: WatchFinding, entry: AuditEntry): boolean => {
       if (rule === 'quorum-operation' && entry.request.path === `${base}/update`)
         owners.push(ceremonies.ceremonyOf(entry));
       return true;
     };
-    const watcher = new Watcher({ rules: makeRules(), isRecorded, tell: () => undefined });
+    const watcher = new AuditLogWatcher({ rules: createWatchRules(), isRecorded, tell: () => undefined });
     for (const timed of new AuditLogParser().push(readFileSync(log))) watcher.see(timed, { log });
     expect(owners).toEqual([basename(kept[1] ?? ''), basename(kept[1] ?? ''), undefined, undefined]);
   });
@@ -127,13 +127,17 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     const whole = await eventsOf(join(records, await drillIn(records)));
     const released = whole.filter(({ event }) => event !== 'audit.hashes');
     const session = peersOf(live.cluster)[0]!.session(Secret.fromText(token));
-    const compare = async (options: Pick<AuditOptions, 'lines' | 'ask'>): Promise<readonly string[]> => {
-      const { findings } = await verifyAudit({ ...options, logs: [openLog(log)], others: () => Promise.resolve([]) });
+    const compare = async (options: Pick<AuditVerificationOptions, 'lines' | 'ask'>): Promise<readonly string[]> => {
+      const { findings } = await verifyAgainstAuditLogs({
+        ...options,
+        logs: [openAuditLog(log)],
+        others: () => Promise.resolve([]),
+      });
       return wrongIn({ findings: findings.map(toVerifyFindingJson) }).filter(
         (text) => !text.startsWith('fail: operation without a ceremony record'),
       );
     };
-    const ask: AuditOptions['ask'] = (text) => askAuditHashes(session, text);
+    const ask: AuditVerificationOptions['ask'] = (text) => fetchAuditHashes(session, text);
     expect(await compare({ lines: released })).not.toEqual([]);
     // Vault 2 logs an HMAC of the reply, which no server can tell afterwards.
     const later = SERVER === 'vault' ? [expect.stringContaining('by path and time only')] : [];

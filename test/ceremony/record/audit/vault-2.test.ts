@@ -1,13 +1,13 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loggedCall } from '../../../../src/ceremony/record/audit/logged.ts';
-import { verifyAudit } from '../../../../src/ceremony/record/audit/verify.ts';
-import { openLog } from '../../../../src/vault/audit/read.ts';
+import { parseAuditedRequest } from '../../../../src/ceremony/record/audit/logged.ts';
+import { verifyAgainstAuditLogs } from '../../../../src/ceremony/record/audit/verify.ts';
+import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { RecordEvent } from '../../../../src/ceremony/record/events.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
-import { makeRules } from '../../../../src/watch/rules.ts';
-import { type Memory, Watcher } from '../../../../src/watch/watcher.ts';
+import { createWatchRules } from '../../../../src/watch/rules.ts';
+import { type WatcherState, AuditLogWatcher } from '../../../../src/watch/watcher.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { call, hmac, idle, recordOf, text } from './samples.ts';
 import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
@@ -45,7 +45,11 @@ async function problems(
   const files = logs.map((_, index) => join(folder, `${index}.log`));
   for (const [index, log] of logs.entries()) await writeFile(files[index] ?? '', text(log));
   const others = (): Promise<[]> => Promise.resolve([]);
-  const { findings } = await verifyAudit({ lines: recordOf('own', 0, ...events), logs: files.map(openLog), others });
+  const { findings } = await verifyAgainstAuditLogs({
+    lines: recordOf('own', 0, ...events),
+    logs: files.map(openAuditLog),
+    others,
+  });
   return findings
     .map(toVerifyFindingJson)
     .flatMap(({ outcome, text: said }) => (outcome === 'ok' ? [] : [`${outcome}: ${said}`]));
@@ -95,18 +99,18 @@ describe('a record and the log of Vault 2', () => {
 
 it('reads the nonce from a device that logs raw replies', () => {
   const [, entry] = call(1, `${PATH}/update`, { response: { http_raw_body: '{"nonce":"n1","complete":true}\n' } });
-  expect(loggedCall(entry!)).toMatchObject({ nonces: ['n1'], completed: true, opaque: false });
+  expect(parseAuditedRequest(entry!)).toMatchObject({ nonces: ['n1'], completed: true, opaque: false });
 });
 
 it('assigns a share to its start after a restart of the watch, and none after a cancellation', () => {
   const starts: unknown[] = [];
-  const watch = (entries: readonly AuditEntry[], memory?: Memory): Memory => {
+  const watch = (entries: readonly AuditEntry[], memory?: WatcherState): WatcherState => {
     const isRecorded = (_: unknown, entry: AuditEntry): boolean => starts.push(entry.operationStart) > 0;
-    const watcher = new Watcher({ rules: makeRules(), isRecorded, tell: () => undefined }, memory);
+    const watcher = new AuditLogWatcher({ rules: createWatchRules(), isRecorded, tell: () => undefined }, memory);
     for (const entry of entries.filter(({ type }) => type === 'response')) {
       watcher.see({ entry, at: Date.parse(entry.time) }, { log: 'audit.log' });
     }
-    return JSON.parse(JSON.stringify(watcher.save())) as Memory;
+    return JSON.parse(JSON.stringify(watcher.save())) as WatcherState;
   };
   const cancel = call(3, `${PATH}/init`).map((one) => ({ ...one, request: { ...one.request, operation: 'delete' } }));
   watch([...share(2), ...cancel, ...share(4)], watch(start(1, 'n1')));

@@ -3,9 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
-import { recordedCeremony } from '../../../../src/ceremony/record/audit/recorded.ts';
-import { type AuditOptions, type AuditResult, verifyAudit } from '../../../../src/ceremony/record/audit/verify.ts';
-import { openLog } from '../../../../src/vault/audit/read.ts';
+import { summariseRecordForAudit } from '../../../../src/ceremony/record/audit/recorded.ts';
+import {
+  type AuditVerificationOptions,
+  type AuditVerificationResult,
+  verifyAgainstAuditLogs,
+} from '../../../../src/ceremony/record/audit/verify.ts';
+import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import { call, hmac, idle, loggedToken, recordOf, rootToken, text } from './samples.ts';
 import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
@@ -27,10 +31,15 @@ const around = (...entries: readonly AuditEntry[]): string => text([...idle(-600
 
 async function compare(
   logs: readonly (string | Uint8Array)[],
-  options: Partial<AuditOptions> = {},
-): Promise<AuditResult & { readonly wrong: readonly string[] }> {
+  options: Partial<AuditVerificationOptions> = {},
+): Promise<AuditVerificationResult & { readonly wrong: readonly string[] }> {
   const others = (): Promise<[]> => Promise.resolve([]);
-  const result = await verifyAudit({ lines: record, logs: logs.map(write).map(openLog), others, ...options });
+  const result = await verifyAgainstAuditLogs({
+    lines: record,
+    logs: logs.map(write).map(openAuditLog),
+    others,
+    ...options,
+  });
   const wrong = result.findings
     .map(toVerifyFindingJson)
     .flatMap(({ outcome, text: said }) =>
@@ -76,7 +85,7 @@ describe('a record and the audit logs', () => {
   it('judge other times by the records of other ceremonies, where there are any', async () => {
     const log = around(...loggedToken(1, 'n1'), ...loggedToken(300, 'n2'), ...loggedToken(400, 'by hand'));
     expect((await compare([log])).wrong).toEqual([]);
-    const beside = recordedCeremony(recordOf('theirs', 299, ...rootToken('n2')));
+    const beside = summariseRecordForAudit(recordOf('theirs', 299, ...rootToken('n2')));
     const { wrong } = await compare([log], { others: () => Promise.resolve([beside]) });
     expect(wrong).toEqual([
       expect.stringMatching(/^unchecked: operation at another time, with no record next to this one/),
@@ -147,7 +156,7 @@ describe('a record and the audit logs', () => {
     expect(audit.calls.map(({ state }) => state)).toEqual(['unsure', 'unsure']);
     expect(wrong).toEqual([expect.stringMatching(/^unchecked: 2 requests cannot be attributed to this ceremony/)]);
     const asked: string[] = [];
-    const ask: AuditOptions['ask'] = (nonce) => {
+    const ask: AuditVerificationOptions['ask'] = (nonce) => {
       asked.push(nonce);
       return Promise.resolve({ hashes: { main: hmac(nonce) } });
     };

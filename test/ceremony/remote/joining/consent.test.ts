@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { describeChanges } from '../../../../src/ceremony/commands/ceremony/joining/overview.ts';
+import { describeRosterChanges } from '../../../../src/ceremony/commands/ceremony/joining/overview.ts';
 import type { Invitation } from '../../../../src/ceremony/remote/invitation.ts';
-import { describeUse, testsOldShare } from '../../../../src/ceremony/remote/joining/consent.ts';
+import { describeShareUse, isOldShareTest } from '../../../../src/ceremony/remote/joining/consent.ts';
 import { rosterOf } from '../../../support/desk.ts';
 import { anInvitation } from '../samples.ts';
 
@@ -13,7 +13,7 @@ describe('the consent to test the old share', () => {
   const task = { give: 'rotation', nonce: 'a-nonce-1', purpose: 'rotate-root-key', use: 'drill' } as const;
   const retire = anInvitation({ task, step: { number: '9', id: 'retire', title: 'retire' }, roster: oldRoster });
   const covers = (changes: Partial<Invitation>): boolean =>
-    testsOldShare({ ...retire, ...changes }, 'Alice Example', oldRoster.shares[0]!.fingerprint.sha256);
+    isOldShareTest({ ...retire, ...changes }, 'Alice Example', oldRoster.shares[0]!.fingerprint.sha256);
 
   it('covers the drill with that share', () => {
     expect(covers({})).toBe(true);
@@ -31,7 +31,9 @@ describe('the consent to test the old share', () => {
 
 it('names the use of a share by the task, whatever the title says', () => {
   const step = { number: '2', id: 'drill', title: 'a harmless drill' };
-  expect(describeUse(anInvitation({ step, task: { give: 'root-token', nonce: 'a-nonce-1' } }))).toMatch(/root token/);
+  expect(describeShareUse(anInvitation({ step, task: { give: 'root-token', nonce: 'a-nonce-1' } }))).toMatch(
+    /root token/,
+  );
 });
 
 describe('the overview of a rotation', () => {
@@ -40,12 +42,12 @@ describe('the overview of a rotation', () => {
   const custodians = roster.shares.map((entry) => ({ name: entry.holder, pgp: { fingerprint: entry.pgp } }));
 
   it('lists no change if the roster has the same custodians and keys', () => {
-    expect(describeChanges({ threshold: 2, custodians }, roster)).toEqual([]);
+    expect(describeRosterChanges({ threshold: 2, custodians }, roster)).toEqual([]);
   });
 
   it('lists a new custodian, a swapped key, a removed holder and another threshold', () => {
     const swapped = [custodians[0], { name: 'Bo Example', pgp: { fingerprint: pgp(8) } }, { name: 'Mallory' }];
-    expect(describeChanges({ threshold: 3, custodians: swapped }, roster)).toEqual([
+    expect(describeRosterChanges({ threshold: 3, custodians: swapped }, roster)).toEqual([
       'new custodians: Mallory',
       'keys that differ from your roster: Bo Example',
       'no new share for Cleo Example',

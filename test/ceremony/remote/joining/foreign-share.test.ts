@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { OwnShares } from '../../../../src/ceremony/commands/ceremony/joining/own-share.ts';
-import { saveShare } from '../../../../src/ceremony/custodian/share-store.ts';
+import { CustodianShareReader } from '../../../../src/ceremony/commands/ceremony/joining/own-share.ts';
+import { saveCustodianShare } from '../../../../src/ceremony/custodian/share-store.ts';
 import { assertNewShare } from '../../../../src/ceremony/remote/joining/new-share.ts';
 import { parseShare } from '../../../../src/ceremony/share.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
@@ -22,16 +22,16 @@ beforeAll(async () => {
   home = await mkdtemp(join(tmpdir(), 'quorate-foreign-'));
   const { holder, x, fingerprint } = prod.shares[0]!;
   const stored = { cluster: 'prod', generation: 1, holder, ceremony: 'init-of-prod', x, fingerprint };
-  await saveShare(home, stored, Buffer.from('a message'));
+  await saveCustodianShare(home, stored, Buffer.from('a message'));
 });
 afterAll(() => rm(home, { recursive: true }));
 
 describe('a stored share', () => {
-  const read = (cluster: string): ReturnType<OwnShares['read']> => {
+  const read = (cluster: string): ReturnType<CustodianShareReader['read']> => {
     const secret = (): Promise<never> => Promise.reject(new QuorateError('terminal-needed', 'asked'));
     const context = { prompts: { interactive: false, quiet: () => undefined, secret } };
     const keys = { decrypt: () => Promise.resolve(Secret.fromText(HEX)) };
-    const shares = new OwnShares(context as never, { home, name: 'Alice Example', keys } as never);
+    const shares = new CustodianShareReader(context as never, { home, name: 'Alice Example', keys } as never);
     return shares.read({
       roster: { ...prod, cluster },
       otherRosters: [],

@@ -2,7 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Journal, journalAt, receiptName } from '../../../../src/ceremony/remote/joining/journal.ts';
+import {
+  type ReceiptJournal,
+  createReceiptJournal,
+  buildReceiptFileName,
+} from '../../../../src/ceremony/remote/joining/journal.ts';
 import type { Invitation } from '../../../../src/ceremony/remote/invitation.ts';
 import { aReceipt, anInvitation } from '../samples.ts';
 
@@ -12,8 +16,8 @@ beforeAll(async () => {
 });
 afterAll(() => rm(home, { recursive: true }));
 
-const journalFor = (invitation: Invitation): Journal =>
-  journalAt(join(home, receiptName(invitation, 'Alice Example')), invitation);
+const journalFor = (invitation: Invitation): ReceiptJournal =>
+  createReceiptJournal(join(home, buildReceiptFileName(invitation, 'Alice Example')), invitation);
 
 const first = anInvitation();
 

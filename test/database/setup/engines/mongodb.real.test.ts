@@ -1,7 +1,7 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import { mongodb as engine } from '../../../../src/database/setup/engines/mongodb.ts';
-import { databases } from '../../../../src/database/drivers/open.ts';
+import { mongodbSetupEngine as engine } from '../../../../src/database/setup/engines/mongodb.ts';
+import { databaseConnector } from '../../../../src/database/drivers/open.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { codeOf } from '../../../support/errors.ts';
 import { mongod, sharedMongodb } from '../../../support/mongodb.ts';
@@ -14,7 +14,7 @@ describe.skipIf(mongod === undefined)('the account of a connection to MongoDB', 
     const { sql, host, port, root } = server();
     const judge = async (admin: string, password: string): Promise<readonly string[]> => {
       const target = { engine: 'mongodb', host, port, database: 'app', tls: 'disable' } as const;
-      const session = await databases.open(target, admin, Secret.fromText(password));
+      const session = await databaseConnector.open(target, admin, Secret.fromText(password));
       try {
         return await engine.checkAccount(session, { connection: { ...connection, admin } } as never);
       } finally {

@@ -1,8 +1,8 @@
 // Servers: none
 import { expect, it } from 'vitest';
-import type { SetupConnection, SetupRole } from '../../../../src/database/setup/schema.ts';
-import { mysql as engine } from '../../../../src/database/setup/engines/mysql.ts';
-import { databases } from '../../../../src/database/drivers/open.ts';
+import type { DatabaseSetupConnection, DatabaseSetupRole } from '../../../../src/database/setup/schema.ts';
+import { mysqlSetupEngine as engine } from '../../../../src/database/setup/engines/mysql.ts';
+import { databaseConnector } from '../../../../src/database/drivers/open.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { sharedMariadb } from '../../../support/mariadb.ts';
 
@@ -17,8 +17,8 @@ const connection = {
   'tls': 'disable',
   'admin': 'shop_admin',
   'admin-password-file': 'admin.password',
-} as SetupConnection;
-const role = { name: 'shop-migrate', template: 'migration' } as SetupRole;
+} as DatabaseSetupConnection;
+const role = { name: 'shop-migrate', template: 'migration' } as DatabaseSetupRole;
 
 it.each([
   ['the account that --account-sql makes', 'shop_admin'],
@@ -26,7 +26,11 @@ it.each([
 ])('a role is for its own database and no neighbour of a like name, made by %s', async (_what, admin) => {
   const { sql, host, port } = mariadb();
   const as = (user: string) =>
-    databases.open({ engine: 'mysql', host, port, database: '', tls: 'disable' }, user, Secret.fromText('a password'));
+    databaseConnector.open(
+      { engine: 'mysql', host, port, database: '', tls: 'disable' },
+      user,
+      Secret.fromText('a password'),
+    );
   const name = `job-${admin}`;
   await sql('CREATE DATABASE IF NOT EXISTS shop_eu; CREATE DATABASE IF NOT EXISTS shopXeu');
   await sql('CREATE OR REPLACE TABLE shop_eu.item (id int); CREATE OR REPLACE TABLE shopXeu.payroll (id int)');

@@ -1,8 +1,8 @@
 // Servers: none
 import { expect, it } from 'vitest';
-import { redis as engine } from '../../../../src/database/setup/engines/redis.ts';
-import type { SetupConnection, SetupRole } from '../../../../src/database/setup/schema.ts';
-import { databases } from '../../../../src/database/drivers/open.ts';
+import { redisSetupEngine as engine } from '../../../../src/database/setup/engines/redis.ts';
+import type { DatabaseSetupConnection, DatabaseSetupRole } from '../../../../src/database/setup/schema.ts';
+import { databaseConnector } from '../../../../src/database/drivers/open.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { codeOf } from '../../../support/errors.ts';
 import { sharedRedis } from '../../../support/redis.ts';
@@ -12,10 +12,13 @@ const redis = sharedRedis();
 const connection = {
   ...{ name: 'queue', engine: 'redis', host: '127.0.0.1', database: '', tls: 'disable' },
   ...{ 'admin': 'quorate_admin', 'admin-password-file': 'admin.password' },
-} as const satisfies SetupConnection;
+} as const satisfies DatabaseSetupConnection;
 
 /** Whether a user with the rules of the role may run each command. */
-async function allowed(role: Partial<SetupRole>, commands: readonly string[]): Promise<Record<string, boolean>> {
+async function allowed(
+  role: Partial<DatabaseSetupRole>,
+  commands: readonly string[],
+): Promise<Record<string, boolean>> {
   const whole = { 'name': 'r', 'template': 'read-only', 'ttl': 60, 'max-ttl': 60, ...role } as const;
   const [rules = ''] = engine.statementsOf(whole, connection).creation_statements;
   await redis().sql(`ACL SETUSER job reset on >pw ${(JSON.parse(rules) as string[]).join(' ')}`);
@@ -88,7 +91,7 @@ it('judges the account of a connection', async () => {
   const { sql, host, plainPort: port, root } = redis();
   const judge = async (admin: string, password: string): Promise<readonly string[]> => {
     const target = { engine: 'redis', host, port, database: '', tls: 'disable' } as const;
-    const session = await databases.open(target, admin, Secret.fromText(password));
+    const session = await databaseConnector.open(target, admin, Secret.fromText(password));
     try {
       return await engine.checkAccount(session, { connection: { ...connection, admin } } as never);
     } finally {

@@ -4,9 +4,9 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { parseDocument, renderYaml } from '../../../../src/core/documents/document.ts';
-import { signerFromPem } from '../../../../src/wallet/shares/signing.ts';
-import { makeRoot } from '../../../../src/wallet/tls/root.ts';
+import { parseYamlDocument, renderYaml } from '../../../../src/core/documents/document.ts';
+import { createSignerFromPem } from '../../../../src/wallet/shares/signing.ts';
+import { createNodeRootCertificate } from '../../../../src/wallet/tls/root.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { forged } from '../../../support/forge.ts';
 import { at } from '../../../support/http.ts';
@@ -44,9 +44,12 @@ describe.skipIf(server === '' || etcd === '')('a Kubernetes API server', () => {
     const pinned = await Promise.all(
       names.map(async (name) => {
         const { privateKey } = generateKeyPairSync('ed25519');
-        const signer = signerFromPem(privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
+        const signer = createSignerFromPem(privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
         const host = `quorate-node-0.quorate-node.treasury-${name}`;
-        return { 'signing-key': signer.key, 'tls-root': await makeRoot('treasury', name, signer, [host]) };
+        return {
+          'signing-key': signer.key,
+          'tls-root': await createNodeRootCertificate('treasury', name, signer, [host]),
+        };
       }),
     );
     const config = {
@@ -66,7 +69,7 @@ describe.skipIf(server === '' || etcd === '')('a Kubernetes API server', () => {
 
   /** @returns the reply to each manifest, created as one would with `kubectl apply`, after a trial. */
   const create = async (text: string): Promise<void> => {
-    const manifest = parseDocument(text, v.unknown(), { file: 'manifest' });
+    const manifest = parseYamlDocument(text, v.unknown(), { file: 'manifest' });
     const [kind, namespace] = [at(manifest, 'kind'), at(manifest, 'metadata', 'namespace')].map(String);
     const path = (PATHS[kind ?? ''] ?? '').replace('NAMESPACE', namespace ?? '');
     for (const how of ['fieldValidation=Strict&dryRun=All', 'fieldValidation=Strict']) {

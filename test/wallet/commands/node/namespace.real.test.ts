@@ -2,7 +2,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { defined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/defined.ts';
 import { callPeer } from '../../../support/cluster.ts';
 import { at, type HttpReply } from '../../../support/http.ts';
 import { callSeal, type LiveNamespace, makeNamespace, unsealNamespace } from '../../../support/namespaces.ts';
@@ -17,7 +17,7 @@ let namespace: LiveNamespace;
 function inNamespace(method: string, path: string, body?: unknown): Promise<HttpReply> {
   const { cluster, rootToken } = namespace;
   const asked = { token: rootToken, namespace: NAMESPACE };
-  return callPeer(cluster, 0, method, path, { ...asked, ...defined({ body }) });
+  return callPeer(cluster, 0, method, path, { ...asked, ...omitUndefined({ body }) });
 }
 
 /** In place of a quorate.yaml. */

@@ -8,10 +8,10 @@ import { promisify } from 'node:util';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../../src/core/documents/document.ts';
-import { signerFromPem } from '../../../../src/wallet/shares/signing.ts';
+import { createSignerFromPem } from '../../../../src/wallet/shares/signing.ts';
 import { isTmpfs } from '../../../../src/core/platform/memory.ts';
-import { FILES, writeIdentity } from '../../../../src/wallet/tls/identity.ts';
-import { ownName, readRoot } from '../../../../src/wallet/tls/root.ts';
+import { NODE_TLS_FILES, writeNodeTlsFiles } from '../../../../src/wallet/tls/identity.ts';
+import { getNodeHostName, verifyNodeRootCertificate } from '../../../../src/wallet/tls/root.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { NO_GO } from '../../../support/go.ts';
 import { type Ended, errorCode, quorate, startQuorate } from '../../../support/quorate.ts';
@@ -41,7 +41,7 @@ const run = (...args: readonly string[]): Promise<Ended> => quorate(args, { cwd:
 const on = (name: Name): string[] => ['--node', name, '--home', name];
 const renew = (name: Name): Promise<Ended> => run('node', 'tls', 'treasury', ...on(name), '--output', `${name}-tls`);
 const check = (...more: readonly string[]): Promise<Ended> => run('node', 'tls', 'treasury', '--check', ...more);
-const of = (name: string): string => ownName('treasury', name);
+const of = (name: string): string => getNodeHostName('treasury', name);
 
 async function json(...args: readonly string[]): Promise<Readonly<Record<string, string>>> {
   const { status, stdout, stderr } = await run(...args, '--format', 'json');
@@ -90,12 +90,14 @@ beforeAll(async () => {
 /** A certificate for `name` that south's stolen key vouches for, in a folder like that of a node. */
 async function forge(name: string, issuer: Name = 'south'): Promise<string> {
   const [own, east] = await Promise.all(
-    [issuer, 'east' as const].map((one) => readRoot('treasury', one, keys.get(one) ?? '', roots.get(one) ?? '')),
+    [issuer, 'east' as const].map((one) =>
+      verifyNodeRootCertificate('treasury', one, keys.get(one) ?? '', roots.get(one) ?? ''),
+    ),
   );
   if (own === undefined || east === undefined) throw new Error('there are two');
-  const stolen = signerFromPem(await readFile(join(folder, 'south/signing.key'), 'utf8'));
+  const stolen = createSignerFromPem(await readFile(join(folder, 'south/signing.key'), 'utf8'));
   const forged = join(folder, `forged-${name}-${issuer}`);
-  await writeIdentity(forged, 'treasury', { own: { ...own, names: [name] }, peers: [east] }, stolen);
+  await writeNodeTlsFiles(forged, 'treasury', { own: { ...own, names: [name] }, peers: [east] }, stolen);
   return forged;
 }
 
@@ -138,9 +140,9 @@ describe('nodes that trust each other by their own roots', () => {
     await mkdir(stranger);
     const { generateKeyPairSync } = await import('node:crypto');
     const pem = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
-    const own = await readRoot('treasury', 'north', keys.get('north') ?? '', roots.get('north') ?? '');
-    const east = await readRoot('treasury', 'east', keys.get('east') ?? '', roots.get('east') ?? '');
-    await writeIdentity(stranger, 'treasury', { own, peers: [east] }, signerFromPem(pem));
+    const own = await verifyNodeRootCertificate('treasury', 'north', keys.get('north') ?? '', roots.get('north') ?? '');
+    const east = await verifyNodeRootCertificate('treasury', 'east', keys.get('east') ?? '', roots.get('east') ?? '');
+    await writeNodeTlsFiles(stranger, 'treasury', { own, peers: [east] }, createSignerFromPem(pem));
     await expect(node.ask(port, of('east'), stranger)).rejects.toThrow();
   });
 });
@@ -192,7 +194,7 @@ describe('a renewal', () => {
 
   it('that is killed leaves whole files', async () => {
     const target = join(folder, 'north-tls');
-    for (const file of [FILES.peers, FILES.node, FILES.node]) {
+    for (const file of [NODE_TLS_FILES.peers, NODE_TLS_FILES.node, NODE_TLS_FILES.node]) {
       const stop = new AbortController();
       const seen = watch(target, { signal: stop.signal });
       const { child, ended } = startQuorate(['node', 'tls', 'treasury', ...on('north'), '--output', target], {
@@ -288,7 +290,7 @@ it('a name that another node has is refused', async () => {
 });
 
 it('a certificate is valid for a day, and its key is readable by its owner only', async () => {
-  const file = join(folder, 'north-tls', FILES.node);
+  const file = join(folder, 'north-tls', NODE_TLS_FILES.node);
   const { validToDate, validFromDate } = new X509Certificate(await readFile(file));
   expect(validToDate.getTime() - validFromDate.getTime()).toBeLessThanOrEqual(25 * 60 * 60 * 1000);
   expect((await stat(file)).mode & 0o777).toBe(0o600);

@@ -1,8 +1,8 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { atOnce } from '../../../../src/core/at-once.ts';
-import type { Session } from '../../../../src/vault/peer.ts';
+import { mapConcurrent } from '../../../../src/core/at-once.ts';
+import type { PeerSession } from '../../../../src/vault/peer.ts';
 import { serverVariable } from '../../../support/server.ts';
 import { sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
@@ -17,7 +17,7 @@ let folder: string;
 const run = async (...args: readonly string[]): Promise<Ended> =>
   quorate(args, { cwd: folder, launcher: true, env: await serverVariable() });
 
-let root: Session;
+let root: PeerSession;
 /** On connections that are kept, as there is so much to write. */
 async function must(path: string, body: unknown): Promise<unknown> {
   const reply = await root.request('POST', path, body);
@@ -49,7 +49,7 @@ wallets:
     await must(`sys/policies/acl/read-${name}`, { policy });
   }
   const accessor = at(await root.request('GET', 'sys/auth'), 'body', 'data', 'userpass/', 'accessor');
-  const people = await atOnce(
+  const people = await mapConcurrent(
     Array.from({ length: PEOPLE }, (_, index) => `person-${index}`),
     16,
     async (name) => {

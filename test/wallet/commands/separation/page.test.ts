@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { renderPage } from '../../../../src/wallet/commands/separation/page.ts';
-import { prove } from '../../../../src/wallet/separation/prove/prove.ts';
-import type { Topology } from '../../../../src/wallet/separation/topology.ts';
+import { renderSeparationHtml } from '../../../../src/wallet/commands/separation/page.ts';
+import { proveSeparation } from '../../../../src/wallet/separation/prove/prove.ts';
+import type { WalletTopology } from '../../../../src/wallet/separation/topology.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule } from '../../separation/made-up.ts';
 
 const NASTY = `<script>alert(1)</script>"'&\u202e`;
@@ -16,10 +16,10 @@ function page(change: (eu: MadeUpCluster, us: MadeUpCluster) => void): string {
     const holders = ['Ann', 'Bob'].map((name) => ({ name: `${name} ${node.cluster}`, keys: [] }));
     return { ...node, backup: { threshold: 2, holders } };
   });
-  const topology: Topology = { wallets: [{ ...wallet, nodes }], custodians };
+  const topology: WalletTopology = { wallets: [{ ...wallet, nodes }], custodians };
   const exports = [eu.export, us.export];
-  return renderPage(
-    prove(topology, exports),
+  return renderSeparationHtml(
+    proveSeparation(topology, exports),
     topology,
     exports.map((one) => ({ file: `${one.cluster}.json`, sha256: 'ab'.repeat(32), export: one, signedBy: 'auditor' })),
   );

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { beforeAll, expect } from 'vitest';
-import { defined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/defined.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
 import type { ServerName } from '../../../servers.ts';
 import { baoBinary, SERVER, serverVariable } from '../../../support/server.ts';
@@ -50,12 +50,12 @@ export function twoClusters(north: ServerName = SERVER) {
   let folder = '';
 
   const run = (args: readonly string[], env?: Readonly<Record<string, string>>) =>
-    quorate(args, { cwd: folder, launcher: true, ...defined({ env }) });
+    quorate(args, { cwd: folder, launcher: true, ...omitUndefined({ env }) });
 
   /** A request straight to a server; by default as root. */
   async function ask(name: Name, method: string, path: string, body?: unknown, token?: string) {
     const { cluster, rootToken } = clusters[name]();
-    return callPeer(cluster, 0, method, path, { token: token ?? rootToken, ...defined({ body }) });
+    return callPeer(cluster, 0, method, path, { token: token ?? rootToken, ...omitUndefined({ body }) });
   }
 
   async function must(name: Name, path: string, body: unknown): Promise<unknown> {

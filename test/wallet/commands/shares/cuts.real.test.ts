@@ -1,9 +1,9 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ABANDONED } from '../../../../src/wallet/shares/epochs.ts';
-import { kvStore } from '../../../../src/wallet/shares/kv-store.ts';
-import { advance } from '../../../../src/wallet/shares/node.ts';
-import { relay } from '../../../../src/wallet/shares/relay.ts';
-import { signStatement, statementText } from '../../../../src/wallet/shares/statement.ts';
+import { ABANDONED_STATEMENT } from '../../../../src/wallet/shares/epochs.ts';
+import { createKvNodeStore } from '../../../../src/wallet/shares/kv-store.ts';
+import { runNextRefreshStep } from '../../../../src/wallet/shares/node.ts';
+import { relayStatements } from '../../../../src/wallet/shares/relay.ts';
+import { signStatement, serialiseStatement } from '../../../../src/wallet/shares/statement.ts';
 import { strikable, STRIKES, type StruckWallet } from '../../shares/struck-move.ts';
 import { makeWorld } from '../../shares/world.ts';
 import { chanceOf } from '../../../faults/random.ts';
@@ -18,9 +18,9 @@ import {
   shareOf,
   statementsIn,
 } from '../../../support/wallet.ts';
-import { abandon } from '../../../../src/wallet/shares/abandon.ts';
-import { confirm } from '../../../../src/wallet/shares/retire.ts';
-import { MAX_STORED_EPOCHS, stage } from '../../../../src/wallet/shares/stage.ts';
+import { abandonEpochOrLostShare } from '../../../../src/wallet/shares/abandon.ts';
+import { confirmEpoch } from '../../../../src/wallet/shares/retire.ts';
+import { MAX_STORED_EPOCHS, stageShare } from '../../../../src/wallet/shares/stage.ts';
 
 const shared = sharedWallet();
 let struckWallet: StruckWallet;
@@ -77,24 +77,24 @@ describe('the stores of a wallet', () => {
     const wallet = { ...world.wallet, name: 'old-age' };
     const nodes = NODES.map((name) => ({
       ...world[name].over(),
-      store: kvStore(shared().root[name], 'mpc', wallet),
+      store: createKvNodeStore(shared().root[name], 'mpc', wallet),
     }));
     const [north] = nodes;
     if (north === undefined) throw new Error('there are two');
     const reached = nodes.map(({ name, store }) => ({ node: name, store }));
     const put = (node: (typeof nodes)[number], epoch: number): Promise<unknown> => {
       const what = { epoch, scheme: 'opaque', index: nodes.indexOf(node) + 1, commitment: [] };
-      return stage(wallet, node, { ...what, share: new Uint8Array([epoch]) });
+      return stageShare(wallet, node, { ...what, share: new Uint8Array([epoch]) });
     };
     const decision = { type: 'decision', by: 'Ann', reason: 'a test', time: new Date().toISOString() } as const;
     const sizes: number[] = [];
     for (let epoch = 1; epoch <= 10; epoch += 1) {
       for (const node of nodes) await put(node, epoch);
       for (const did of ['signed', 'acknowledged', epoch === 1 ? 'nothing' : 'retired']) {
-        expect((await relay(wallet, reached)).faults).toEqual(new Map());
+        expect((await relayStatements(wallet, reached)).faults).toEqual(new Map());
         for (const node of nodes) {
-          expect((await advance(wallet, node)).did).toBe(did);
-          if (did === 'acknowledged' && epoch > 1) await confirm(wallet, node, decision);
+          expect((await runNextRefreshStep(wallet, node)).did).toBe(did);
+          if (did === 'acknowledged' && epoch > 1) await confirmEpoch(wallet, node, decision);
         }
       }
       sizes.push((await north.store.statements()).length);
@@ -105,13 +105,13 @@ describe('the stores of a wallet', () => {
     for (let epoch = 11; epoch < tooMany; epoch += 1) await put(north, epoch);
     await expect(put(north, tooMany)).rejects.toMatchObject({ code: 'epoch-conflict' });
     expect(await north.store.envelopes()).toHaveLength(MAX_STORED_EPOCHS);
-    await abandon(wallet, north, 11);
+    await abandonEpochOrLostShare(wallet, north, 11);
     await put(north, tooMany);
 
     // As many as twenty nodes leave, more than a request may have texts.
     const abandoned = Array.from({ length: 200 }, async (_, at) => {
-      const text = statementText(ABANDONED, { wallet: wallet.name, epoch: 100 + at });
-      const signed = await signStatement(ABANDONED.format, text, north.name, north.keys.signer);
+      const text = serialiseStatement(ABANDONED_STATEMENT, { wallet: wallet.name, epoch: 100 + at });
+      const signed = await signStatement(ABANDONED_STATEMENT.format, text, north.name, north.keys.signer);
       return { kind: 'abandoned' as const, ...signed };
     });
     await north.store.publish(await Promise.all(abandoned));

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { operatorLogins } from '../../../../src/wallet/commands/shares/stores.ts';
-import type { KnownWallet } from '../../../../src/wallet/commands/shares/wallet.ts';
-import type { Context } from '../../../../src/cli/context.ts';
+import { createOperatorSessionCache } from '../../../../src/wallet/commands/shares/stores.ts';
+import type { ResolvedWallet } from '../../../../src/wallet/commands/shares/wallet.ts';
+import type { CommandContext } from '../../../../src/cli/context.ts';
 
 /** A wallet whose nodes keep their shares on these clusters. */
-const walletOn = (...clusters: readonly string[]): KnownWallet => ({
+const walletOn = (...clusters: readonly string[]): ResolvedWallet => ({
   wallet: { name: 'treasury', threshold: 2, nodes: new Map() },
   places: new Map(clusters.map((cluster, at) => [`node-${at}`, { choice: { cluster }, mount: 'mpc' }])),
   tlsRoots: new Map(),
@@ -21,8 +21,8 @@ it('an operator logs in once at each cluster, however many wallets and nodes the
       return Promise.resolve({ session: { peer } });
     },
     atEnd: () => undefined,
-  } as unknown as Context;
-  const loginAt = operatorLogins(context);
+  } as unknown as CommandContext;
+  const loginAt = createOperatorSessionCache(context);
   const wallets = Array.from({ length: 50 }, () => walletOn('eu', 'us', 'eu'));
   await Promise.all(wallets.flatMap((known) => [...known.places.keys()].map((node) => loginAt(known, node))));
   expect(logins).toBe(2);

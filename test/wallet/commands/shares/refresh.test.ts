@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { takeSteps, watched } from '../../../../src/wallet/commands/shares/node-steps.ts';
+import { runRefreshSteps, watchStoreChanges } from '../../../../src/wallet/commands/shares/node-steps.ts';
 import { makeWorld } from '../../shares/world.ts';
 
 describe('the steps that a node can take', () => {
@@ -12,13 +12,13 @@ describe('the steps that a node can take', () => {
   it('are all taken at once', async () => {
     const { wallet, node } = await setUp();
     const steps = ['signed epoch 1', 'acknowledged epoch 1'];
-    expect(await takeSteps(wallet, node)).toEqual({ steps, waitsFor: undefined });
+    expect(await runRefreshSteps(wallet, node)).toEqual({ steps, waitsFor: undefined });
   });
 
   it('end when the store does not keep what the node states', async () => {
     const { wallet, node } = await setUp();
     const forgetful = { ...node, store: { ...node.store, publish: () => Promise.resolve() } };
-    await expect(takeSteps(wallet, forgetful)).rejects.toMatchObject({ code: 'outcome-unknown' });
+    await expect(runRefreshSteps(wallet, forgetful)).rejects.toMatchObject({ code: 'outcome-unknown' });
   });
 
   it('are looked for again only when the store says something else', async () => {
@@ -26,16 +26,16 @@ describe('the steps that a node can take', () => {
     let read = 0;
     const { store, ...rest } = north.over();
     const counted = { ...store, envelopes: () => ((read += 1), store.envelopes()) };
-    const { node, changed } = watched({ ...rest, store: counted });
+    const { node, changed } = watchStoreChanges({ ...rest, store: counted });
     await stageOne(north, 1);
-    expect((await takeSteps(wallet, node)).waitsFor).toBe('staging');
+    expect((await runRefreshSteps(wallet, node)).waitsFor).toBe('staging');
     read = 0;
     for (let poll = 0; poll < 20; poll += 1) expect(await changed()).toBe(false);
     expect(read).toBe(0);
     await stageOne(south, 1);
     carry();
     expect(await changed()).toBe(true);
-    expect((await takeSteps(wallet, node)).steps).toEqual(['signed epoch 1']);
+    expect((await runRefreshSteps(wallet, node)).steps).toEqual(['signed epoch 1']);
     expect(await changed()).toBe(false);
   });
 });

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { defined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/defined.ts';
 import { callPeer, initialisedCluster } from '../../../support/cluster.ts';
 import { at, type HttpReply } from '../../../support/http.ts';
 import { itOn } from '../../../support/only-on.ts';
@@ -21,7 +21,7 @@ async function asNodeLogin(node: NodeName, method: string, path: string, body?: 
     body: { role_id: `${node}-role-id`, secret_id: at(secret.body, 'data', 'secret_id') },
   });
   const token = String(at(login.body, 'auth', 'client_token'));
-  return callPeer(cluster, 0, method, path, { token, ...defined({ body }) });
+  return callPeer(cluster, 0, method, path, { token, ...omitUndefined({ body }) });
 }
 
 describe('shares setup', () => {

@@ -1,11 +1,11 @@
 // Servers: openbao, vault, vault-1.21
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { Acl, capabilitiesOf } from '../../../../src/wallet/separation/policy/acl.ts';
-import { parsePolicy } from '../../../../src/wallet/separation/policy/parse.ts';
-import { fillIn } from '../../../../src/wallet/separation/policy/template.ts';
-import { atOnce } from '../../../../src/core/at-once.ts';
-import type { Method, Session } from '../../../../src/vault/peer.ts';
+import { Acl, listCapabilityNames } from '../../../../src/wallet/separation/policy/acl.ts';
+import { parseAclPolicy } from '../../../../src/wallet/separation/policy/parse.ts';
+import { renderRuleTemplate } from '../../../../src/wallet/separation/policy/template.ts';
+import { mapConcurrent } from '../../../../src/core/at-once.ts';
+import type { HttpMethod, PeerSession } from '../../../../src/vault/peer.ts';
 import { sharedCluster } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { itOn } from '../../../support/only-on.ts';
@@ -18,9 +18,9 @@ const CASES = 400;
 const PATHS = 30;
 
 const live = sharedCluster({ peers: 1 });
-let root: Session;
+let root: PeerSession;
 
-const ask = async (method: Method, path: string, body?: unknown, namespace?: string) => {
+const ask = async (method: HttpMethod, path: string, body?: unknown, namespace?: string) => {
   const session = namespace === undefined ? root : root.inNamespace(namespace);
   const reply = await session.request(method, path, body);
   if (reply.status >= 300) throw new Error(`${method} ${path}: ${reply.errors.join('; ')}`);
@@ -43,10 +43,12 @@ async function serverSays(
 function weSay(texts: readonly string[], paths: readonly string[], namespace = ''): Record<string, unknown> {
   const rules = texts.flatMap((text, index) => {
     const name = `p${index}`;
-    return parsePolicy(text, name).map((rule) => ({ ...rule, policy: name, namespace }));
+    return parseAclPolicy(text, name).map((rule) => ({ ...rule, policy: name, namespace }));
   });
   const acl = new Acl(rules);
-  return Object.fromEntries(paths.map((path) => [path, capabilitiesOf(acl.forListing(namespace + path, FLAVOUR))]));
+  return Object.fromEntries(
+    paths.map((path) => [path, listCapabilityNames(acl.forListing(namespace + path, FLAVOUR))]),
+  );
 }
 
 describe('the precedence of policies', () => {
@@ -59,7 +61,7 @@ describe('the precedence of policies', () => {
     const texts = fc.sample(policy, { numRuns: POLICIES, seed: 20_270_112 });
     const namespaces = FLAVOUR === 'openbao' ? [undefined, 'team'] : [undefined];
     // A server on a busy machine resets some of a hundred connections that come at once.
-    await atOnce([...texts.entries()], 8, async ([index, text]) => {
+    await mapConcurrent([...texts.entries()], 8, async ([index, text]) => {
       for (const one of namespaces) await ask('POST', `sys/policies/acl/case-${index}`, { policy: text }, one);
     });
     const samples = fc.sample(
@@ -146,15 +148,15 @@ describe('the precedence of policies', () => {
       aliases: [{ id: 'x', name: 'alice', mountAccessor: accessor, metadata: {}, customMetadata: {} }],
       groups: [{ id: groupId, name: 'nodes', namespace: '', metadata: { site: 'eu' } }],
     };
-    const rules = parsePolicy(text, 'templated').flatMap((rule) => {
-      const filled = fillIn({ ...rule, policy: 'templated', namespace: '' }, entity, {
+    const rules = parseAclPolicy(text, 'templated').flatMap((rule) => {
+      const filled = renderRuleTemplate({ ...rule, policy: 'templated', namespace: '' }, entity, {
         slashes: false,
         wildcards: false,
       });
       return filled === undefined ? [] : [filled];
     });
     const acl = new Acl(rules);
-    expect(Object.fromEntries(paths.map((path) => [path, capabilitiesOf(acl.forListing(path, FLAVOUR))]))).toEqual(
+    expect(Object.fromEntries(paths.map((path) => [path, listCapabilityNames(acl.forListing(path, FLAVOUR))]))).toEqual(
       said,
     );
     expect(Object.values(said).filter((words) => String(words) === 'read')).toHaveLength(6);

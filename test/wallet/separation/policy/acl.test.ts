@@ -1,14 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { Acl, capabilitiesOf, passes, type PlacedRule } from '../../../../src/wallet/separation/policy/acl.ts';
-import { parsePolicy } from '../../../../src/wallet/separation/policy/parse.ts';
-import { fillIn, fillInAny } from '../../../../src/wallet/separation/policy/template.ts';
+import {
+  Acl,
+  listCapabilityNames,
+  allowsParameters,
+  type NamespacedPolicyRule,
+} from '../../../../src/wallet/separation/policy/acl.ts';
+import { parseAclPolicy } from '../../../../src/wallet/separation/policy/parse.ts';
+import { renderRuleTemplate, renderRuleForAnyEntity } from '../../../../src/wallet/separation/policy/template.ts';
 import { codeOf } from '../../../support/errors.ts';
 
-const place = (text: string, namespace = ''): PlacedRule[] =>
-  parsePolicy(text, 'p').map((rule) => ({ ...rule, policy: 'p', namespace }));
+const place = (text: string, namespace = ''): NamespacedPolicyRule[] =>
+  parseAclPolicy(text, 'p').map((rule) => ({ ...rule, policy: 'p', namespace }));
 const rule = (path: string, ...words: string[]): string =>
   `path "${path}" { capabilities = ${JSON.stringify(words)} }\n`;
-const says = (text: string, path: string): string => String(capabilitiesOf(new Acl(place(text)).at(path)));
+const says = (text: string, path: string): string => String(listCapabilityNames(new Acl(place(text)).at(path)));
 
 describe('precedence', () => {
   it.each([
@@ -43,7 +48,7 @@ describe('parameters', () => {
     ['required_parameters = ["reason"]', true],
     ['required_parameters = ["reason"]\nallowed_parameters = { "policy" = [] }', false],
   ])('%s', (body, expected) => {
-    expect(passes(at(body), ['policy'])).toBe(expected);
+    expect(allowsParameters(at(body), ['policy'])).toBe(expected);
   });
 
   it('are any value where one of two rules for a path says so', () => {
@@ -64,7 +69,7 @@ describe('policies that cannot be read as meant', () => {
     'path "a" { policy = "own" }',
     'path "a" { capabilities = ["read"]',
   ])('%s', async (text) => {
-    expect(await codeOf(() => parsePolicy(text, 'p'))).toBe('document-invalid');
+    expect(await codeOf(() => parseAclPolicy(text, 'p'))).toBe('document-invalid');
   });
 });
 
@@ -74,13 +79,15 @@ describe('templates', () => {
   const strict = { slashes: false, wildcards: false };
 
   it('are filled in, or the rule is not there', () => {
-    expect(fillIn(templated!, entity('north'), strict)?.path).toBe('mpc/data/north/x');
-    expect(fillIn(templated!, undefined, strict)).toBeUndefined();
-    expect(fillIn(templated!, entity('n/*'), strict)).toBeUndefined();
-    expect(fillIn(templated!, entity('n/*'), { slashes: true, wildcards: true })?.path).toBe('mpc/data/n/*/x');
+    expect(renderRuleTemplate(templated!, entity('north'), strict)?.path).toBe('mpc/data/north/x');
+    expect(renderRuleTemplate(templated!, undefined, strict)).toBeUndefined();
+    expect(renderRuleTemplate(templated!, entity('n/*'), strict)).toBeUndefined();
+    expect(renderRuleTemplate(templated!, entity('n/*'), { slashes: true, wildcards: true })?.path).toBe(
+      'mpc/data/n/*/x',
+    );
   });
 
   it('can be anything for somebody who is not known', () => {
-    expect(fillInAny(templated!).path).toBe('mpc/data/*');
+    expect(renderRuleForAnyEntity(templated!).path).toBe('mpc/data/*');
   });
 });

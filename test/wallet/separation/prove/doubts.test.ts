@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import { ageFindings } from '../../../../src/wallet/separation/prove/doubts.ts';
-import { prove } from '../../../../src/wallet/separation/prove/prove.ts';
-import type { Topology } from '../../../../src/wallet/separation/topology.ts';
+import { checkExportAges } from '../../../../src/wallet/separation/prove/doubts.ts';
+import { proveSeparation } from '../../../../src/wallet/separation/prove/prove.ts';
+import type { WalletTopology } from '../../../../src/wallet/separation/topology.ts';
 import { euAndUs, goldOn } from '../made-up.ts';
 
 /** asmith reads one share, and alice.smith the other. */
-function proved(more: Partial<Topology>) {
+function proved(more: Partial<WalletTopology>) {
   const [eu, us] = euAndUs();
   eu.person('asmith', ['reader']);
   us.person('Alice.Smith@example.com', ['reader']);
   const custodians = ['eu', 'us'].map((cluster) => ({ cluster, namespace: '', threshold: 3, holders: [] }));
-  return prove({ wallets: [goldOn([eu, us])], custodians, ...more }, [eu.export, us.export]);
+  return proveSeparation({ wallets: [goldOn([eu, us])], custodians, ...more }, [eu.export, us.export]);
 }
 
 describe('a person with several names', () => {
@@ -39,7 +39,7 @@ it('an export of another cluster than quorate.yaml names proves nothing', () => 
 describe('the age of exports', () => {
   const now = Date.UTC(2027, 0, 12, 12);
   const aged = (hours: number, oldest?: number) => {
-    const { doubts, notes } = ageFindings(
+    const { doubts, notes } = checkExportAges(
       [{ cluster: 'eu', to: new Date(now - hours * 3_600_000).toISOString() }],
       now,
       oldest,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { tryFixes } from '../../../../src/wallet/separation/prove/fixes.ts';
-import { prove } from '../../../../src/wallet/separation/prove/prove.ts';
+import { simulateBreachFixes } from '../../../../src/wallet/separation/prove/fixes.ts';
+import { proveSeparation } from '../../../../src/wallet/separation/prove/prove.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule, SHARE } from '../made-up.ts';
 
 /** What is advised for each breach of two clusters. */
@@ -9,7 +9,7 @@ function advised(change: (eu: MadeUpCluster, us: MadeUpCluster) => void): readon
   change(...clusters);
   const topology = { wallets: [goldOn(clusters)], custodians: [] };
   const exports = clusters.map((one) => one.export);
-  return tryFixes(prove(topology, exports), topology, exports).breaches.map(({ mend }) => mend);
+  return simulateBreachFixes(proveSeparation(topology, exports), topology, exports).breaches.map(({ mend }) => mend);
 }
 
 it('advises to revoke an old token, where no login gives as much any more', () => {

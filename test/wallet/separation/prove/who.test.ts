@@ -1,10 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { covers, gather, type Marks, meets, Names } from '../../../../src/wallet/separation/prove/who.ts';
+import {
+  globCovers,
+  groupCompatibleIdentities,
+  type IdentityConstraints,
+  globsOverlap,
+  IdentityNameSets,
+} from '../../../../src/wallet/separation/prove/who.ts';
 
-const login = (name: string, marks: Marks) => ({ name, marks });
+const login = (name: string, marks: IdentityConstraints) => ({ name, marks });
 const together = (...logins: ReturnType<typeof login>[]): string[] =>
-  gather(logins, () => true)
+  groupCompatibleIdentities(logins, () => true)
     .sets.map((set) =>
       set
         .map(({ name }) => name)
@@ -14,7 +20,7 @@ const together = (...logins: ReturnType<typeof login>[]): string[] =>
     .sort();
 
 describe('logins that can be one somebody', () => {
-  it.each<[string, Marks, Marks, boolean]>([
+  it.each<[string, IdentityConstraints, IdentityConstraints, boolean]>([
     ['different subjects', { sub: ['a'] }, { sub: ['b'] }, false],
     ['lists that have one in common', { sub: ['a', 'b'] }, { sub: ['b', 'c'] }, true],
     ['a glob', { repository: ['org/*'] }, { repository: ['org/app'] }, true],
@@ -49,14 +55,14 @@ describe('logins that can be one somebody', () => {
     const value = fc.constantFrom('a', 'b', 'ab', 'a*', '*b', '*');
     const marks = fc.dictionary(fc.constantFrom('x', 'y', 'z'), fc.uniqueArray(value, { minLength: 1, maxLength: 2 }));
     const values = ['a', 'b', 'ab', 'aab', 'abb', 'c'];
-    const lets = (one: Marks, who: Readonly<Record<string, string>>): boolean =>
+    const lets = (one: IdentityConstraints, who: Readonly<Record<string, string>>): boolean =>
       Object.entries(one).every(([mark, globs]) =>
         globs.some((glob) => new RegExp(`^${glob.replaceAll('*', '.*')}$`).test(who[mark] ?? '')),
       );
     fc.assert(
       fc.property(fc.array(marks, { minLength: 1, maxLength: 6 }), (all) => {
         const logins = all.map((one, index) => login(index.toString(), one));
-        const { sets } = gather(logins, () => true);
+        const { sets } = groupCompatibleIdentities(logins, () => true);
         for (const x of values)
           for (const y of values)
             for (const z of values) {
@@ -71,14 +77,14 @@ describe('logins that can be one somebody', () => {
   it('take steps that grow with their number, where each is somebody of their own', () => {
     const stepsOf = (count: number): number => {
       const people = Array.from({ length: count }, (_, index) => login('p', { somebody: [index.toString()] }));
-      return gather([...people, login('any', {})], (some) => some.length > 1).steps;
+      return groupCompatibleIdentities([...people, login('any', {})], (some) => some.length > 1).steps;
     };
     expect(stepsOf(4000)).toBeLessThanOrEqual(4.1 * stepsOf(1000));
   });
 });
 
 it('joins names that are known to be of one, in whatever order they come', () => {
-  const names = new Names();
+  const names = new IdentityNameSets();
   names.join(['a', 'b']);
   names.join(['c', 'd']);
   expect(names.of('a')).not.toBe(names.of('d'));
@@ -105,9 +111,9 @@ it('tells whether two globs have a text in common, and whether one has all of th
     fc.property(glob, glob, (one, other) => {
       const [a, b] = [matches(one), matches(other)];
       // Ten letters are needed where both are long; none is in common then among the short ones.
-      if ([...a].some((text) => b.has(text))) expect(meets(one, other)).toBe(true);
-      if (!meets(one, other)) expect([...a].some((text) => b.has(text))).toBe(false);
-      if (covers(one, other)) expect([...b].every((text) => a.has(text))).toBe(true);
+      if ([...a].some((text) => b.has(text))) expect(globsOverlap(one, other)).toBe(true);
+      if (!globsOverlap(one, other)) expect([...a].some((text) => b.has(text))).toBe(false);
+      if (globCovers(one, other)) expect([...b].every((text) => a.has(text))).toBe(true);
     }),
     { numRuns: 300, seed: 20_270_112 },
   );
@@ -121,5 +127,5 @@ it.each([
   ['a*b', 'b*a', false, false],
   ['a', 'a', true, true],
 ])('%s and %s', (one, other, meet, cover) => {
-  expect([meets(one, other), covers(one, other)]).toEqual([meet, cover]);
+  expect([globsOverlap(one, other), globCovers(one, other)]).toEqual([meet, cover]);
 });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { ExportedEntity, ExportedToken } from '../../../../src/wallet/separation/model.ts';
-import { withoutRefused } from '../../../../src/wallet/separation/read/refused-tokens.ts';
+import { omitTokensOfDeletedEntities } from '../../../../src/wallet/separation/read/refused-tokens.ts';
 
 const token = (accessor: string, entity?: string): ExportedToken => ({
   ...{ accessor, namespace: '', displayName: '', path: 'auth/userpass/login/a', policies: ['strong'] },
@@ -12,8 +12,10 @@ const alice: ExportedEntity = {
 };
 const tokens = [token('own', 'alice'), token('merged', 'allison'), token('nobody'), token('refused', 'deleted')];
 const earlier = new Set(tokens.map(({ accessor }) => accessor));
-const left = (given: Partial<Parameters<typeof withoutRefused>[1]>): readonly string[] =>
-  withoutRefused(tokens, { earlier, entities: [alice], isWhole: true, ...given }).map(({ accessor }) => accessor);
+const left = (given: Partial<Parameters<typeof omitTokensOfDeletedEntities>[1]>): readonly string[] =>
+  omitTokensOfDeletedEntities(tokens, { earlier, entities: [alice], isWhole: true, ...given }).map(
+    ({ accessor }) => accessor,
+  );
 
 it('leaves out a token whose entity is deleted, and no other', () => {
   expect(left({})).toEqual(['own', 'merged', 'nobody']);

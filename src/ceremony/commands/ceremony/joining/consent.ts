@@ -1,51 +1,51 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sayIndented } from '../../../../cli/terminal/say-indented.ts';
-import { findShare } from '../../../custodian/share-store.ts';
-import type { Channels } from '../../../remote/joining/channels.ts';
-import { describeUse, oldShareToTest, testsOldShare } from '../../../remote/joining/consent.ts';
+import { printIndented } from '../../../../cli/terminal/say-indented.ts';
+import { findCustodianShare } from '../../../custodian/share-store.ts';
+import type { CustodianChannels } from '../../../remote/joining/channels.ts';
+import { describeShareUse, findOldShareToTest, isOldShareTest } from '../../../remote/joining/consent.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
-import { RETIRE_STEP } from '../../../remote/receipt.ts';
+import { RETIRE_OLD_SHARES_STEP } from '../../../remote/receipt.ts';
 import type { Roster } from '../../../roster/schema.ts';
-import type { JoinSetting } from './step.ts';
+import type { JoinContext } from './step.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** Input is dropped for this long after a question was withdrawn, so that its answer cannot go to the next question. */
 const WITHDRAWAL_PAUSE_MS = 2000;
 
-export type Decision = 'yes' | 'no' | 'withdrawn';
+export type ConsentDecision = 'yes' | 'no' | 'withdrawn';
 
 /** Asks the custodian before each use of a share. */
-export class Consent {
-  readonly #setting: JoinSetting;
-  readonly #channels: Channels;
+export class ShareConsentPrompt {
+  readonly #setting: JoinContext;
+  readonly #channels: CustodianChannels;
   readonly #ownRoster: Roster | undefined;
   /** The fingerprint of the old share whose test the custodian has agreed to. It is good for one invitation. */
   #oldShare: string | undefined;
 
-  constructor(setting: JoinSetting, channels: Channels, ownRoster: Roster | undefined) {
+  constructor(setting: JoinContext, channels: CustodianChannels, ownRoster: Roster | undefined) {
     this.#setting = setting;
     this.#channels = channels;
     this.#ownRoster = ownRoster;
   }
 
-  async ask(invitation: SignedInvitation): Promise<Decision> {
+  async ask(invitation: SignedInvitation): Promise<ConsentDecision> {
     const { loaded, participant } = this.#setting;
     const { name, keys } = participant;
-    const use = describeUse(invitation);
+    const use = describeShareUse(invitation);
     if (use === undefined) {
       this.#say('Your share is decrypted and checked on this machine. It is not sent.');
       return 'yes';
     }
     const agreed = this.#oldShare;
     this.#oldShare = undefined;
-    if (agreed !== undefined && testsOldShare(invitation, name, agreed)) {
+    if (agreed !== undefined && isOldShareTest(invitation, name, agreed)) {
       this.#say(`As you agreed, your old share will be sent to the servers, ${use}.`);
       return 'yes';
     }
-    const oldShare = oldShareToTest(invitation, loaded, this.#ownRoster, name);
+    const oldShare = findOldShareToTest(invitation, loaded, this.#ownRoster, name);
     this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${use}.`);
     if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
-    let decision: Decision = 'yes';
+    let decision: ConsentDecision = 'yes';
     if (keys.needsPassphrase()) {
       this.#say('Enter your passphrase to agree, or press Ctrl-C to refuse.');
       await keys.unlock();
@@ -58,12 +58,12 @@ export class Consent {
   async #nameShare({ roster, ceremony, step }: SignedInvitation): Promise<string> {
     const { home, name } = this.#setting.participant;
     if (roster === undefined) return 'share';
-    if ((await findShare(home, roster, name))?.ceremony === ceremony) return 'new share';
-    return step.id === RETIRE_STEP ? 'old share' : 'share';
+    if ((await findCustodianShare(home, roster, name))?.ceremony === ceremony) return 'new share';
+    return step.id === RETIRE_OLD_SHARES_STEP ? 'old share' : 'share';
   }
 
   /** The question is withdrawn when other custodians have given enough shares. */
-  async #confirm(question: string, invitation: SignedInvitation): Promise<Decision> {
+  async #confirm(question: string, invitation: SignedInvitation): Promise<ConsentDecision> {
     const { prompts, signal } = this.#setting.context;
     const [withdrawn, answered] = [new AbortController(), new AbortController()];
     const watching = (async () => {
@@ -87,6 +87,6 @@ export class Consent {
   }
 
   #say(text: string): void {
-    sayIndented(this.#setting.context.output, text);
+    printIndented(this.#setting.context.output, text);
   }
 }

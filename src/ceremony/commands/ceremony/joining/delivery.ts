@@ -1,19 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sayIndented } from '../../../../cli/terminal/say-indented.ts';
+import { printIndented } from '../../../../cli/terminal/say-indented.ts';
 import { QuorateError } from '../../../../core/errors.ts';
-import { shownPath } from '../../../../core/layout.ts';
-import type { Channels } from '../../../remote/joining/channels.ts';
+import { formatRelativePath } from '../../../../core/layout.ts';
+import type { CustodianChannels } from '../../../remote/joining/channels.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
-import { receiptLineDigest } from '../../../remote/receipt.ts';
-import { VoidInvitation } from '../../../remote/joining/surroundings.ts';
-import { MAX_TURN_WAIT_MS, TURN_REQUEST_ENDING, turnRequestLine } from '../../../remote/turns.ts';
-import type { JoinSetting } from './step.ts';
+import { hashReceiptLine } from '../../../remote/receipt.ts';
+import { StaleInvitationError } from '../../../remote/joining/surroundings.ts';
+import { MAX_TURN_WAIT_MS, TURN_REQUEST_FILE_SUFFIX, buildTurnRequest } from '../../../remote/turns.ts';
+import type { JoinContext } from './step.ts';
 
 const POLL_INTERVAL_MS = 400;
 /** After this long without a confirmation the custodian is asked to hand over the receipt. */
 const CONFIRMATION_TIMEOUT_MS = 20_000;
 
-interface Outgoing {
+interface OutgoingReceipt {
   readonly invitation: SignedInvitation;
   readonly file: string;
   readonly line: string;
@@ -24,12 +24,12 @@ interface Outgoing {
 }
 
 /** Sends the custodian's messages, and reports whether a receipt has arrived. A sent receipt is not a received one. */
-export class Delivery {
-  readonly #setting: JoinSetting;
-  readonly #channels: Channels;
-  #outgoing: Outgoing | undefined;
+export class ReceiptDelivery {
+  readonly #setting: JoinContext;
+  readonly #channels: CustodianChannels;
+  #outgoing: OutgoingReceipt | undefined;
 
-  constructor(setting: JoinSetting, channels: Channels) {
+  constructor(setting: JoinContext, channels: CustodianChannels) {
     this.#setting = setting;
     this.#channels = channels;
   }
@@ -38,8 +38,8 @@ export class Delivery {
   async waitForTurn(invitation: SignedInvitation): Promise<void> {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
-    const line = turnRequestLine(invitation, participant.name);
-    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${TURN_REQUEST_ENDING}`, line))) return;
+    const line = buildTurnRequest(invitation, participant.name);
+    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${TURN_REQUEST_FILE_SUFFIX}`, line))) return;
     const deadline = Date.now() + MAX_TURN_WAIT_MS;
     await context.output.progress('  waiting for your turn', async () => {
       while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {
@@ -49,7 +49,7 @@ export class Delivery {
         await this.#channels.poll();
       }
     });
-    if (!inbox.isOpen(invitation)) throw new VoidInvitation('other custodians have submitted enough shares');
+    if (!inbox.isOpen(invitation)) throw new StaleInvitationError('other custodians have submitted enough shares');
   }
 
   async start(invitation: SignedInvitation, file: string, line: string): Promise<void> {
@@ -71,7 +71,7 @@ export class Delivery {
     if (outgoing === undefined || outgoing.isSettled) return;
     const { invitation, file, line } = outgoing;
     const { inbox } = this.#channels;
-    const refusal = inbox.status(invitation)?.refused.find(({ digest }) => digest === receiptLineDigest(line));
+    const refusal = inbox.status(invitation)?.refused.find(({ digest }) => digest === hashReceiptLine(line));
     outgoing.isSettled = true;
     if (inbox.hasReceived(invitation, this.#setting.participant.name)) {
       this.#say('The administrator has your receipt. Leave this window open.');
@@ -90,18 +90,18 @@ export class Delivery {
     else this.#setting.context.output.say(`\n${this.#outgoing.line}\n`);
   }
 
-  #askToHandOver(outgoing: Outgoing): void {
+  #askToHandOver(outgoing: OutgoingReceipt): void {
     const { output, cwd } = this.#setting.context;
     outgoing.isHandedOver = true;
     const problem = outgoing.isSent
       ? 'The administrator has not confirmed your receipt.'
       : 'Your receipt cannot be delivered automatically.';
     this.#say(`${problem} It contains no share. Type "receipt" to print it for a chat, or send this file:`);
-    output.say(shownPath(cwd, outgoing.file));
+    output.say(formatRelativePath(cwd, outgoing.file));
     this.#say('Paste the next invitation here, or the name of its file. Type "stop" when the ceremony is over.');
   }
 
   #say(text: string): void {
-    sayIndented(this.#setting.context.output, text);
+    printIndented(this.#setting.context.output, text);
   }
 }

@@ -1,57 +1,58 @@
 import type { ConnectedCluster } from '../../../../cli/connect-cluster.ts';
-import type { CeremonyLogin, Context } from '../../../../cli/context.ts';
-import { assertFault, QuorateError } from '../../../../core/errors.ts';
+import type { CeremonyLogin, CommandContext } from '../../../../cli/context.ts';
+import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
 import type { Secret } from '../../../../core/secret.ts';
-import type { Login } from '../../../../vault/login/outcome.ts';
+import type { LoginResult } from '../../../../vault/login/outcome.ts';
 import type { Peer } from '../../../../vault/peer.ts';
-import { isOpenToAnybody } from '../../../../vault/unauthenticated.ts';
+import { allowsUnauthenticatedAccess } from '../../../../vault/unauthenticated.ts';
 import type { Invitation } from '../../../remote/invitation.ts';
-import { openTicket, parseOpenTicket } from '../../../remote/joining/ticket.ts';
-import { purposeOf } from '../../../remote/task.ts';
-import type { Participant } from './participant.ts';
+import { unwrapTicketFile, parseUnwrappedTicket } from '../../../remote/joining/ticket.ts';
+import { getTaskPurpose } from '../../../remote/task.ts';
+import type { JoiningCustodian } from './participant.ts';
 
 /** The reviewed quorate.yaml usually names the administrator's credential, which custodians do not have. */
-const NO_CREDENTIAL = new Set<string>(['token-missing', 'file-missing']);
+const MISSING_CREDENTIAL_CODES = new Set<string>(['token-missing', 'file-missing']);
 
 /**
  * Authenticates a custodian's machine when a server first wants a token: with the ticket file, else with the ticket in
  * the invitation, else as their quorate.yaml says. Each ticket is opened once.
  */
-export class CustodianLogin {
-  readonly #context: Context;
-  readonly #participant: Participant;
+export class CustodianAuthenticator {
+  readonly #context: CommandContext;
+  readonly #participant: JoiningCustodian;
   readonly #ticketFile: string | undefined;
   readonly #own: CeremonyLogin;
   /** By ticket file or ciphertext. */
   readonly #tokens = new Map<string, Promise<Secret>>();
 
-  constructor(context: Context, cluster: ConnectedCluster, participant: Participant, ticketFile?: string) {
+  constructor(context: CommandContext, cluster: ConnectedCluster, participant: JoiningCustodian, ticketFile?: string) {
     this.#context = context;
     this.#participant = participant;
     this.#ticketFile = ticketFile;
     this.#own = context.heldLogin(cluster);
   }
 
-  async login(peer: Peer, invitation: Invitation): Promise<Login> {
-    const withToken = (token?: Secret): Login => ({
+  async login(peer: Peer, invitation: Invitation): Promise<LoginResult> {
+    const withToken = (token?: Secret): LoginResult => ({
       accessor: undefined,
       policies: [],
       own: false,
       session: peer.session(token),
     });
-    const purpose = purposeOf(invitation.task);
-    if (purpose !== undefined && (await isOpenToAnybody(peer, purpose, this.#context.signal))) return withToken();
+    const purpose = getTaskPurpose(invitation.task);
+    if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, this.#context.signal)))
+      return withToken();
     const file = this.#ticketFile;
     if (file !== undefined) {
       const whose = { ceremony: invitation.ceremony, custodian: this.#participant.name };
-      return withToken(await this.#openOnce(file, () => openTicket(peer, file, whose)));
+      return withToken(await this.#openOnce(file, () => unwrapTicketFile(peer, file, whose)));
     }
     let ticketError: QuorateError | undefined;
     try {
       const token = await this.openEnclosedTicket(invitation);
       if (token !== undefined) return withToken(token);
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
       ticketError = error;
     }
@@ -68,7 +69,7 @@ export class CustodianLogin {
     const ciphertext = this.#findCiphertext(invitation);
     if (ciphertext === undefined) return undefined;
     return this.#openOnce(ciphertext, async () =>
-      parseOpenTicket(await keys.decrypt(Buffer.from(ciphertext)), invitation.ceremony, name),
+      parseUnwrappedTicket(await keys.decrypt(Buffer.from(ciphertext)), invitation.ceremony, name),
     );
   }
 
@@ -92,12 +93,12 @@ export class CustodianLogin {
     return opening;
   }
 
-  async #ownLogin(peer: Peer, ticketError: QuorateError | undefined): Promise<Login> {
+  async #ownLogin(peer: Peer, ticketError: QuorateError | undefined): Promise<LoginResult> {
     try {
       return await this.#own.login(peer);
     } catch (error) {
-      assertFault(error);
-      if (!NO_CREDENTIAL.has(error.code)) throw error;
+      rethrowUnexpected(error);
+      if (!MISSING_CREDENTIAL_CODES.has(error.code)) throw error;
       if (ticketError !== undefined) {
         const message = `your ticket in the invitation cannot be decrypted: ${ticketError.message}`;
         throw new QuorateError(ticketError.code, message, { hint: ticketError.hint });

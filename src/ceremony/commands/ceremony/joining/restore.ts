@@ -1,45 +1,49 @@
 import { join } from 'node:path';
-import type { Context } from '../../../../cli/context.ts';
+import type { CommandContext } from '../../../../cli/context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
-import { hangingLines } from '../../../../core/layout.ts';
+import { wrapWithHangingIndent } from '../../../../core/layout.ts';
 import type { Secret } from '../../../../core/secret.ts';
-import { encryptPiece, verifyRecipient } from '../../../../wallet/backup/hand-over.ts';
-import { parseManifest, type SignedManifest, verifyManifest } from '../../../../wallet/backup/manifest.ts';
-import { findCustodian, identifyPiece } from '../../../../wallet/backup/pieces.ts';
-import { knownWallet } from '../../../../wallet/commands/shares/wallet.ts';
+import { encryptBackupPiece, verifyPieceRequest } from '../../../../wallet/backup/hand-over.ts';
+import {
+  parseBackupManifest,
+  type SignedBackupManifest,
+  verifyBackupManifest,
+} from '../../../../wallet/backup/manifest.ts';
+import { findBackupCustodian, identifyBackupPiece } from '../../../../wallet/backup/pieces.ts';
+import { loadConfiguredWallet } from '../../../../wallet/commands/shares/wallet.ts';
 import { sha256 } from '../../../../wallet/shares/envelope.ts';
 import type { RestoreShareScript } from '../../../kinds/restore-share/script.ts';
 import type { LoadedScript } from '../../../load.ts';
-import { type Invitation, invitationWords } from '../../../remote/invitation.ts';
-import { receiptOf } from '../../../remote/joining/joining.ts';
-import { journalAt, receiptName } from '../../../remote/joining/journal.ts';
-import { receiptBytes } from '../../../remote/receipt.ts';
-import type { Task } from '../../../remote/task.ts';
+import { type Invitation, deriveVerificationWords } from '../../../remote/invitation.ts';
+import { buildShareReceipt } from '../../../remote/joining/joining.ts';
+import { createReceiptJournal, buildReceiptFileName } from '../../../remote/joining/journal.ts';
+import { serialiseReceiptBody } from '../../../remote/receipt.ts';
+import type { CustodianTask } from '../../../remote/task.ts';
 import { readShareSource } from '../../share-sources.ts';
-import type { OnceOptions } from './once.ts';
-import type { Participant } from './participant.ts';
+import type { SingleStepJoinOptions } from './once.ts';
+import type { JoiningCustodian } from './participant.ts';
 import { showReceipt } from './receipt.ts';
-import { agree } from './screen.ts';
+import { confirmVerificationWords } from './screen.ts';
 
-type PieceTask = Extract<Task, { give: 'backup-piece' }>;
+type PieceTask = Extract<CustodianTask, { give: 'backup-piece' }>;
 
-interface RestoreJoining extends OnceOptions {
+interface RestoreJoinOptions extends SingleStepJoinOptions {
   readonly invitation: Invitation;
-  readonly participant: Participant;
+  readonly participant: JoiningCustodian;
 }
 
 /**
  * Hands a custodian's piece of a backup to the restoring node. The custodian's own quorate.yaml decides which node that is:
  * its pinned key must have signed the recipient key. No server is contacted.
  */
-export async function joinRestore(
-  context: Context,
-  options: RestoreJoining,
+export async function joinShareRestore(
+  context: CommandContext,
+  options: RestoreJoinOptions,
   loaded: LoadedScript,
   task: PieceTask,
 ): Promise<void> {
   const { invitation, participant } = options;
-  const signed = parseManifest(task.manifest.text, task.manifest.signature);
+  const signed = parseBackupManifest(task.manifest.text, task.manifest.signature);
   const { header } = signed.manifest;
   const script = loaded.script as Partial<RestoreShareScript>;
   if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
@@ -51,10 +55,10 @@ export async function joinRestore(
       },
     );
   }
-  const { wallet } = await knownWallet(context, header.wallet, { 'accept-shared-root': true });
-  verifyManifest(wallet, signed);
-  verifyRecipient(wallet, signed, task);
-  const custodian = findCustodian(signed.manifest, participant.name);
+  const { wallet } = await loadConfiguredWallet(context, header.wallet, { 'accept-shared-root': true });
+  verifyBackupManifest(wallet, signed);
+  verifyPieceRequest(wallet, signed, task);
+  const custodian = findBackupCustodian(signed.manifest, participant.name);
   const key = participant.signingKeys.find(({ fingerprint }) => fingerprint === custodian.ssh);
   if (key === undefined) {
     const label = participant.signingKeys[0]?.label ?? 'this';
@@ -65,21 +69,24 @@ export async function joinRestore(
           : `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
-  const journal = journalAt(options.receipt ?? join(context.cwd, receiptName(invitation, custodian.name)), invitation);
+  const journal = createReceiptJournal(
+    options.receipt ?? join(context.cwd, buildReceiptFileName(invitation, custodian.name)),
+    invitation,
+  );
   const before = await journal.read();
   if (before.kind === 'done') {
     showReceipt(context, journal, before.body, before.line);
     return;
   }
   showRequest(context, invitation, script, signed);
-  await agree(context, invitation, options.words);
+  await confirmVerificationWords(context, invitation, options.words);
   const piece = await readPiece(context, options, task, custodian);
   try {
-    const { x } = identifyPiece(signed.manifest, piece, custodian.name);
+    const { x } = identifyBackupPiece(signed.manifest, piece, custodian.name);
     const said = [{ peer: header.node, request: 'backup piece', answer: 'elsewhere' as const }];
-    const body = receiptOf({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
-    const whole = { ...body, piece: await encryptPiece(task, piece) };
-    showReceipt(context, journal, whole, await journal.done(whole, await key.sign(receiptBytes(whole))));
+    const body = buildShareReceipt({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
+    const whole = { ...body, piece: await encryptBackupPiece(task, piece) };
+    showReceipt(context, journal, whole, await journal.done(whole, await key.sign(serialiseReceiptBody(whole))));
   } finally {
     piece.wipe();
   }
@@ -87,8 +94,8 @@ export async function joinRestore(
 
 /** Only the message that the manifest names is decrypted, so an invitation cannot use the custodian's key for another. */
 async function readPiece(
-  context: Context,
-  { source, participant: { gpg } }: RestoreJoining,
+  context: CommandContext,
+  { source, participant: { gpg } }: RestoreJoinOptions,
   { messages }: PieceTask,
   { name, encrypted }: { readonly name: string; readonly encrypted: string },
 ): Promise<Secret> {
@@ -102,10 +109,10 @@ async function readPiece(
 }
 
 function showRequest(
-  { output }: Context,
+  { output }: CommandContext,
   invitation: Invitation,
   script: Partial<RestoreShareScript>,
-  { manifest }: SignedManifest,
+  { manifest }: SignedBackupManifest,
 ): void {
   const { wallet, node, epoch } = manifest.header;
   const rows = [
@@ -117,11 +124,12 @@ function showRequest(
       script.trial === true ? 'a trial: the share is only decrypted and verified' : 'the share is restored to the node',
     ],
     ['recipient', `${node}, verified with its signing key in your quorate.yaml`],
-    ['words', invitationWords(invitation).join(' ')],
+    ['words', deriveVerificationWords(invitation).join(' ')],
   ] as const;
   output.say();
   output.say(output.paint.strong(script.title ?? ''));
   output.say();
-  for (const line of rows.flatMap(([label, text]) => hangingLines(`  ${label.padEnd(13)}`, text))) output.say(line);
+  for (const line of rows.flatMap(([label, text]) => wrapWithHangingIndent(`  ${label.padEnd(13)}`, text)))
+    output.say(line);
   output.say();
 }

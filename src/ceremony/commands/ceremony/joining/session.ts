@@ -1,33 +1,37 @@
 import { join, resolve } from 'node:path';
-import { sayIndented } from '../../../../cli/terminal/say-indented.ts';
+import { printIndented } from '../../../../cli/terminal/say-indented.ts';
 import { findTypedPath } from '../../../../cli/terminal/shell-path.ts';
-import { assertFault, QuorateError } from '../../../../core/errors.ts';
-import { readText, replaceFile } from '../../../../core/files/files.ts';
-import { hangingLines, shownPath, wrapLines } from '../../../../core/layout.ts';
-import { findShare, markLive, type StoredShare } from '../../../custodian/share-store.ts';
-import type { Channels } from '../../../remote/joining/channels.ts';
-import { concerns } from '../../../remote/joining/consent.ts';
+import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
+import { readTextFile, replaceFile } from '../../../../core/files/files.ts';
+import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/layout.ts';
+import {
+  findCustodianShare,
+  saveLastCeremonyRoster,
+  type StoredCustodianShare,
+} from '../../../custodian/share-store.ts';
+import type { CustodianChannels } from '../../../remote/joining/channels.ts';
+import { isCustodianInvited } from '../../../remote/joining/consent.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
-import { VoidInvitation } from '../../../remote/joining/surroundings.ts';
-import { farewellLine, Mailbox } from '../../../remote/mailbox.ts';
-import { answerLines } from '../../../remote/receipt.ts';
-import { isFinal, type Status } from '../../../remote/status.ts';
+import { StaleInvitationError } from '../../../remote/joining/surroundings.ts';
+import { buildFarewellMessage, KvMailbox } from '../../../remote/mailbox.ts';
+import { formatReceiptResponses } from '../../../remote/receipt.ts';
+import { isFinalStatusMessage, type CeremonyStatusMessage } from '../../../remote/status.ts';
 import { ROSTER_FILE } from '../../../roster/keep.ts';
 import { renderRoster } from '../../../roster/roster.ts';
 import type { Roster } from '../../../roster/schema.ts';
 import type { ShareSource } from '../../share-sources.ts';
-import { Consent } from './consent.ts';
-import { Delivery } from './delivery.ts';
-import { OwnShares } from './own-share.ts';
-import { openJournal } from './participant.ts';
-import { answerInvitation, type JoinSetting } from './step.ts';
+import { ShareConsentPrompt } from './consent.ts';
+import { ReceiptDelivery } from './delivery.ts';
+import { CustodianShareReader } from './own-share.ts';
+import { openReceiptJournal } from './participant.ts';
+import { answerInvitation, type JoinContext } from './step.ts';
 
 const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;
 /** A standby may deny a new ticket until it has caught up, and an election takes seconds. */
 const FAILURE_NOTICE_AFTER_MS = 8000;
 /** The errors that pass: a laptop wakes up, the peers elect an active node, a ticket is bound to the next step. */
-const TRANSIENT = new Set<string>([
+const TRANSIENT_ERROR_CODES = new Set<string>([
   'server-unreachable',
   'server-timeout',
   'server-error',
@@ -38,7 +42,7 @@ const TRANSIENT = new Set<string>([
   'sealed',
   'denied',
 ]);
-const NOT_NEEDED = 'Your share is no longer needed for this step. It was not sent.';
+const SHARE_NOT_NEEDED_MESSAGE = 'Your share is no longer needed for this step. It was not sent.';
 
 type AnswerState = 'new' | 'agreed' | 'declined' | 'done';
 
@@ -51,38 +55,40 @@ interface Answer {
 }
 
 /** `resumed`: the administrator has started another session, whose words must be compared. */
-export type SessionEnd = { readonly kind: 'ended' } | { readonly kind: 'resumed'; readonly next: SignedInvitation };
+export type JoinSessionResult =
+  | { readonly kind: 'ended' }
+  | { readonly kind: 'resumed'; readonly next: SignedInvitation };
 
 interface SessionOptions {
-  readonly channels: Channels;
+  readonly channels: CustodianChannels;
   readonly ownRoster: Roster | undefined;
   readonly source: ShareSource | undefined;
 }
 
 /** Answers the invitations of one confirmed session, one after the other, until the ceremony ends. */
 export class JoinSession {
-  readonly #setting: JoinSetting;
-  readonly #channels: Channels;
+  readonly #setting: JoinContext;
+  readonly #channels: CustodianChannels;
   readonly #first: SignedInvitation;
-  readonly #consent: Consent;
-  readonly #shares: OwnShares;
-  readonly #delivery: Delivery;
+  readonly #consent: ShareConsentPrompt;
+  readonly #shares: CustodianShareReader;
+  readonly #delivery: ReceiptDelivery;
   #current: Answer | undefined;
   /** The invitation whose ticket opens the mailbox. */
   #ticketOf: SignedInvitation | undefined;
   #failingSince: number | undefined;
 
-  constructor(setting: JoinSetting, first: SignedInvitation, { channels, ownRoster, source }: SessionOptions) {
+  constructor(setting: JoinContext, first: SignedInvitation, { channels, ownRoster, source }: SessionOptions) {
     this.#setting = setting;
     this.#channels = channels;
     this.#first = first;
-    this.#consent = new Consent(setting, channels, ownRoster);
-    this.#shares = new OwnShares(setting.context, setting.participant, source);
-    this.#delivery = new Delivery(setting, channels);
+    this.#consent = new ShareConsentPrompt(setting, channels, ownRoster);
+    this.#shares = new CustodianShareReader(setting.context, setting.participant, source);
+    this.#delivery = new ReceiptDelivery(setting, channels);
   }
 
   /** @throws QuorateError `ceremony-interrupted` if the administrator stops; any error that must stop a custodian. */
-  async run(): Promise<SessionEnd> {
+  async run(): Promise<JoinSessionResult> {
     const { inbox } = this.#channels;
     try {
       for (;;) {
@@ -92,7 +98,7 @@ export class JoinSession {
         const next = inbox.successor(this.#first);
         if (next !== undefined) return { kind: 'resumed', next };
         const status = inbox.status(this.#first);
-        if (status !== undefined && isFinal(status)) return await this.#finish(status);
+        if (status !== undefined && isFinalStatusMessage(status)) return await this.#finish(status);
         const invitation = inbox.latest(this.#first);
         if (inbox.isOpen(invitation)) await this.#advance(invitation);
         await this.#openMailbox(invitation, 'if needed');
@@ -110,7 +116,8 @@ export class JoinSession {
       this.#current = { invitation, state: 'new' };
       const { number, title } = invitation.step;
       context.output.say();
-      for (const line of hangingLines(`Step ${number}: `, title)) context.output.say(context.output.paint.strong(line));
+      for (const line of wrapWithHangingIndent(`Step ${number}: `, title))
+        context.output.say(context.output.paint.strong(line));
     }
     const answer = this.#current;
     if (answer.state === 'new') answer.state = await this.#seekConsent(invitation);
@@ -121,25 +128,25 @@ export class JoinSession {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
     if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
-    if (!concerns(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
-    const { kind } = await (await openJournal(context, participant, invitation, 'home')).read();
+    if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
+    const { kind } = await (await openReceiptJournal(context, participant, invitation, 'home')).read();
     // With an answer in the journal only the receipt is sent again, and no share.
     const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
     if (decision === 'no') {
       this.#say('Your share was not sent. Type "again" to be asked again, or "stop" to leave.');
       return 'declined';
     }
-    if (decision === 'withdrawn') return this.#skip(NOT_NEEDED);
+    if (decision === 'withdrawn') return this.#skip(SHARE_NOT_NEEDED_MESSAGE);
     await this.#openMailbox(invitation, kind === 'done' ? 'if needed' : 'now');
     await this.#channels.poll();
     if (inbox.isOpen(invitation)) return 'agreed';
-    return this.#skip(kind === 'nothing' ? NOT_NEEDED : 'You have answered this step before.');
+    return this.#skip(kind === 'nothing' ? SHARE_NOT_NEEDED_MESSAGE : 'You have answered this step before.');
   }
 
   async #respond(answer: Answer): Promise<AnswerState> {
     const { context, participant } = this.#setting;
     const { invitation } = answer;
-    const journal = await openJournal(context, participant, invitation, 'home');
+    const journal = await openReceiptJournal(context, participant, invitation, 'home');
     try {
       const receipt = await answerInvitation(this.#setting, invitation, {
         journal,
@@ -148,13 +155,13 @@ export class JoinSession {
       });
       if (receipt.body.give === 'proof')
         this.#say('Your new share was decrypted successfully. It is stored, encrypted to you.');
-      else for (const line of answerLines(receipt.body)) this.#say(line);
+      else for (const line of formatReceiptResponses(receipt.body)) this.#say(line);
       await this.#delivery.start(invitation, journal.file, receipt.line);
       return 'done';
     } catch (error) {
-      assertFault(error);
-      if (error instanceof VoidInvitation) return this.#skip(NOT_NEEDED);
-      if (!TRANSIENT.has(error.code)) throw error;
+      rethrowUnexpected(error);
+      if (error instanceof StaleInvitationError) return this.#skip(SHARE_NOT_NEEDED_MESSAGE);
+      if (!TRANSIENT_ERROR_CODES.has(error.code)) throw error;
       answer.retryAt = Date.now() + RETRY_DELAY_MS;
       if (answer.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
       answer.lastError = error.code;
@@ -178,11 +185,11 @@ export class JoinSession {
     }
     try {
       const token = await login.openEnclosedTicket(invitation);
-      this.#channels.mailbox = new Mailbox(invitation.ceremony, cluster.peers, (peer) =>
+      this.#channels.mailbox = new KvMailbox(invitation.ceremony, cluster.peers, (peer) =>
         Promise.resolve(peer.session(token)),
       );
     } catch (error) {
-      assertFault(error);
+      rethrowUnexpected(error);
       if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
       this.#say(`Your ticket cannot be decrypted: ${error.message}. You will need later invitations as files.`);
     }
@@ -222,11 +229,11 @@ export class JoinSession {
   async #addTyped(line: string): Promise<boolean> {
     const { cwd, env } = this.#setting.context;
     const file = findTypedPath(line, cwd, env);
-    const text = file === undefined ? line : await readText(resolve(cwd, file)).catch(() => '');
+    const text = file === undefined ? line : await readTextFile(resolve(cwd, file)).catch(() => '');
     return this.#channels.inbox.add(text);
   }
 
-  #leave(): SessionEnd {
+  #leave(): JoinSessionResult {
     const { ceremony } = this.#first;
     this.#setting.context.output.result({ ceremony, state: 'left' }, () => [
       '',
@@ -235,18 +242,18 @@ export class JoinSession {
     return { kind: 'ended' };
   }
 
-  async #finish({ state, roster, ceremony, session }: Status): Promise<SessionEnd> {
+  async #finish({ state, roster, ceremony, session }: CeremonyStatusMessage): Promise<JoinSessionResult> {
     const { context, participant } = this.#setting;
     const { home, name } = participant;
-    if (state === 'complete' && roster !== undefined) await markLive(home, roster);
-    await this.#channels.mailbox?.submit(farewellLine(session.key, name));
+    if (state === 'complete' && roster !== undefined) await saveLastCeremonyRoster(home, roster);
+    await this.#channels.mailbox?.submit(buildFarewellMessage(session.key, name));
     if (state === 'stopped') {
       throw new QuorateError('ceremony-interrupted', 'the administrator stopped the ceremony before it was complete', {
         hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',
       });
     }
     await this.#channels.removeUnreadFiles();
-    const live = roster === undefined ? undefined : await findShare(home, roster, name);
+    const live = roster === undefined ? undefined : await findCustodianShare(home, roster, name);
     const advice =
       roster !== undefined && live?.ceremony === ceremony
         ? await this.#describeNewShare(live, roster)
@@ -256,19 +263,19 @@ export class JoinSession {
   }
 
   /** The copy of the roster is for an emergency before the reviewed one arrives: the old roster refuses the new share. */
-  async #describeNewShare({ generation, cluster }: StoredShare, roster: Roster): Promise<readonly string[]> {
+  async #describeNewShare({ generation, cluster }: StoredCustodianShare, roster: Roster): Promise<readonly string[]> {
     const { context, participant } = this.#setting;
     const copy = join(participant.home, `${cluster.replaceAll('/', '+')}.${ROSTER_FILE}`);
     await replaceFile(copy, renderRoster(roster));
     return [
       ...wrapLines(`Your live share is now generation ${generation} of ${cluster}. Back up this folder:`),
-      `  ${shownPath(context.cwd, participant.home)}`,
+      `  ${formatRelativePath(context.cwd, participant.home)}`,
       ...wrapLines('Fetch the new roster when it is reviewed. Until then, an emergency unseal needs this copy of it:'),
-      `  ${shownPath(context.cwd, copy)}`,
+      `  ${formatRelativePath(context.cwd, copy)}`,
     ];
   }
 
   #say(text: string): void {
-    sayIndented(this.#setting.context.output, text);
+    printIndented(this.#setting.context.output, text);
   }
 }

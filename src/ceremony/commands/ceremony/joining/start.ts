@@ -1,26 +1,26 @@
 import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Context } from '../../../../cli/context.ts';
+import type { CommandContext } from '../../../../cli/context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
-import { readText } from '../../../../core/files/files.ts';
-import { shownPath } from '../../../../core/layout.ts';
-import { loadScript } from '../../../load.ts';
+import { readTextFile } from '../../../../core/files/files.ts';
+import { formatRelativePath } from '../../../../core/layout.ts';
+import { loadCeremonyScript } from '../../../load.ts';
 import { type Invitation, parseInvitation } from '../../../remote/invitation.ts';
-import { Channels } from '../../../remote/joining/channels.ts';
-import { isSigned, type SignedInvitation } from '../../../remote/joining/inbox.ts';
+import { CustodianChannels } from '../../../remote/joining/channels.ts';
+import { isSignedInvitation, type SignedInvitation } from '../../../remote/joining/inbox.ts';
 import { type CustodianKeys, openCustodianKeys } from '../../custodian/keys.ts';
-import { endLogin } from '../conduct.ts';
-import { loadRosters, placeName } from '../place.ts';
-import { CustodianLogin } from './login.ts';
-import { joinOnce, type OnceOptions } from './once.ts';
-import { confirmSession } from './overview.ts';
-import { identify, listPeople } from './participant.ts';
+import { revokeCeremonyToken } from '../conduct.ts';
+import { loadRosters, formatTargetName } from '../place.ts';
+import { CustodianAuthenticator } from './login.ts';
+import { answerSingleInvitation, type SingleStepJoinOptions } from './once.ts';
+import { confirmCeremonySession } from './overview.ts';
+import { identifyCustodian, listInvitedCustodians } from './participant.ts';
 import { JoinSession } from './session.ts';
-import type { JoinSetting } from './step.ts';
+import type { JoinContext } from './step.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
-export interface JoinOptions extends OnceOptions {
+export interface CeremonyJoinOptions extends SingleStepJoinOptions {
   /** The invitation's file, or the shared folder. */
   readonly path: string | undefined;
   /** Whether to answer one invitation and exit. */
@@ -31,7 +31,7 @@ export interface JoinOptions extends OnceOptions {
 }
 
 /** Takes part in a ceremony from this machine, for one invitation or until the ceremony ends. */
-export async function join(context: Context, options: JoinOptions): Promise<void> {
+export async function joinCeremony(context: CommandContext, options: CeremonyJoinOptions): Promise<void> {
   const keys = await openCustodianKeys(context);
   try {
     if (keys.identity === undefined && options.key === undefined) {
@@ -41,9 +41,9 @@ export async function join(context: Context, options: JoinOptions): Promise<void
     }
     const { path } = options;
     const isFolder = path !== undefined && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
-    const channels = new Channels(path === undefined ? context.cwd : isFolder ? path : dirname(path));
+    const channels = new CustodianChannels(path === undefined ? context.cwd : isFolder ? path : dirname(path));
     const first = isFolder ? await waitInFolder(context, channels, path, options) : await readInvitation(context, path);
-    if (options.once || !isSigned(first) || first.task.give === 'backup-piece') {
+    if (options.once || !isSignedInvitation(first) || first.task.give === 'backup-piece') {
       await joinOneStep(context, keys, first, options);
       return;
     }
@@ -57,34 +57,41 @@ export async function join(context: Context, options: JoinOptions): Promise<void
 }
 
 async function joinOneStep(
-  context: Context,
+  context: CommandContext,
   keys: CustodianKeys,
   invitation: Invitation,
-  options: JoinOptions,
+  options: CeremonyJoinOptions,
 ): Promise<void> {
   const { task } = invitation;
   if (task.give !== 'backup-piece') {
-    return withSetting(context, keys, invitation, options, (setting) => joinOnce(setting, invitation, options));
+    return withJoinContext(context, keys, invitation, options, (setting) =>
+      answerSingleInvitation(setting, invitation, options),
+    );
   }
-  const loaded = await loadScript(invitation.script, 'the script in the invitation');
-  const participant = await identify(context, keys, options, { invitation, loaded });
-  return (await import('./restore.ts')).joinRestore(context, { ...options, invitation, participant }, loaded, task);
+  const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
+  const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
+  return (await import('./restore.ts')).joinShareRestore(
+    context,
+    { ...options, invitation, participant },
+    loaded,
+    task,
+  );
 }
 
 /** @returns an invitation of the session that has resumed the ceremony, if that is how this session ended. */
 async function joinSession(
-  context: Context,
+  context: CommandContext,
   keys: CustodianKeys,
   invitation: SignedInvitation,
-  channels: Channels,
-  options: JoinOptions,
+  channels: CustodianChannels,
+  options: CeremonyJoinOptions,
 ): Promise<SignedInvitation | undefined> {
-  return withSetting(context, keys, invitation, options, async (setting) => {
+  return withJoinContext(context, keys, invitation, options, async (setting) => {
     const { cluster, namespace } = setting.loaded.script;
-    const { roster: ownRoster } = await loadRosters(context, placeName(cluster, namespace));
+    const { roster: ownRoster } = await loadRosters(context, formatTargetName(cluster, namespace));
     assertTakesPart(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
     context.prompts.quiet(true);
-    await confirmSession(setting, invitation, ownRoster);
+    await confirmCeremonySession(setting, invitation, ownRoster);
     channels.mailbox = undefined;
     const end = await new JoinSession(setting, invitation, { channels, ownRoster, source: options.source }).run();
     if (end.kind === 'ended') return undefined;
@@ -94,31 +101,31 @@ async function joinSession(
   });
 }
 
-async function withSetting<T>(
-  context: Context,
+async function withJoinContext<T>(
+  context: CommandContext,
   keys: CustodianKeys,
   invitation: Invitation,
-  options: JoinOptions,
-  work: (setting: JoinSetting) => Promise<T>,
+  options: CeremonyJoinOptions,
+  work: (setting: JoinContext) => Promise<T>,
 ): Promise<T> {
-  const loaded = await loadScript(invitation.script, 'the script in the invitation');
-  const participant = await identify(context, keys, options, { invitation, loaded });
+  const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
+  const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
   const cluster = await context.cluster({ cluster: loaded.script.cluster });
-  const login = new CustodianLogin(context, cluster, participant, options.ticket);
+  const login = new CustodianAuthenticator(context, cluster, participant, options.ticket);
   try {
     return await work({ context, participant, loaded, cluster, login });
   } finally {
-    await endLogin(context, login);
+    await revokeCeremonyToken(context, login);
   }
 }
 
 /** Without this check a mistyped name would wait through the whole ceremony. @throws QuorateError `share-owner`. */
 function assertTakesPart(
-  { participant, loaded }: JoinSetting,
+  { participant, loaded }: JoinContext,
   invitation: Invitation,
   holders: readonly string[],
 ): void {
-  const names = new Set([...listPeople(invitation, loaded).map(({ name }) => name), ...holders]);
+  const names = new Set([...listInvitedCustodians(invitation, loaded).map(({ name }) => name), ...holders]);
   if (names.has(participant.name)) return;
   throw new QuorateError('share-owner', `${participant.name} is not a custodian in this ceremony`, {
     hint: `Give your name with --as. The custodians are ${[...names].join(', ')}.`,
@@ -126,10 +133,10 @@ function assertTakesPart(
 }
 
 async function waitInFolder(
-  { output, prompts, cwd }: Context,
-  channels: Channels,
+  { output, prompts, cwd }: CommandContext,
+  channels: CustodianChannels,
   folder: string,
-  { once }: JoinOptions,
+  { once }: CeremonyJoinOptions,
 ): Promise<Invitation> {
   if (once) {
     throw new QuorateError('usage', 'joining for a single step requires an invitation file, not a folder', {
@@ -140,15 +147,15 @@ async function waitInFolder(
     await channels.poll();
     const running = channels.inbox.running();
     if (running !== undefined) return running;
-    if (polls === 0) output.say(`Waiting for an invitation in ${shownPath(cwd, folder)}`);
+    if (polls === 0) output.say(`Waiting for an invitation in ${formatRelativePath(cwd, folder)}`);
     const line = await prompts.pasted(POLL_INTERVAL_MS);
     if (line === null) throw new QuorateError('cancelled', 'no invitation arrived');
     if (line !== undefined) channels.inbox.add(line);
   }
 }
 
-async function readInvitation({ prompts, output }: Context, file: string | undefined): Promise<Invitation> {
-  if (file !== undefined) return parseInvitation(await readText(file));
+async function readInvitation({ prompts, output }: CommandContext, file: string | undefined): Promise<Invitation> {
+  if (file !== undefined) return parseInvitation(await readTextFile(file));
   if (!prompts.interactive) {
     throw new QuorateError('terminal-needed', 'cannot prompt for an invitation without a terminal', {
       hint: 'Pass the invitation file: quorate ceremony join INVITATION.',

@@ -1,40 +1,49 @@
 import type { ConnectedCluster } from '../../../../cli/connect-cluster.ts';
-import type { Context } from '../../../../cli/context.ts';
+import type { CommandContext } from '../../../../cli/context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
-import { saveShare } from '../../../custodian/share-store.ts';
+import { saveCustodianShare } from '../../../custodian/share-store.ts';
 import type { LoadedScript } from '../../../load.ts';
 import type { Invitation } from '../../../remote/invitation.ts';
-import { findEntry } from '../../../remote/joining/consent.ts';
-import { giveAgain, giveRemotely } from '../../../remote/joining/giving.ts';
+import { findRosterEntryByHolder } from '../../../remote/joining/consent.ts';
+import { resumeShareSubmission, submitCustodianShare } from '../../../remote/joining/giving.ts';
 import { assertNewShare } from '../../../remote/joining/new-share.ts';
-import { ownMessage, proofOf, receiptOf, rosterFor } from '../../../remote/joining/joining.ts';
-import type { Journal } from '../../../remote/joining/journal.ts';
-import { lookAtTask } from '../../../remote/joining/looking.ts';
-import { compareCluster, joinedNamespace, type Joining } from '../../../remote/joining/surroundings.ts';
-import { type ReceiptBody, receiptBytes } from '../../../remote/receipt.ts';
+import {
+  findOwnEncryptedShare,
+  buildProofReceipt,
+  buildShareReceipt,
+  validateInvitationRoster,
+} from '../../../remote/joining/joining.ts';
+import type { ReceiptJournal } from '../../../remote/joining/journal.ts';
+import { verifyInvitedOperation } from '../../../remote/joining/looking.ts';
+import {
+  verifyInvitationCluster,
+  resolveInvitationNamespace,
+  type InvitationContext,
+} from '../../../remote/joining/surroundings.ts';
+import { type ReceiptBody, serialiseReceiptBody } from '../../../remote/receipt.ts';
 import type { Share } from '../../../share.ts';
-import { openShare } from '../../custodian/opening.ts';
-import { ceremonyPlace, refuseOtherNamespace, refuseWithoutSeal } from '../place.ts';
-import type { CustodianLogin } from './login.ts';
-import type { WantedShare } from './own-share.ts';
-import { chooseSigningKey, listPeople, type Participant } from './participant.ts';
+import { decryptIssuedShare } from '../../custodian/opening.ts';
+import { resolveCeremonyTarget, assertScriptNamespaceMatches, assertNamespaceSealReadable } from '../place.ts';
+import type { CustodianAuthenticator } from './login.ts';
+import type { RequestedShare } from './own-share.ts';
+import { chooseReceiptSigningKey, listInvitedCustodians, type JoiningCustodian } from './participant.ts';
 
 /** The parts of a `ceremony join` that are the same for every invitation. */
-export interface JoinSetting {
-  readonly context: Context;
-  readonly participant: Participant;
+export interface JoinContext {
+  readonly context: CommandContext;
+  readonly participant: JoiningCustodian;
   readonly loaded: LoadedScript;
   /** From the custodian's own quorate.yaml. */
   readonly cluster: ConnectedCluster;
-  readonly login: CustodianLogin;
+  readonly login: CustodianAuthenticator;
 }
 
 interface StepOptions {
-  readonly journal: Journal;
+  readonly journal: ReceiptJournal;
   /** Called after the servers were checked and before the share is read. It throws to refuse. */
-  readonly review?: (joining: Joining, serverState: readonly string[]) => Promise<void>;
+  readonly review?: (joining: InvitationContext, serverState: readonly string[]) => Promise<void>;
   /** Returns the custodian's share, checked against the roster. */
-  readonly readShare: (request: WantedShare) => Promise<Share>;
+  readonly readShare: (request: RequestedShare) => Promise<Share>;
   /** Called with the share in hand, right before it is sent. It throws if the share is no longer needed. */
   readonly waitForTurn?: () => Promise<void>;
   /** Called with a new share, still encrypted, before the proof is signed. */
@@ -51,7 +60,7 @@ export interface SignedReceipt {
  * journal before the next begins, so that a second call continues, and never gives a share that would count twice.
  */
 export async function answerInvitation(
-  setting: JoinSetting,
+  setting: JoinContext,
   invitation: Invitation,
   options: StepOptions,
 ): Promise<SignedReceipt> {
@@ -59,27 +68,34 @@ export async function answerInvitation(
   const { journal } = options;
   const { signal } = context;
   const known = (cluster.config?.namespaces ?? []).map(({ path }) => path);
-  const namespace = joinedNamespace(invitation, loaded, known);
-  refuseOtherNamespace(cluster, namespace);
-  const place = await ceremonyPlace(context, cluster, namespace, (peer) => login.login(peer, invitation));
+  const namespace = resolveInvitationNamespace(invitation, loaded, known);
+  assertScriptNamespaceMatches(cluster, namespace);
+  const place = await resolveCeremonyTarget(context, cluster, namespace, (peer) => login.login(peer, invitation));
   const custodian = participant.name;
-  const joining: Joining = { invitation, loaded, custodian, cluster: place.cluster, signal, login: place.login };
-  const roster = invitation.task.give === 'proof' ? undefined : rosterFor(joining, place.roster);
-  const message = roster === undefined ? ownMessage(joining) : undefined;
+  const joining: InvitationContext = {
+    invitation,
+    loaded,
+    custodian,
+    cluster: place.cluster,
+    signal,
+    login: place.login,
+  };
+  const roster = invitation.task.give === 'proof' ? undefined : validateInvitationRoster(joining, place.roster);
+  const message = roster === undefined ? findOwnEncryptedShare(joining) : undefined;
   // A rotation's script may leave out the SSH key of a custodian who keeps the one in the roster.
-  const listed = listPeople(invitation, loaded).find(({ name }) => name === custodian)?.ssh;
-  const key = chooseSigningKey(participant, listed ?? findEntry(place.roster, custodian)?.ssh);
+  const listed = listInvitedCustodians(invitation, loaded).find(({ name }) => name === custodian)?.ssh;
+  const key = chooseReceiptSigningKey(participant, listed ?? findRosterEntryByHolder(place.roster, custodian)?.ssh);
   const sign = async (body: ReceiptBody): Promise<SignedReceipt> => ({
     body,
-    line: await journal.done(body, await key.sign(receiptBytes(body))),
+    line: await journal.done(body, await key.sign(serialiseReceiptBody(body))),
   });
 
   const before = await journal.read();
   if (before.kind === 'done') return before;
   if (before.kind === 'answered') return sign(before.body);
-  await refuseWithoutSeal(place, signal);
-  const surveys = await compareCluster(joining);
-  const serverState = before.kind === 'sending' ? [] : await lookAtTask(joining, surveys);
+  await assertNamespaceSealReadable(place, signal);
+  const surveys = await verifyInvitationCluster(joining);
+  const serverState = before.kind === 'sending' ? [] : await verifyInvitedOperation(joining, surveys);
   await options.review?.(joining, serverState);
 
   const { otherRosters = [] } = place;
@@ -94,8 +110,16 @@ export async function answerInvitation(
     try {
       if (before.kind === 'nothing' && invitation.task.give !== 'nothing') await options.waitForTurn?.();
       await journal.sending();
-      const answers = before.kind === 'sending' ? await giveAgain(joining, share) : await giveRemotely(joining, share);
-      body = receiptOf(joining, share.x, findEntry(roster, custodian)?.fingerprint.sha256 ?? '', answers);
+      const answers =
+        before.kind === 'sending'
+          ? await resumeShareSubmission(joining, share)
+          : await submitCustodianShare(joining, share);
+      body = buildShareReceipt(
+        joining,
+        share.x,
+        findRosterEntryByHolder(roster, custodian)?.fingerprint.sha256 ?? '',
+        answers,
+      );
     } finally {
       share.bytes.wipe();
     }
@@ -106,13 +130,13 @@ export async function answerInvitation(
 
 /** The share is stored before the proof exists: with the last proof, the ceremony can put it into effect. */
 async function proveShare(
-  { keys, home, name: holder }: Participant,
-  joining: Joining,
+  { keys, home, name: holder }: JoiningCustodian,
+  joining: InvitationContext,
   ciphertext: string,
-  { onNewShare, otherRosters }: StepOptions & Pick<WantedShare, 'otherRosters'>,
+  { onNewShare, otherRosters }: StepOptions & Pick<RequestedShare, 'otherRosters'>,
 ): Promise<ReceiptBody> {
   const message = new Uint8Array(Buffer.from(ciphertext, 'base64'));
-  const share = await openShare(message, { kind: 'keys', keys });
+  const share = await decryptIssuedShare(message, { kind: 'keys', keys });
   let body: ReceiptBody;
   try {
     await assertNewShare(
@@ -121,7 +145,7 @@ async function proveShare(
       { cluster: joining.cluster.name, ceremony: joining.invitation.ceremony },
       otherRosters,
     );
-    body = proofOf(joining, share, message, await giveRemotely(joining, share));
+    body = buildProofReceipt(joining, share, message, await submitCustodianShare(joining, share));
   } finally {
     share.bytes.wipe();
   }
@@ -129,7 +153,7 @@ async function proveShare(
   const fingerprint = { salt: body.proof?.salt ?? '', sha256: body.fingerprint.slice('sha256:'.length) };
   const entry = { cluster: joining.cluster.name, holder, ceremony, x: body.x, fingerprint };
   // Invitations of earlier versions name no generation. Their join is for one step, which keeps a copy.
-  if (generation !== undefined) await saveShare(home, { ...entry, generation }, message);
+  if (generation !== undefined) await saveCustodianShare(home, { ...entry, generation }, message);
   await onNewShare?.(message);
   return body;
 }

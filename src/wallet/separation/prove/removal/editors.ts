@@ -1,15 +1,15 @@
-import type { Evaluator } from '../evaluator.ts';
+import type { PolicyEvaluator } from '../evaluator.ts';
 import type { Principal } from '../principals.ts';
-import type { Credential } from '../world.ts';
+import type { ModelledCredential } from '../world.ts';
 
 /**
  * Indexes one cluster's principals by name and entity, because a person can remove a deny from one login with another.
  * @returns a function that lists the credentials of a principal's other logins that can edit policies, identities or roles.
  */
-export function indexEditors(
+export function indexPolicyEditors(
   principals: readonly Principal[],
-  evaluator: Evaluator,
-): (principal: Principal) => readonly Credential[] {
+  evaluator: PolicyEvaluator,
+): (principal: Principal) => readonly ModelledCredential[] {
   const listNames = ({ whom, credentials }: Principal): readonly string[] => [
     ...(whom.names ?? []),
     ...credentials.flatMap(({ entity }) => entity?.entity.id ?? []),

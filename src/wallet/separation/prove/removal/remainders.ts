@@ -1,14 +1,14 @@
-import { defined } from '../../../../core/defined.ts';
-import { CAN } from '../../policy/parse.ts';
-import { newcomer } from '../logins.ts';
-import type { Credential, KnownEntity, World } from '../world.ts';
-import type { Link } from './requests.ts';
-import type { Route } from './routes.ts';
+import { omitUndefined } from '../../../../core/defined.ts';
+import { CAPABILITY_BITS } from '../../policy/parse.ts';
+import { predictNewEntity } from '../logins.ts';
+import type { ModelledCredential, ResolvedEntity, ClusterAccessModel } from '../world.ts';
+import type { PolicyAttachmentLink } from './requests.ts';
+import type { PolicyAttachmentRoute } from './routes.ts';
 
 /** A credential after some of its links were broken. */
-export interface Remainder {
-  readonly credential: Credential;
-  readonly broken: readonly Link[];
+export interface ReducedCredential {
+  readonly credential: ModelledCredential;
+  readonly broken: readonly PolicyAttachmentLink[];
 }
 
 /**
@@ -16,25 +16,28 @@ export interface Remainder {
  * a request needs at most two policies, one that allows it and one that adds sudo, and fewer other policies never
  * hinder it. So each such choice is kept while everything else is removed. Single links come first, for short reports.
  */
-export function listRemainders(
-  world: World,
-  credential: Credential,
-  routes: readonly Route[],
-  canBreak: (link: Link) => boolean,
-): readonly Remainder[] {
+export function listReducedCredentials(
+  world: ClusterAccessModel,
+  credential: ModelledCredential,
+  routes: readonly PolicyAttachmentRoute[],
+  canBreak: (link: PolicyAttachmentLink) => boolean,
+): readonly ReducedCredential[] {
   const breakable = routes.filter(({ links }) => links.some(canBreak));
   const toPolicies = breakable.filter(({ kind }) => kind === 'token' || kind === 'identity');
   const withSudo = toPolicies.filter(({ id }) =>
-    world.policies.get(id)?.rules.some(({ bits }) => (bits & CAN.sudo) !== 0),
+    world.policies.get(id)?.rules.some(({ bits }) => (bits & CAPABILITY_BITS.sudo) !== 0),
   );
   const keptSets = [
     [],
     ...toPolicies.map((route) => [route]),
     ...withSudo.flatMap((sudo) => toPolicies.map((route) => [sudo, route])),
   ];
-  const breakAllExcept = (kept: readonly Route[], candidates: readonly Route[]): readonly Link[] => {
+  const breakAllExcept = (
+    kept: readonly PolicyAttachmentRoute[],
+    candidates: readonly PolicyAttachmentRoute[],
+  ): readonly PolicyAttachmentLink[] => {
     const needed = new Set(kept.flatMap(({ links }) => links.map(({ id }) => id)));
-    const broken = new Map<string, Link>();
+    const broken = new Map<string, PolicyAttachmentLink>();
     for (const { links } of candidates) {
       if (links.some(({ id }) => broken.has(id))) continue;
       const link = links.find((one) => !needed.has(one.id) && canBreak(one));
@@ -53,14 +56,18 @@ export function listRemainders(
     .map((broken) => ({ broken, credential: breakLinks(credential, routes, broken) }));
 }
 
-function breakLinks(credential: Credential, routes: readonly Route[], broken: readonly Link[]): Credential {
+function breakLinks(
+  credential: ModelledCredential,
+  routes: readonly PolicyAttachmentRoute[],
+  broken: readonly PolicyAttachmentLink[],
+): ModelledCredential {
   const ids = new Set(broken.map(({ id }) => id));
-  const isLost = (kind: Route['kind'], id: string): boolean => {
+  const isLost = (kind: PolicyAttachmentRoute['kind'], id: string): boolean => {
     const own = routes.filter((route) => route.kind === kind && route.id === id);
     return own.length > 0 && own.every(({ links }) => links.some((link) => ids.has(link.id)));
   };
-  const reduceEntity = (known: KnownEntity): KnownEntity => {
-    if (credential.role !== undefined && isLost('entity', known.entity.id)) return newcomer(credential.role);
+  const reduceEntity = (known: ResolvedEntity): ResolvedEntity => {
+    if (credential.role !== undefined && isLost('entity', known.entity.id)) return predictNewEntity(credential.role);
     const groups = known.template.groups.filter(({ id }) => !isLost('group', id));
     const aliases = known.template.aliases.filter(({ id }) => !isLost('alias', id));
     return { ...known, template: { ...known.template, groups, aliases } };
@@ -69,6 +76,6 @@ function breakLinks(credential: Credential, routes: readonly Route[], broken: re
     ...credential,
     token: credential.token.filter((key) => !isLost('token', key)),
     identity: credential.identity.filter((key) => !isLost('identity', key)),
-    ...defined({ entity: credential.entity && reduceEntity(credential.entity) }),
+    ...omitUndefined({ entity: credential.entity && reduceEntity(credential.entity) }),
   };
 }

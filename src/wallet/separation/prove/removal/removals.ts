@@ -1,23 +1,29 @@
-import { passes } from '../../policy/acl.ts';
-import { CAN } from '../../policy/parse.ts';
-import { fillInAny } from '../../policy/template.ts';
-import type { Evaluator } from '../evaluator.ts';
-import { nameFor, pathKind, pathWith, rulePath, shownPath } from '../paths.ts';
-import { joinTrails, type Open, type Step } from '../trail.ts';
-import type { Credential, World } from '../world.ts';
-import { listRemainders } from './remainders.ts';
-import type { Link, RemovalRequest } from './requests.ts';
-import { listRoutes, type Route } from './routes.ts';
+import { allowsParameters } from '../../policy/acl.ts';
+import { CAPABILITY_BITS } from '../../policy/parse.ts';
+import { renderRuleForAnyEntity } from '../../policy/template.ts';
+import type { PolicyEvaluator } from '../evaluator.ts';
+import {
+  findNameMatchingRule,
+  parseApiPathPattern,
+  fillApiPathPattern,
+  parsePolicyRulePath,
+  formatPlaceholderPath,
+} from '../paths.ts';
+import { joinAccessSteps, type ObtainedCredential, type AccessStep } from '../trail.ts';
+import type { ModelledCredential, ClusterAccessModel } from '../world.ts';
+import { listReducedCredentials } from './remainders.ts';
+import type { PolicyAttachmentLink, PolicyRemovalRequest } from './requests.ts';
+import { listPolicyAttachmentRoutes, type PolicyAttachmentRoute } from './routes.ts';
 
 /** Editors with the same policies, which differ only in the values of their templates. */
 interface EditorClass {
-  readonly mayAllow: (request: RemovalRequest) => boolean;
-  readonly editors: Open[];
+  readonly mayAllow: (request: PolicyRemovalRequest) => boolean;
+  readonly editors: ObtainedCredential[];
 }
 
 interface Restricted {
-  readonly open: Open;
-  routes?: readonly Route[];
+  readonly open: ObtainedCredential;
+  routes?: readonly PolicyAttachmentRoute[];
   /** The number of its links that were breakable when it was last reduced. */
   breakable: number;
 }
@@ -26,24 +32,24 @@ interface Restricted {
  * Tracks, during one search, the credentials that a deny or a more specific rule restricts, and the editors: credentials
  * that can change policies, identities or roles. Either kind can be found first.
  */
-export class Removals {
-  readonly #world: World;
-  readonly #evaluator: Evaluator;
+export class DenyRemovalSearch {
+  readonly #world: ClusterAccessModel;
+  readonly #evaluator: PolicyEvaluator;
   readonly #classes = new Map<string, EditorClass>();
   readonly #editorKeys = new Set<string>();
   readonly #restricted: Restricted[] = [];
   /** The steps that break a link, by the link's id. */
-  readonly #trails = new Map<string, readonly Step[]>();
+  readonly #trails = new Map<string, readonly AccessStep[]>();
   /** Results of this class: their originals are reduced again, so they need not be. */
-  readonly #reduced = new WeakSet<Credential>();
+  readonly #reduced = new WeakSet<ModelledCredential>();
   #hasChanged = false;
 
-  constructor(world: World, evaluator: Evaluator) {
+  constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator) {
     this.#world = world;
     this.#evaluator = evaluator;
   }
 
-  add(open: Open): void {
+  add(open: ObtainedCredential): void {
     const { credential } = open;
     if (this.#evaluator.isEditor(credential)) this.addEditor(open);
     if (this.#reduced.has(credential) || !this.#evaluator.isRestricted(credential)) return;
@@ -51,7 +57,7 @@ export class Removals {
     this.#hasChanged = true;
   }
 
-  addEditor(editor: Open): void {
+  addEditor(editor: ObtainedCredential): void {
     const { credential } = editor;
     const key = this.#evaluator.keyOf(credential);
     if (this.#editorKeys.has(key)) return;
@@ -64,11 +70,11 @@ export class Removals {
   }
 
   /** Yields the reduced credentials that have become possible since the last call. */
-  *reduce(): Generator<Open> {
+  *reduce(): Generator<ObtainedCredential> {
     if (!this.#hasChanged || this.#classes.size === 0) return;
     this.#hasChanged = false;
     const tried = new Set<string>();
-    const canBreak = (link: Link): boolean => {
+    const canBreak = (link: PolicyAttachmentLink): boolean => {
       if (!this.#trails.has(link.id) && !tried.has(link.id)) this.#tryEditors(link);
       tried.add(link.id);
       return this.#trails.has(link.id);
@@ -79,24 +85,24 @@ export class Removals {
       const breakable = entry.routes.flatMap(({ links }) => links).filter(canBreak).length;
       if (breakable === entry.breakable) continue;
       entry.breakable = breakable;
-      for (const remainder of listRemainders(this.#world, credential, entry.routes, canBreak)) {
+      for (const remainder of listReducedCredentials(this.#world, credential, entry.routes, canBreak)) {
         this.#reduced.add(remainder.credential);
         yield {
           credential: remainder.credential,
-          trail: remainder.broken.reduce((all, { id }) => joinTrails(this.#trails.get(id) ?? [], all), trail),
+          trail: remainder.broken.reduce((all, { id }) => joinAccessSteps(this.#trails.get(id) ?? [], all), trail),
         };
       }
     }
   }
 
-  #listRelevantRoutes(credential: Credential): readonly Route[] {
+  #listRelevantRoutes(credential: ModelledCredential): readonly PolicyAttachmentRoute[] {
     const usesTemplates = this.#evaluator.usesTemplates(credential);
-    return listRoutes(this.#world, credential).filter(({ kind, id }) =>
+    return listPolicyAttachmentRoutes(this.#world, credential).filter(({ kind, id }) =>
       kind === 'token' || kind === 'identity' ? this.#evaluator.speaking([id]).length > 0 : usesTemplates,
     );
   }
 
-  #tryEditors(link: Link): void {
+  #tryEditors(link: PolicyAttachmentLink): void {
     for (const request of link.listRequests()) {
       for (const { mayAllow, editors } of this.#classes.values()) {
         if (editors.length > 1 && !mayAllow(request)) continue;
@@ -112,30 +118,38 @@ export class Removals {
 }
 
 /** Rules out requests for all holders of some policies at once, so that thousands of holders are not asked one by one. */
-function createFilter(world: World, { token, identity }: Credential): EditorClass['mayAllow'] {
+function createFilter(world: ClusterAccessModel, { token, identity }: ModelledCredential): EditorClass['mayAllow'] {
   const rules = [...token, ...identity]
     .flatMap((key) => world.policies.get(key)?.rules ?? [])
-    .map((rule) => ({ rule, path: rulePath(rule.namespace + fillInAny(rule).path) }));
+    .map((rule) => ({ rule, path: parsePolicyRulePath(rule.namespace + renderRuleForAnyEntity(rule).path) }));
   return ({ path, bits, parameters }) => {
-    const kind = pathKind(path);
-    const covering = rules.filter((one) => nameFor(one.path, kind) !== undefined).map(({ rule }) => rule);
+    const kind = parseApiPathPattern(path);
+    const covering = rules.filter((one) => findNameMatchingRule(one.path, kind) !== undefined).map(({ rule }) => rule);
     const granting = covering.filter((rule) => (rule.bits & bits) !== 0);
     if (parameters === undefined || granting.length === 0) return granting.length > 0;
     // Rules for one path pool their allowed parameters.
     return [...granting, ...covering.filter(({ allowed }) => allowed !== undefined)].some(({ allowed, denied }) =>
-      passes({ bits, rules: [], allowed, denied, required: [] }, parameters),
+      allowsParameters({ bits, rules: [], allowed, denied, required: [] }, parameters),
     );
   };
 }
 
-function findStep(evaluator: Evaluator, editor: Credential, request: RemovalRequest, effect: string): Step | undefined {
+function findStep(
+  evaluator: PolicyEvaluator,
+  editor: ModelledCredential,
+  request: PolicyRemovalRequest,
+  effect: string,
+): AccessStep | undefined {
   const { bits, parameters } = request;
-  const kind = pathKind(request.path);
+  const kind = parseApiPathPattern(request.path);
   for (const name of kind.open < 0 ? [''] : evaluator.names(editor, kind)) {
-    const path = pathWith(kind, name);
+    const path = fillApiPathPattern(kind, name);
     const rule = evaluator.allowsRequest(editor, path, bits, parameters);
     if (rule === undefined) continue;
-    return { text: `${bits === CAN.delete ? 'deletes' : 'writes'} ${shownPath(path)}, which ${effect}`, rule };
+    return {
+      text: `${bits === CAPABILITY_BITS.delete ? 'deletes' : 'writes'} ${formatPlaceholderPath(path)}, which ${effect}`,
+      rule,
+    };
   }
   return undefined;
 }

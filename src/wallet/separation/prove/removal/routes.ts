@@ -1,7 +1,14 @@
 import { listDirectoryGroups } from '../logins.ts';
-import { type Credential, keysOf, type PlacedRole, type PolicyKey, policyKey, type World } from '../world.ts';
 import {
-  type Link,
+  type ModelledCredential,
+  buildPolicyKeys,
+  type NamespacedRole,
+  type PolicyKey,
+  buildPolicyKey,
+  type ClusterAccessModel,
+} from '../world.ts';
+import {
+  type PolicyAttachmentLink,
   linkEntityToAllPolicies,
   linkEntityToPolicy,
   linkGroupToParent,
@@ -15,33 +22,40 @@ import {
   linkToGroupValues,
   linkToPolicy,
   linkUserToDirectoryGroup,
-  type PlacedGroup,
+  type NamespacedGroup,
 } from './requests.ts';
 
 /** One chain of links by which a credential has something. The credential loses it when each of its routes is broken. */
-export interface Route {
+export interface PolicyAttachmentRoute {
   /** `token` and `identity` lead to a policy; the other kinds to values that templated rules read. */
   readonly kind: 'token' | 'identity' | 'entity' | 'group' | 'alias';
   /** A policy key, or the id of the entity, group or alias. */
   readonly id: string;
-  readonly links: readonly Link[];
+  readonly links: readonly PolicyAttachmentLink[];
 }
 
 /** Lists the routes to a credential's policies, and to its entity's groups and aliases. */
-export function listRoutes(world: World, credential: Credential): readonly Route[] {
+export function listPolicyAttachmentRoutes(
+  world: ClusterAccessModel,
+  credential: ModelledCredential,
+): readonly PolicyAttachmentRoute[] {
   const { role, entity: known } = credential;
   // A token alone cannot log in again, and the server refuses it once its entity is deleted.
   const login =
     role === undefined || known === undefined ? [] : [linkRoleToEntity(role, known.namespace, known.entity)];
   const memberships = listMemberships(world, credential, login);
-  const toPolicy = (kind: 'token' | 'identity', key: PolicyKey, chains: readonly (readonly Link[])[]): Route[] =>
+  const toPolicy = (
+    kind: 'token' | 'identity',
+    key: PolicyKey,
+    chains: readonly (readonly PolicyAttachmentLink[])[],
+  ): PolicyAttachmentRoute[] =>
     (chains.length === 0 ? [[]] : chains).map((links) => ({
       kind,
       id: key,
       links: [linkToPolicy(world, key), ...links],
     }));
-  const identityChains = (key: PolicyKey): readonly (readonly Link[])[] => [
-    ...(known !== undefined && keysOf(known.namespace, known.entity.policies).includes(key)
+  const identityChains = (key: PolicyKey): readonly (readonly PolicyAttachmentLink[])[] => [
+    ...(known !== undefined && buildPolicyKeys(known.namespace, known.entity.policies).includes(key)
       ? [
           [
             linkEntityToPolicy(known.namespace, known.entity, key),
@@ -51,7 +65,7 @@ export function listRoutes(world: World, credential: Credential): readonly Route
         ]
       : []),
     ...memberships
-      .filter(({ placed }) => keysOf(placed.namespace, placed.group.policies).includes(key))
+      .filter(({ placed }) => buildPolicyKeys(placed.namespace, placed.group.policies).includes(key))
       .map(({ placed, links }) => [linkGroupToPolicy(placed, key), ...links]),
   ];
   const policies = [
@@ -64,12 +78,12 @@ export function listRoutes(world: World, credential: Credential): readonly Route
   return [
     ...policies,
     { kind: 'entity', id: known.entity.id, links: login },
-    ...memberships.map(({ placed, links }): Route => ({
+    ...memberships.map(({ placed, links }): PolicyAttachmentRoute => ({
       kind: 'group',
       id: placed.group.id,
       links: [...links, linkToGroupValues(placed)],
     })),
-    ...known.entity.aliases.map((alias): Route => ({
+    ...known.entity.aliases.map((alias): PolicyAttachmentRoute => ({
       kind: 'alias',
       id: alias.id,
       links: [linkToAliasValues(known.namespace, alias)],
@@ -78,13 +92,21 @@ export function listRoutes(world: World, credential: Credential): readonly Route
 }
 
 interface Membership {
-  readonly placed: PlacedGroup;
-  readonly links: readonly Link[];
+  readonly placed: NamespacedGroup;
+  readonly links: readonly PolicyAttachmentLink[];
 }
 
 /** One entry for each chain of groups, so a group that is reached in two ways appears twice. */
-function listMemberships(world: World, { entity, group }: Credential, login: readonly Link[]): readonly Membership[] {
-  const climb = (placed: PlacedGroup, links: readonly Link[], below: readonly PlacedGroup[]): readonly Membership[] => [
+function listMemberships(
+  world: ClusterAccessModel,
+  { entity, group }: ModelledCredential,
+  login: readonly PolicyAttachmentLink[],
+): readonly Membership[] {
+  const climb = (
+    placed: NamespacedGroup,
+    links: readonly PolicyAttachmentLink[],
+    below: readonly NamespacedGroup[],
+  ): readonly Membership[] => [
     { placed, links },
     ...world
       .parentGroups(placed.group.id)
@@ -98,14 +120,21 @@ function listMemberships(world: World, { entity, group }: Credential, login: rea
   return direct.flatMap((placed) => climb(placed, [linkMemberToGroup(world, placed), ...login], []));
 }
 
-function listRoleChains(world: World, role: PlacedRole, key: PolicyKey): readonly (readonly Link[])[] {
-  const chainsFrom = (source: PlacedRole, links: readonly Link[]): readonly (readonly Link[])[] =>
-    keysOf(source.namespace, source.policies).includes(key)
+function listRoleChains(
+  world: ClusterAccessModel,
+  role: NamespacedRole,
+  key: PolicyKey,
+): readonly (readonly PolicyAttachmentLink[])[] {
+  const chainsFrom = (
+    source: NamespacedRole,
+    links: readonly PolicyAttachmentLink[],
+  ): readonly (readonly PolicyAttachmentLink[])[] =>
+    buildPolicyKeys(source.namespace, source.policies).includes(key)
       ? [[linkRoleToPolicy(source, key), linkRoleToAllPolicies(source), ...links]]
       : [];
   return [
     ...chainsFrom(role, []),
     ...listDirectoryGroups(world, role).flatMap((group) => chainsFrom(group, [linkUserToDirectoryGroup(role, group)])),
-    ...(key === policyKey(role.namespace, 'default') && !role.noDefault ? [[linkRoleToDefaultPolicy(role)]] : []),
+    ...(key === buildPolicyKey(role.namespace, 'default') && !role.noDefault ? [[linkRoleToDefaultPolicy(role)]] : []),
   ];
 }
