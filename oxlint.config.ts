@@ -94,13 +94,13 @@ export default defineConfig({
           {
             object: 'process',
             property: 'exit',
-            message: 'Throw a QuorateError; src/cli/command-table.ts sets the exit status.',
+            message: 'Throw a QuorateError; src/main/command-table.ts sets the exit status.',
           },
         ],
       },
     },
-    { files: ['src/cli/terminal/**/*.ts', 'src/cli/command-table.ts'], rules: { 'no-console': 'off' } },
-    { files: ['src/cli/command-table.ts', 'src/cli/main.ts'], rules: { 'no-restricted-properties': 'off' } },
+    { files: ['src/cli/terminal/**/*.ts', 'src/main/command-table.ts'], rules: { 'no-console': 'off' } },
+    { files: ['src/main/command-table.ts', 'src/main/main.ts'], rules: { 'no-restricted-properties': 'off' } },
     // Scripts that Node runs as they stand may await; the bundle is CommonJS, which cannot.
     { files: ['action/*.ts', 'bin/*.ts'], rules: { 'node/no-top-level-await': 'off' } },
     { files: ['test/**/*.ts'], rules: { 'node/no-top-level-await': 'off', 'typescript/no-non-null-assertion': 'off' } },

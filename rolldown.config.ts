@@ -121,7 +121,7 @@ const loadedTogether = [
 const yamlModules = join(root, 'node_modules/yaml/browser/dist/index.js');
 
 export default defineConfig({
-  input: { 'main': 'src/cli/main.ts', 'pkcs11-host': 'src/hsm/pkcs11/host.ts' },
+  input: { 'main': 'src/main/main.ts', 'pkcs11-host': 'src/hsm/pkcs11/host.ts' },
   cwd: root,
   platform: 'node',
   resolve: { alias: { yaml: yamlModules } },

@@ -29,7 +29,7 @@ const say = (text: string): string => `{ echo '[ERROR] quorate-kms: ${text}' >&2
 
 /**
  * What makes Node small: a young heap that does not grow, and no threads that collect beside the one that works, which would
- * take the processor from it. Nor does V8 collect by itself some seconds after the plugin has (src/hsm/kms/rest.ts, where
+ * take the processor from it. Nor does V8 collect by itself some seconds after the plugin has (src/hsm/kms/idle-gc.ts, where
  * what else saves memory is set): there is nothing left. Any flag by which V8 compiles otherwise would have it compile
  * Node's own modules, which come compiled, at each start: that doubles its time.
  * Node would read OPENSSL_CONF, which the library of an HSM may need: for Node, an empty file takes its place.
@@ -74,9 +74,9 @@ const withPackedAddon: Plugin = {
     if (id === '\0packed-addon') {
       return `
         import { workerData } from 'node:worker_threads';
-        import { addonRefused } from ${JSON.stringify(join(root, 'src/hsm/kms/packed.ts'))};
+        import { createAddonLoadError } from ${JSON.stringify(join(root, 'src/hsm/kms/plugin-bundle.ts'))};
         export const loadPkcs11js = () => {
-          try { return require('pkcs11js'); } catch { throw addonRefused(workerData.addon); }
+          try { return require('pkcs11js'); } catch { throw createAddonLoadError(workerData.addon); }
         };`;
     }
     if (id !== '\0pkcs11-node') return null;

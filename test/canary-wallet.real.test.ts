@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { handIn } from './support/apart.ts';
+import { handIn } from './support/remote-custodians.ts';
 import { findLeak, leakyFiles, makeCanaries, needlesOf, watchArguments } from './support/canaries.ts';
 import { temporaryFolder } from './support/cluster.ts';
 import { type Ended, startQuorate } from './support/quorate.ts';

@@ -34,7 +34,7 @@ describe('the suites', () => {
     vi.stubEnv('PATH', '');
     try {
       expect(missingFor('test/hsm/keys.real.test.ts', undefined)).toContain('the Debian packages softhsm2 and opensc');
-      expect(missingFor('test/vault/tls.real.test.ts', undefined)).toEqual([]);
+      expect(missingFor('test/vault/http/tls.real.test.ts', undefined)).toEqual([]);
     } finally {
       vi.unstubAllEnvs();
     }

@@ -1,4 +1,4 @@
-import { COMMANDS } from '../../src/cli/command-table.ts';
+import { COMMANDS } from '../../src/main/command-table.ts';
 import type { ArgumentSpec, Command, CommandTableEntry, OptionSpec } from '../../src/cli/command.ts';
 import { EXIT } from '../../src/core/errors.ts';
 

@@ -1,15 +1,15 @@
 import { webcrypto, X509Certificate } from 'node:crypto';
-import { mapConcurrent } from '../core/at-once.ts';
-import { omitUndefined } from '../core/defined.ts';
+import { mapConcurrent } from '../core/map-concurrent.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { isNoResponseError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { loadX509, ensureTrailingNewline, exportPrivateKeyPem } from '../core/x509.ts';
 import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
-import type { ClusterSession } from '../vault/peer.ts';
-import { toResponseError } from '../vault/refusal.ts';
-import { type ResponseFields, getResponseData } from '../vault/responses.ts';
-import { NEW_KEY_FLAGS } from './key-once.ts';
-import type { AccessKey, IssuedAccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './keys.ts';
+import type { ClusterSession } from '../vault/cluster/peer.ts';
+import { toResponseError } from '../vault/responses/errors.ts';
+import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
+import { NEW_KEY_FLAGS } from './idempotent-key.ts';
+import type { AccessKey, IssuedAccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 import { CERTIFICATE_URN_PREFIX } from './resources.ts';
 import type { RoleKeyManager } from './role-keys.ts';
 

@@ -1,10 +1,10 @@
 import { createPlainResource, type PolicyRule, renderPolicyHcl, type VaultResource } from '../vault/setup/resource.ts';
-import { getAuthRolePath, buildAuthResources, type AuthRoleSpec } from '../vault/setup/logins.ts';
-import type { ServerProduct } from '../vault/flavour.ts';
-import { IDEMPOTENCY_HEADER } from '../vault/idempotency-key.ts';
+import { getAuthRolePath, buildAuthResources, type AuthRoleSpec } from '../vault/setup/auth-roles.ts';
+import type { ServerProduct } from '../vault/cluster/server-product.ts';
+import { IDEMPOTENCY_HEADER } from '../vault/http/idempotency-header.ts';
 import { transitTokenRoleName } from '../credentials/providers/transit-token.ts';
 import { idempotencyStoreResources, idempotencyStoreRules } from '../credentials/idempotency-store.ts';
-import { buildTransitTokenRole, buildTransitKeyRules } from './engines/key-login.ts';
+import { buildTransitTokenRole, buildTransitKeyRules } from './engines/transit-token-role.ts';
 import type { AccessRole, AccessSetup, LoadedAccessSetup } from './schema.ts';
 
 /**

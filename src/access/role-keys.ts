@@ -1,5 +1,5 @@
-import type { IdempotentAccessKey } from './key-once.ts';
-import type { AccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './keys.ts';
+import type { IdempotentAccessKey } from './idempotent-key.ts';
+import type { AccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 
 /** The keys of one role: secret ids of an AppRole, or client certificates. */
 export interface RoleKeyManager {

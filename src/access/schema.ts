@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { cidrSchema } from '../core/cidr.ts';
-import { parseYamlDocument } from '../core/documents/document.ts';
+import { parseYamlDocument } from '../core/documents/yaml.ts';
 import { readTextFile } from '../core/files/files.ts';
 import {
   hasConsistentAuthMounts,
@@ -9,8 +9,8 @@ import {
   resourceNameSchema,
   durationSecondsSchema,
   hasUniqueNames,
-} from '../vault/setup/login-schema.ts';
-import { getAuthRolePath, readAuthPemFiles, type PemFileContents } from '../vault/setup/logins.ts';
+} from '../vault/setup/auth-role-schema.ts';
+import { getAuthRolePath, readAuthPemFiles, type PemFileContents } from '../vault/setup/auth-roles.ts';
 import { listEngineMounts, secretsEngineSchemas } from './engines/schema.ts';
 
 /** What stands in quotes in a policy. */

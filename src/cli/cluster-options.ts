@@ -1,4 +1,4 @@
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import type { ClusterSelection } from './connect-cluster.ts';
 
 /** The options by which a command learns which servers are meant. */

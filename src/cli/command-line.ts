@@ -1,14 +1,14 @@
 import { CommanderError } from 'commander';
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { type Command, COMMON_OPTIONS, type CommandTableEntry, type ParsedArguments } from './command.ts';
-import { buildCommanderProgram } from './command-line/program.ts';
+import { buildCommanderProgram } from './command-line/commander-program.ts';
 import { waitForSecretPipes } from './command-line/secret-pipes.ts';
-import { assertNoSecretArguments, buildSecretArgumentWarning } from './command-line/secret-words.ts';
+import { assertNoSecretArguments, buildSecretArgumentWarning } from './command-line/secret-arguments.ts';
 import { createContext, type ProcessIo } from './context.ts';
 import { version } from '../core/build.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
 import type { OutputFormat } from './terminal/terminal.ts';
-import { resetCliDetection } from '../vault/server-cli.ts';
+import { resetCliDetection } from '../vault/cluster/cli-name.ts';
 import { suggestFormatOption, suggestNestedCommands } from './command-line/suggestions.ts';
 
 /** `-help` is how the servers' own CLIs are asked. */
@@ -123,7 +123,7 @@ async function usageError(
   { table, words, path, forgotten }: UnparsedCommandLine,
 ): Promise<QuorateError> {
   const foreign =
-    path.length > 0 ? undefined : (await import('./command-line/foreign.ts')).suggestForVaultCommand(words);
+    path.length > 0 ? undefined : (await import('./command-line/vault-command-hints.ts')).suggestForVaultCommand(words);
   const better = foreign ?? findSingleDashError(words);
   if (better !== undefined) return better;
   // Commander's guess at what was meant. Names of ours alone stand in it.

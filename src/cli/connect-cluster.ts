@@ -1,21 +1,21 @@
 import { resolve } from 'node:path';
-import { omitUndefined } from '../core/defined.ts';
-import type { AuthSettings } from '../config/logins.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import type { AuthSettings } from '../config/auth-methods.ts';
 import type { ClusterConfig, Config, PeerConfig, CeremonyPolicy } from '../config/config.ts';
 import { QuorateError } from '../core/errors.ts';
-import { isTokenLike } from '../core/secret-shapes.ts';
-import { connectPeer } from '../vault/connect.ts';
-import { isSameAddress } from '../vault/address.ts';
+import { isTokenLike } from '../core/secret-detection.ts';
+import { connectPeer } from '../vault/cluster/connect-peer.ts';
+import { isSameAddress } from '../vault/http/address.ts';
 import {
   readAddressVariable,
   chooseProxy,
   readTimeoutSettings,
   readVaultVariable,
   readPeerSettingsFromEnv,
-} from '../vault/environment.ts';
-import type { PeerSettings, PodSettings } from '../vault/settings.ts';
-import type { Peer } from '../vault/peer.ts';
-import { getVaultVariableName } from '../vault/server-cli.ts';
+} from '../vault/cluster/environment-variables.ts';
+import type { PeerSettings, PodSettings } from '../vault/cluster/peer-settings.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
+import { getVaultVariableName } from '../vault/cluster/cli-name.ts';
 
 /** The limits where no `quorate.yaml` sets others; the same as the defaults of its schema (a test compares them). */
 export const DEFAULT_CEREMONY_POLICY: CeremonyPolicy = {
@@ -53,7 +53,7 @@ export async function connectCluster(
   const auth =
     choice.login === undefined
       ? choice.auth
-      : (await import('../config/logins.ts')).parseLoginOption(choice.login, cwd);
+      : (await import('../config/auth-methods.ts')).parseLoginOption(choice.login, cwd);
   const cluster = await chosenCluster({ ...choice, ...omitUndefined({ auth }) }, config, env, cwd, signal);
   const namespace = (choice.namespace ?? readVaultVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
   // It goes into titles and records: nothing that was given in the wrong place may get there.

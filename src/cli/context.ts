@@ -1,22 +1,22 @@
 import { homedir } from 'node:os';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AuthSettings } from '../config/logins.ts';
+import type { AuthSettings } from '../config/auth-methods.ts';
 import type { Config, CeremonyPolicy } from '../config/config.ts';
-import type { ConfigDraft } from './connect-cluster/unwritten.ts';
+import type { ConfigDraft } from './connect-cluster/config-draft.ts';
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
-import type { ChildJob, ChildJobOptions } from '../core/programs/job.ts';
+import type { ChildJob, ChildJobOptions } from '../core/programs/child-job.ts';
 import type { ExternalPrograms } from '../core/programs/programs.ts';
 import type { SignalInterceptor } from './process-guard.ts';
 import type { SecretOutput } from './terminal/secret-output.ts';
 import type { OutputFormat, CommandOutput, Prompts } from './terminal/terminal.ts';
 import { isQuorateError } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
-import type { CachedLogin } from '../vault/login/held.ts';
-import { MAX_PASSWORD_ATTEMPTS, type LoginEnvironment } from '../vault/login/method.ts';
-import type { ClusterLoginResult, LoginResult } from '../vault/login/outcome.ts';
-import type { NamespacePeers } from '../vault/namespace.ts';
-import type { Peer } from '../vault/peer.ts';
+import type { CachedLogin } from '../vault/auth/cached-login.ts';
+import { MAX_PASSWORD_ATTEMPTS, type LoginEnvironment } from '../vault/auth/auth-method.ts';
+import type { ClusterLoginResult, LoginResult } from '../vault/auth/login-request.ts';
+import type { NamespacePeers } from '../vault/cluster/sealable-namespace.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
 import type { ConnectedCluster, ClusterSelection } from './connect-cluster.ts';
 
 /** The world outside, as `main` was given it. */
@@ -145,7 +145,7 @@ export async function createContext(
     auth: AuthSettings,
     { unchecked = false, signal: cancel, refusals }: LoginOptions = {},
   ): Promise<LoginResult> => {
-    const { loginToPeer } = await import('../vault/login/login.ts');
+    const { loginToPeer } = await import('../vault/auth/login.ts');
     if (auth.method === 'jwt' && auth.variable !== undefined) spent.add(auth.variable);
     let passwordCount = 0;
     const password = async (): Promise<Secret> => {
@@ -188,7 +188,13 @@ export async function createContext(
     config: () => (config ??= readConfig(cwd, options.config, output)),
     unwritten: async () => {
       config = undefined;
-      return (await import('./connect-cluster/unwritten.ts')).createConfigDraft(env, cwd, options.config, keep, signal);
+      return (await import('./connect-cluster/config-draft.ts')).createConfigDraft(
+        env,
+        cwd,
+        options.config,
+        keep,
+        signal,
+      );
     },
     cluster: async (choice) => {
       const { connectCluster } = await import('./connect-cluster.ts');
@@ -219,9 +225,9 @@ export async function createContext(
       return made;
     },
     atLeader: async (peers, logInAt, cancel = signal) =>
-      (await import('../vault/login/at-leader.ts')).loginAtActiveNode(peers, logInAt, cancel),
+      (await import('../vault/auth/login-at-active-node.ts')).loginAtActiveNode(peers, logInAt, cancel),
     enter: async (cluster, logIn, namespace = '') => {
-      const { scopePeersToNamespace } = await import('../vault/namespace.ts');
+      const { scopePeersToNamespace } = await import('../vault/cluster/sealable-namespace.ts');
       const entered = scopePeersToNamespace(cluster.peers, namespace, { home: cluster.config?.namespace ?? '', logIn });
       connected.push(...entered.peers);
       return entered;
@@ -235,7 +241,7 @@ export async function createContext(
       let held: CachedLogin | undefined;
       return {
         login: async (peer) => {
-          const { CachedLogin: Held } = await import('../vault/login/held.ts');
+          const { CachedLogin: Held } = await import('../vault/auth/cached-login.ts');
           return (held ??= new Held(make)).login(peer);
         },
         end: () => held?.end(peers) ?? Promise.resolve([]),
@@ -249,7 +255,7 @@ export async function createContext(
       ),
     startJob: async (request) => {
       const { withCallerUmask } = await import('../core/programs/program-environment.ts');
-      const { startChildJob } = await import('../core/programs/job.ts');
+      const { startChildJob } = await import('../core/programs/child-job.ts');
       return withCallerUmask(env, () => startChildJob(request));
     },
     programs: async () => (await import('../core/programs/programs.ts')).loadExternalPrograms(env),
@@ -262,7 +268,7 @@ export async function createContext(
     close: async () => {
       try {
         if (logins.length > 0) {
-          const { revokeLoginTokens } = await import('../vault/login/held.ts');
+          const { revokeLoginTokens } = await import('../vault/auth/cached-login.ts');
           for (const left of await revokeLoginTokens(logins.splice(0))) {
             output.warn(
               `could not confirm that quorate's own token was revoked; it may work until it expires. Accessor: ${left}`,

@@ -1,7 +1,7 @@
-import { omitUndefined } from '../core/defined.ts';
-import type { AuthSettings } from '../config/logins.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import type { AuthSettings } from '../config/auth-methods.ts';
 import type { CommandContext } from './context.ts';
-import type { ClusterLoginResult } from '../vault/login/outcome.ts';
+import type { ClusterLoginResult } from '../vault/auth/login-request.ts';
 import type { ClusterSelection } from './connect-cluster.ts';
 
 interface LogInOptions {

@@ -1,10 +1,10 @@
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { EXIT, isQuorateError } from '../core/errors.ts';
 import { applyResourceChanges, type ApplyChangesOptions } from '../vault/setup/apply.ts';
-import type { ResourceChange } from '../vault/setup/changes.ts';
-import { type StaleResource, deleteStaleResources } from '../vault/setup/leftovers.ts';
-import type { PeerSession } from '../vault/peer.ts';
-import { requireConfirmation, renderChange, summariseChanges } from './changes.ts';
+import type { ResourceChange } from '../vault/setup/diff.ts';
+import { type StaleResource, deleteStaleResources } from '../vault/setup/stale-resources.ts';
+import type { PeerSession } from '../vault/cluster/peer.ts';
+import { requireConfirmation, renderChange, summariseChanges } from './setup-changes.ts';
 import type { CommandContext } from './context.ts';
 
 /** One server or namespace of a setup, and how it differs from the file. */

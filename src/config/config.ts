@@ -3,10 +3,10 @@ import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
 import { edgeSchema } from './edge.ts';
 import { kubernetesSchema, tlsServerNameSchema } from './kubernetes.ts';
-import { authSchema, filePathSchema, resolveAuthPaths } from './logins.ts';
+import { authSchema, filePathSchema, resolveAuthPaths } from './auth-methods.ts';
 import { QuorateError } from '../core/errors.ts';
 import { readTextFile } from '../core/files/files.ts';
-import { parseYamlDocument } from '../core/documents/document.ts';
+import { parseYamlDocument } from '../core/documents/yaml.ts';
 import { watchSchema, resolveWatchPaths } from './watch.ts';
 import { hasUniqueNodeNames, namespacePathSchema, walletIdentifierSchema, createWalletSchema } from './wallets.ts';
 

@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import * as v from 'valibot';
 import { cidrSchema } from '../core/cidr.ts';
 import { DURATION_PATTERN } from '../core/duration.ts';
-import { filePathSchema } from './logins.ts';
+import { filePathSchema } from './auth-methods.ts';
 
 /** What `quorate.yaml` says of the proxies in front of a cluster's servers. */
 

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { cidrSchema } from '../core/cidr.ts';
-import { authSchema, filePathSchema, resolveAuthPaths } from './logins.ts';
+import { authSchema, filePathSchema, resolveAuthPaths } from './auth-methods.ts';
 
 /** What `quorate.yaml` says of `quorate watch`: which logs it follows, whom it tells, and what is to be expected. */
 

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileWithLimit } from './files/files.ts';
-import { decodeTextLeniently } from './text.ts';
+import { decodeTextLeniently } from './text-encoding.ts';
 
 /*
  * Certificates as authorities, Windows and Kubernetes hand them over: PEM with anything around it, DER, a PKCS#7 chain, or

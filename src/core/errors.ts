@@ -1,4 +1,4 @@
-import { omitUndefined } from './defined.ts';
+import { omitUndefined } from './omit-undefined.ts';
 import { inspect } from 'node:util';
 
 /** Exit statuses of the quorate command. Commands that run a program exit with its status instead. */

@@ -1,4 +1,4 @@
-import { omitUndefined } from './defined.ts';
+import { omitUndefined } from './omit-undefined.ts';
 import { type ErrorCode } from './errors.ts';
 
 /** `unchecked` is neither a pass nor a failure: the check did not run. A `note` informs and decides nothing. */

@@ -22,11 +22,11 @@ interface Field {
 export class MalformedProtobufError extends Error {
   constructor() {
     super('the message is not a protobuf message');
-    this.name = 'MalformedMessage';
+    this.name = 'MalformedProtobufError';
   }
 }
 
-/** The fields of a message in their order; those of fixed size are left out. @throws MalformedMessage */
+/** The fields of a message in their order; those of fixed size are left out. @throws MalformedProtobufError */
 export function decodeProtobuf(bytes: Uint8Array): Field[] {
   const fields: Field[] = [];
   let at = 0;
@@ -68,7 +68,7 @@ export function readBytesField(fields: readonly Field[], number: number): Uint8A
   return value instanceof Uint8Array ? value : new Uint8Array();
 }
 
-/** As `readBytesField`, as text. @throws MalformedMessage when it is not UTF-8. */
+/** As `readBytesField`, as text. @throws MalformedProtobufError when it is not UTF-8. */
 export function readStringField(fields: readonly Field[], number: number): string {
   try {
     return UTF8.decode(readBytesField(fields, number));

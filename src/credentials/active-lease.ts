@@ -1,7 +1,12 @@
 import { formatDuration } from '../core/duration.ts';
 import { EXIT, isQuorateError } from '../core/errors.ts';
-import type { VaultRequestOptions } from '../vault/peer.ts';
-import { isTokenRejected, type RenewalResult, renewOwnToken, requestTokenLookupSelf } from '../vault/tokens.ts';
+import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
+import {
+  isTokenRejected,
+  type RenewalResult,
+  renewOwnToken,
+  requestTokenLookupSelf,
+} from '../vault/auth/token-lifecycle.ts';
 import { discardToken, type LeaseToken } from './child-token.ts';
 import type { CredentialState, JobCredential, CredentialLifetime, RevocationResult } from './credential.ts';
 import type { IdempotencyKey } from './idempotency.ts';

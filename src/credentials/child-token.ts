@@ -1,9 +1,9 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { apiCall, endpointPath } from '../vault/api/commands.ts';
-import type { VaultRequestOptions, VaultResponse } from '../vault/peer.ts';
-import { isInvalidTokenResponse, toResponseError } from '../vault/refusal.ts';
-import { getResponseSection, getResponseData } from '../vault/responses.ts';
+import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
+import { isInvalidTokenResponse, toResponseError } from '../vault/responses/errors.ts';
+import { getResponseSection, getResponseData } from '../vault/responses/parse.ts';
 import {
   isRootToken,
   isTokenSubstituted,
@@ -11,7 +11,7 @@ import {
   requestTokenLookupSelf,
   type TokenSession,
   tryRevokeOwnToken,
-} from '../vault/tokens.ts';
+} from '../vault/auth/token-lifecycle.ts';
 import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
 
 /** The token that owns a lease. When the token ends, in any way, the server revokes the lease. */

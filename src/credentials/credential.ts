@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import type { ChildJobExit } from '../core/programs/job.ts';
+import type { ChildJobExit } from '../core/programs/child-job.ts';
 import type { Secret } from '../core/secret.ts';
 
 /** A credential that a program holds while it runs. */

@@ -1,5 +1,5 @@
 import type { JobCredential } from './credential.ts';
-import type { CredentialReplacementPolicy, CredentialSlot } from './slot.ts';
+import type { CredentialReplacementPolicy, CredentialSlot } from './credential-slot.ts';
 
 /** The least time between SIGTERM and SIGKILL. */
 export const MIN_KILL_DELAY_MS = 1_000;

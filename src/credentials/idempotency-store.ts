@@ -2,10 +2,15 @@ import { createHash } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { apiCall } from '../vault/api/commands.ts';
-import { toResponseError } from '../vault/refusal.ts';
-import { type ResponseFields, getResponseData } from '../vault/responses.ts';
+import { toResponseError } from '../vault/responses/errors.ts';
+import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
 import { createPlainResource, type PolicyRule, type VaultResource } from '../vault/setup/resource.ts';
-import { type VaultRequester, readKvV2Entry, checkAndSetKvV2Entry, type KvV2Location } from '../vault/versioned.ts';
+import {
+  type VaultRequester,
+  readKvV2Entry,
+  checkAndSetKvV2Entry,
+  type KvV2Location,
+} from '../vault/kv/check-and-set.ts';
 
 /** Where the records of idempotency keys are, and what encrypts them. The same for all that quorate issues. */
 const STORE = { kv: 'quorate-db', transit: 'quorate-transit' } as const;

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import { computeBackoffMs, systemClock } from '../core/retry.ts';
-import type { ResponseFields } from '../vault/responses.ts';
-import type { VaultRequester } from '../vault/versioned.ts';
+import type { ResponseFields } from '../vault/responses/parse.ts';
+import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 import { type IdempotencyEntry, IdempotencyStore, type VersionedIdempotencyEntry } from './idempotency-store.ts';
 import type { EngineRoleRequest } from './role-request.ts';
 

@@ -1,6 +1,6 @@
 import { EXIT, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
-import type { VaultRequestOptions } from '../vault/peer.ts';
-import { isTokenSubstituted, renewOwnToken, requestTokenLookupSelf } from '../vault/tokens.ts';
+import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
+import { isTokenSubstituted, renewOwnToken, requestTokenLookupSelf } from '../vault/auth/token-lifecycle.ts';
 import { ActiveLease, type LeaseEngine, LEASE_TTL_ROUNDING_MS } from './active-lease.ts';
 import {
   createChildToken,

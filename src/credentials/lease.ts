@@ -1,11 +1,11 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../core/errors.ts';
 import { apiCall, endpointPath } from '../vault/api/commands.ts';
-import { isRecord } from '../vault/fields.ts';
-import type { VaultRequestOptions, VaultResponse } from '../vault/peer.ts';
-import { toResponseError } from '../vault/refusal.ts';
-import { getResponseData } from '../vault/responses.ts';
-import { isGatewayError } from '../vault/transient.ts';
-import type { VaultRequester } from '../vault/versioned.ts';
+import { isRecord } from '../vault/responses/field-reader.ts';
+import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
+import { toResponseError } from '../vault/responses/errors.ts';
+import { getResponseData } from '../vault/responses/parse.ts';
+import { isGatewayError } from '../vault/http/retry-transient.ts';
+import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 
 export interface Lease {
   /** Empty if the reply had no lease. */

@@ -1,8 +1,8 @@
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import type { VaultRequestOptions } from '../vault/peer.ts';
-import type { ResponseFields } from '../vault/responses.ts';
-import type { TokenSession } from '../vault/tokens.ts';
+import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
+import type { ResponseFields } from '../vault/responses/parse.ts';
+import type { TokenSession } from '../vault/auth/token-lifecycle.ts';
 import { discardToken, type LeaseToken, openChildToken } from './child-token.ts';
 import { type IdempotencyKey, issueIdempotently } from './idempotency.ts';
 import { type Lease, lookUpLease } from './lease.ts';

@@ -1,8 +1,13 @@
 import { isQuorateError } from '../core/errors.ts';
-import type { ClusterLoginResult } from '../vault/login/outcome.ts';
-import { Reauthenticator } from '../vault/login/reauthenticating.ts';
-import type { VaultRequestOptions, ClusterSession } from '../vault/peer.ts';
-import { type RenewalResult, renewOwnToken, type TokenSession, tryRevokeOwnToken } from '../vault/tokens.ts';
+import type { ClusterLoginResult } from '../vault/auth/login-request.ts';
+import { Reauthenticator } from '../vault/auth/reauthenticating-session.ts';
+import type { VaultRequestOptions, ClusterSession } from '../vault/cluster/peer.ts';
+import {
+  type RenewalResult,
+  renewOwnToken,
+  type TokenSession,
+  tryRevokeOwnToken,
+} from '../vault/auth/token-lifecycle.ts';
 import { AutoRenewer } from './renewer.ts';
 
 /** Jobs that end sooner need no renewal. */

@@ -3,7 +3,7 @@ import { mkdtemp, readdir, rename, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isQuorateError } from '../core/errors.ts';
-import { toFileError } from '../core/files/file-faults.ts';
+import { toFileError } from '../core/files/file-errors.ts';
 import { replaceFile } from '../core/files/files.ts';
 import { isTmpfs, SHARED_MEMORY_FOLDER } from '../core/platform/memory.ts';
 

@@ -1,6 +1,6 @@
 import type { RevocationResult } from './credential.ts';
 import type { CredentialRunResult } from './runner.ts';
-import type { CredentialSlotReport } from './slot.ts';
+import type { CredentialSlotReport } from './credential-slot.ts';
 
 /** The report of one `quorate exec` run. It contains no secrets. */
 export interface ExecReceipt {

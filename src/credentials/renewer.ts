@@ -1,7 +1,7 @@
 import { rethrowBug } from '../core/errors.ts';
 import { computeBackoffMs, type Clock, systemClock } from '../core/retry.ts';
-import type { VaultRequestOptions } from '../vault/peer.ts';
-import type { RenewalResult } from '../vault/tokens.ts';
+import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
+import type { RenewalResult } from '../vault/auth/token-lifecycle.ts';
 
 interface RenewerOptions {
   /** For messages, such as `the lease of database/app-read`. */

@@ -1,8 +1,8 @@
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import { apiCall } from '../vault/api/commands.ts';
-import type { VaultRequestOptions } from '../vault/peer.ts';
-import type { VaultRequester } from '../vault/versioned.ts';
+import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
+import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 import type { RevocationResult } from './credential.ts';
 import { leaseRequestError, lookUpLease } from './lease.ts';
 

@@ -1,17 +1,17 @@
 import { setMaxListeners } from 'node:events';
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
-import type { ChildJob, ChildJobExit } from '../core/programs/job.ts';
+import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
 import { type OrphanGuard, startOrphanGuard } from '../core/programs/orphan-guard.ts';
 import { systemClock } from '../core/retry.ts';
 import type { JobCredential, CredentialProvider } from './credential.ts';
 import { ExpiryGuard, MIN_KILL_DELAY_MS } from './expiry-guard.ts';
-import { SupervisedProgram, STOP_GRACE_MS, STOP_SIGNALS } from './program.ts';
+import { SupervisedProgram, STOP_GRACE_MS, STOP_SIGNALS } from './supervised-program.ts';
 import {
   listFailedRevocations,
   type CredentialReplacementPolicy,
   CredentialSlot,
   type CredentialSlotReport,
-} from './slot.ts';
+} from './credential-slot.ts';
 
 type StartJob = (guard: OrphanGuard) => Promise<ChildJob>;
 

@@ -1,11 +1,11 @@
 import type { DatabaseTarget } from './drivers/database.ts';
 import { QuorateError } from '../core/errors.ts';
-import type { VaultRequestOptions } from '../vault/peer.ts';
-import { isDatabaseAuthFailure } from './refused.ts';
-import { type VaultSession, databaseEngineError } from './caller.ts';
-import { getListKeys, type ResponseFields, getResponseData } from '../vault/responses.ts';
-import { getVaultCliName } from '../vault/server-cli.ts';
-import { isEngineNotMounted, engineNotMountedError } from './missing.ts';
+import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
+import { isDatabaseAuthFailure } from './classify-errors.ts';
+import { type VaultSession, databaseEngineError } from './vault-session.ts';
+import { getListKeys, type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
+import { getVaultCliName } from '../vault/cluster/cli-name.ts';
+import { isEngineNotMounted, engineNotMountedError } from './diagnose-issue-failure.ts';
 import { readConnectionCa, type DiscoveredDatabaseTarget, parseConnectionSettings } from './target.ts';
 
 /** A connection of the database engine, `MOUNT/config/NAME`, as far as the server tells. */

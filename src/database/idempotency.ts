@@ -11,7 +11,7 @@ import {
   revokeAbandonedClaimToken,
 } from '../credentials/leased-secret.ts';
 import type { LeaseRevoked, RevokeRetryOptions } from '../credentials/revoke.ts';
-import type { VaultSession } from './caller.ts';
+import type { VaultSession } from './vault-session.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from './lease.ts';
 import { databaseTokenRoleName } from './token-role.ts';
 

@@ -1,4 +1,4 @@
-import { mapConcurrent } from '../core/at-once.ts';
+import { mapConcurrent } from '../core/map-concurrent.ts';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import {
@@ -15,11 +15,11 @@ import {
   type LeaseRevocationFailure,
 } from '../credentials/revoke.ts';
 import { apiCall } from '../vault/api/commands.ts';
-import type { VaultRequestOptions, VaultResponse } from '../vault/peer.ts';
-import { getListKeys, getResponseData } from '../vault/responses.ts';
-import { isGatewayError } from '../vault/transient.ts';
-import { type VaultSession, databaseEngineError } from './caller.ts';
-import { isDatabaseAuthFailure, isPermanentDatabaseError } from './refused.ts';
+import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
+import { getListKeys, getResponseData } from '../vault/responses/parse.ts';
+import { isGatewayError } from '../vault/http/retry-transient.ts';
+import { type VaultSession, databaseEngineError } from './vault-session.ts';
+import { isDatabaseAuthFailure, isPermanentDatabaseError } from './classify-errors.ts';
 
 /** A database user that the server created, and will drop. */
 export interface DatabaseCredential {
@@ -45,7 +45,7 @@ export async function issueDatabaseCredential(
   const path = `${mount}/creds/${role}`;
   const { reply, lease } = await requestLease(caller, { method: 'GET', path, role, lostHint: LOST_HINT }, options);
   if (reply.status !== 200) {
-    const { diagnoseIssueFailure } = await import('./missing.ts');
+    const { diagnoseIssueFailure } = await import('./diagnose-issue-failure.ts');
     throw (await diagnoseIssueFailure(caller, { mount, role }, reply, options)) ?? issueError(role, path, reply);
   }
   const { username, password } = getResponseData(reply);

@@ -20,9 +20,9 @@ import {
   listValuesToMask,
   buildCredentialVariables,
 } from './output/fields.ts';
-import type { CredentialFileKind, CredentialFolder } from './output/job-files.ts';
+import type { CredentialFileKind, CredentialFolder } from './output/credential-files.ts';
 import { buildDatabaseReceipt, describeLateRevocation, type DatabaseReceipt, receiptToRevocation } from './receipt.ts';
-import { isPermanentDatabaseError } from './refused.ts';
+import { isPermanentDatabaseError } from './classify-errors.ts';
 import { type ReachableDatabase, revokeDatabaseUser } from './revoke.ts';
 import { databaseTokenRoleName } from './token-role.ts';
 
@@ -101,7 +101,7 @@ export function createDatabaseProvider(spec: DatabaseProviderSpec, context: Prov
         const fields = toCredentialFields(active.secret, await spec.target);
         const { variables, write } = await prepareDelivery(spec, fields);
         if (spec.descriptor !== undefined) {
-          const { renderCredentialJson } = await import('./output/job-files.ts');
+          const { renderCredentialJson } = await import('./output/credential-files.ts');
           input = { descriptor: spec.descriptor, text: Secret.fromText(renderCredentialJson(fields)) };
         }
         return {

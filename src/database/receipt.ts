@@ -1,9 +1,9 @@
-import { omitUndefined } from '../core/defined.ts';
-import type { ChildJobExit } from '../core/programs/job.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import type { ChildJobExit } from '../core/programs/child-job.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
 import type { RevocationResult } from '../credentials/credential.ts';
 import type { LeaseRevoked } from '../credentials/revoke.ts';
-import type { CredentialSlotReport } from '../credentials/slot.ts';
+import type { CredentialSlotReport } from '../credentials/credential-slot.ts';
 import { createIdentifierQuoter } from './drivers/database.ts';
 import type { DatabaseCredential } from './lease.ts';
 import type { UnrevokedUser, DatabaseUserRevocation } from './revoke.ts';

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { rethrowBug } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';

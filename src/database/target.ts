@@ -1,4 +1,4 @@
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { QuorateError } from '../core/errors.ts';
 import {
   type DatabaseTarget,
@@ -6,9 +6,9 @@ import {
   DEFAULT_DATABASE_PORTS,
   type DatabaseTlsMode,
 } from './drivers/database.ts';
-import { type VaultSession, databaseEngineError } from './caller.ts';
-import { type ResponseFields, getResponseData } from '../vault/responses.ts';
-import { detectTokenForOtherRoles, diagnoseMissingRole } from './missing.ts';
+import { type VaultSession, databaseEngineError } from './vault-session.ts';
+import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
+import { detectTokenForOtherRoles, diagnoseMissingRole } from './diagnose-issue-failure.ts';
 
 const SCHEMES: Readonly<Record<string, DatabaseEngine>> = {
   'postgresql:': 'postgresql',

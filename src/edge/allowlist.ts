@@ -1,4 +1,4 @@
-import type { EdgeTopology } from './edge.ts';
+import type { EdgeTopology } from './topology.ts';
 
 /** The API paths that the `clients` frontend forwards. A star at the end of a path matches anything. */
 export interface EdgePathAllowlist {

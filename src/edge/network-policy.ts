@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import type { EdgeTopology } from './edge.ts';
+import type { EdgeTopology } from './topology.ts';
 
 /**
  * Where the servers are pods: the proxies reach the listeners for them, the servers reach each other, and nobody else

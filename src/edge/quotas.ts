@@ -1,4 +1,4 @@
-import { type EdgeTopology, getMaxNodesPerAddress } from './edge.ts';
+import { type EdgeTopology, getMaxNodesPerAddress } from './topology.ts';
 
 interface Write {
   readonly path: string;

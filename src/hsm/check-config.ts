@@ -13,7 +13,7 @@ import {
   getHsmVariablePrefix,
   applySealEnvironment,
 } from './server-config.ts';
-import type { ServerVariant } from './stanza.ts';
+import type { ServerVariant } from './seal-stanza.ts';
 import {
   type SealEnvironmentSetting,
   parseSealSettings,

@@ -1,11 +1,11 @@
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { randomBytes } from 'node:crypto';
 import { type ErrorCode, isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Pkcs11KeyInfo } from './pkcs11/keys.ts';
 import type { OaepHash } from './pkcs11/mechanisms.ts';
-import type { IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { HsmToken } from './pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
 import {
   bytesToHex,
   type EvaluatedHsmKey,
@@ -14,7 +14,7 @@ import {
   MECHANISM_NAMES,
   dropKeyHistoryWarnings,
 } from './seal-keys.ts';
-import { testSealKey } from './trial.ts';
+import { testSealKey } from './key-self-test.ts';
 
 interface KeyRequest {
   readonly type: 'aes' | 'rsa';

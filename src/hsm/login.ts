@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { HsmToken } from './pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
 import type { Secret } from '../core/secret.ts';
 
 /**

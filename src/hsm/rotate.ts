@@ -1,11 +1,11 @@
 import { rethrowUnexpected, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
-import type { SnapshotFileChunk } from '../vault/raft-snapshot.ts';
+import type { SnapshotFileChunk } from '../vault/raft/snapshot-archive.ts';
 import type { SealSettings, HsmTokenSettings } from './kms/configuration.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 import { generateAndTestSealKey } from './keygen.ts';
 import { findSealKey, findSealToken, readSealPin, type SealTokenAccess } from './seal-token.ts';
-import { testSealKey } from './trial.ts';
+import { testSealKey } from './key-self-test.ts';
 
 /** A token with the key that its seal uses, and the one that it will use. */
 export interface PreparedKeyRotation {
@@ -156,7 +156,7 @@ export interface SnapshotSealKey {
   readonly id: string;
 }
 
-/** What quorate-kms writes beside the data that it encrypts (src/hsm/kms/FORMAT.md): plain JSON. */
+/** What quorate-kms writes beside the data that it encrypts (docs/format-kms.md): plain JSON. */
 const START = Buffer.from('{"format":"quorate-kms/');
 /** Longer than any list of 16 tokens. */
 const MAX_SHARE_LIST_BYTES = 64 << 10;

@@ -1,6 +1,6 @@
 import { QuorateError } from '../core/errors.ts';
 import { type Pkcs11KeyFlag, type Pkcs11KeyInfo, buildKeyQuery } from './pkcs11/keys.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
 import type { SealMechanism } from './kms/envelope.ts';
 
 /** Which key is meant; both must fit where both are given, and with neither the token must have only one. */

@@ -1,13 +1,13 @@
 import { basename } from 'node:path';
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
 import type { HsmTokenSettings } from './kms/configuration.ts';
 import { isSystemdCredential, readPin } from './kms/pin.ts';
 import { logInToHsmOnce } from './login.ts';
-import type { OpenPkcs11, IsolatedPkcs11Library } from './pkcs11/remote.ts';
+import type { OpenPkcs11, IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
 import type { HsmToken } from './pkcs11/token.ts';
-import type { IsolatedPkcs11Session } from './pkcs11/wire.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 
 /** How the tokens of a server's seal are reached: as the server, or its plugin, reaches them. */

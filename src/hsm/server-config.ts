@@ -1,8 +1,8 @@
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import { QuorateError } from '../core/errors.ts';
 import { findHclBlocks, type HclObject, type HclValue, parseHcl } from '../core/documents/hcl.ts';
 import type { HsmKeySelector } from './seal-keys.ts';
-import type { ServerVariant } from './stanza.ts';
+import type { ServerVariant } from './seal-stanza.ts';
 
 /** A `plugin "kms" "NAME"` stanza. */
 export interface PluginStanza {

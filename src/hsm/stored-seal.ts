@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import { readRaftStorage } from '../vault/raft-storage.ts';
+import { readRaftStorage } from '../vault/raft/bolt-storage.ts';
 import { type BlobInfo, decodeBlobInfo } from './kms/messages.ts';
 
 /** What a server has on its disk that only its seal opens. */

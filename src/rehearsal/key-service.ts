@@ -2,10 +2,14 @@ import { join } from 'node:path';
 import type { MigrateSealScript } from '../ceremony/kinds/migrate-seal/script.ts';
 import { QuorateError } from '../core/errors.ts';
 import { apiCall, writePath } from '../vault/api/commands.ts';
-import { getResponseSection } from '../vault/responses.ts';
-import { type ThrowawayClusterOptions, startThrowawayCluster, type ThrowawayCluster } from './cluster.ts';
-import { initialiseAndUnsealPeer } from './single-peer.ts';
-import { connectPeer } from '../vault/connect.ts';
+import { getResponseSection } from '../vault/responses/parse.ts';
+import {
+  type ThrowawayClusterOptions,
+  startThrowawayCluster,
+  type ThrowawayCluster,
+} from '../local-cluster/cluster.ts';
+import { initialiseAndUnsealPeer } from '../local-cluster/single-peer.ts';
+import { connectPeer } from '../vault/cluster/connect-peer.ts';
 import { writeExclusive } from '../core/files/files.ts';
 
 /** A further temporary server, whose transit engine stands in for the HSM or key service of a script. */

@@ -1,35 +1,35 @@
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { buildCeremonyAuthSettings } from '../ceremony/kinds/init/login.ts';
+import { buildCeremonyAuthSettings } from '../ceremony/kinds/init/auth-schema.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
-import { waitForActivePeer, hasUnsealedStandby } from '../ceremony/leadership.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../ceremony/cluster/active-node.ts';
 import { REPORT_FILE } from '../ceremony/record/folder.ts';
-import { ROSTER_FILE } from '../ceremony/roster/keep.ts';
+import { ROSTER_FILE } from '../ceremony/roster/save.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
-import { slugifyPersonName } from '../ceremony/script.ts';
-import { omitUndefined } from '../core/defined.ts';
-import { renderYaml } from '../core/documents/document.ts';
-import { toFileError } from '../core/files/file-faults.ts';
+import { slugifyPersonName } from '../ceremony/engine/script-schema.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import { renderYaml } from '../core/documents/yaml.ts';
+import { toFileError } from '../core/files/file-errors.ts';
 import { readFileWithLimit, readTextFile, replaceFile, writeExclusive } from '../core/files/files.ts';
 import { ensurePrivateFolder } from '../core/files/make-folder.ts';
-import { type ServerProduct, SERVER_PRODUCT_NAMES } from '../vault/flavour.ts';
-import type { Peer } from '../vault/peer.ts';
-import { type RehearsalPlan, listParticipantNames } from './agenda.ts';
-import { startThrowawayCluster, type ThrowawayCluster } from './cluster.ts';
+import { type ServerProduct, SERVER_PRODUCT_NAMES } from '../vault/cluster/server-product.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
+import { type RehearsalPlan, listParticipantNames } from './plan.ts';
+import { startThrowawayCluster, type ThrowawayCluster } from '../local-cluster/cluster.ts';
 import {
   createSimulatedCustodians,
   type SimulatedCustodian,
   type SimulatedCustodians,
   getSimulatedCustodian,
-} from './custodians.ts';
+} from '../local-cluster/custodians.ts';
 import { type TransitKeyService, startTransitKeyService } from './key-service.ts';
-import { CLUSTER_CONFIG_FILE } from './layout.ts';
-import { rehearseCeremony } from './other-ceremony.ts';
+import { CLUSTER_CONFIG_FILE } from '../local-cluster/cluster-files.ts';
+import { rehearseCeremony } from './rehearse-user-script.ts';
 import { renderAuxiliaryScript, renderRehearsalInitScript } from './script.ts';
 import { type SoftHsmSeal, rehearseAutoUnseal, restartAllPeers } from './seal.ts';
-import type { ServerBinary } from './server-choice.ts';
+import type { ServerBinary } from './server-binary.ts';
 import { signAndVerifyRecords } from './signing.ts';
-import { SECRET_ID_FILE, RehearsalRunner, type RehearsalRunnerOptions } from './stage.ts';
+import { SECRET_ID_FILE, RehearsalRunner, type RehearsalRunnerOptions } from './ceremony-runner.ts';
 
 interface RehearsalOptions extends RehearsalRunnerOptions {
   readonly agenda: RehearsalPlan;

@@ -1,15 +1,15 @@
-import type { ApiWrite } from '../ceremony/first-writes.ts';
+import type { ApiWrite } from '../ceremony/plan/reviewed-writes.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
 import type { RestartScript } from '../ceremony/kinds/restart/script.ts';
-import { listScriptCustodians } from '../ceremony/load.ts';
+import { listScriptCustodians } from '../ceremony/engine/load-script.ts';
 import type { RootTokenPlan } from '../ceremony/plan/schema.ts';
-import type { CommonScript } from '../ceremony/script.ts';
-import { renderYaml } from '../core/documents/document.ts';
-import type { ServerProduct } from '../vault/flavour.ts';
-import { DEFAULT_ADMINISTRATOR_NAME, type RehearsalPlan, isAuditDevice } from './agenda.ts';
-import { type SimulatedCustodian, getSimulatedCustodian } from './custodians.ts';
-import { PEER_FILES } from './layout.ts';
+import type { CommonScript } from '../ceremony/engine/script-schema.ts';
+import { renderYaml } from '../core/documents/yaml.ts';
+import type { ServerProduct } from '../vault/cluster/server-product.ts';
+import { DEFAULT_ADMINISTRATOR_NAME, type RehearsalPlan, isAuditDevice } from './plan.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/custodians.ts';
+import { PEER_FILES } from '../local-cluster/cluster-files.ts';
 
 /*
  * Scripts for the temporary cluster. They are the user's, except for all that names something outside of the rehearsal:

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../core/errors.ts';
 import { writeExclusive } from '../core/files/files.ts';
-import type { OpenPkcs11, IsolatedPkcs11Library } from '../hsm/pkcs11/remote.ts';
+import type { OpenPkcs11, IsolatedPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
 import { Secret } from '../core/secret.ts';
-import { waitForRaftReplication } from '../ceremony/rotation/applied.ts';
-import type { Peer } from '../vault/peer.ts';
-import type { ThrowawayCluster } from './cluster.ts';
+import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
+import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import { REHEARSAL_CLUSTER } from './script.ts';
-import { PEER_FILES, SEAL_STANZA_PATTERN } from './layout.ts';
+import { PEER_FILES, SEAL_STANZA_PATTERN } from '../local-cluster/cluster-files.ts';
 
 const KEY_LABEL = 'seal';
 

@@ -7,7 +7,7 @@ import { signRecord } from '../ceremony/record/signatures.ts';
 import { verifyRecordFolder } from '../ceremony/record/verify.ts';
 import { readTextFile } from '../core/files/files.ts';
 import type { ExternalPrograms } from '../core/programs/programs.ts';
-import { type SimulatedCustodian, getSimulatedCustodian } from './custodians.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/custodians.ts';
 
 interface Signing {
   readonly everybody: readonly SimulatedCustodian[];

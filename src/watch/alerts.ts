@@ -1,5 +1,5 @@
 import type { Alert, WatchFinding } from './finding.ts';
-import { sanitiseLogText } from './printable.ts';
+import { sanitiseLogText } from '../core/sanitise-log-text.ts';
 
 /** Of one rule. Whoever logs in under a thousand names gets no thousand alerts, nor fills the memory. */
 const MAX_OPEN_ALERTS_PER_RULE = 200;

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../core/defined.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
 import {
   type AuditEntry,
   getClientIdentity,

@@ -1,4 +1,4 @@
-import { parseAuditedRequest } from '../ceremony/record/audit/logged.ts';
+import { parseAuditedRequest } from '../ceremony/record/audit/audited-requests.ts';
 import { AuditOperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
 import { endpointPath } from '../vault/api/commands.ts';
 import { type AuditEntry, isForwardedToActiveNode } from '../vault/audit/entry.ts';
@@ -6,7 +6,7 @@ import type { TimedAuditEntry } from '../vault/audit/parser.ts';
 import { AlertTracker } from './alerts.ts';
 import type { Alert, WatchFinding } from './finding.ts';
 import type { WatchRule, AuditLogSource } from './rule.ts';
-import { PendingRequestBuffer } from './unanswered.ts';
+import { PendingRequestBuffer } from './pending-requests.ts';
 
 /**
  * Where `quorate watch` sends requests that have to appear in the logs: needs no login, tells nothing without one, and is

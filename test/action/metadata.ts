@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { parseYamlDocument } from '../../src/core/documents/document.ts';
+import { parseYamlDocument } from '../../src/core/documents/yaml.ts';
 import { readTracked } from '../structure/source-tree.ts';
 
 const text = v.pipe(v.string(), v.minLength(1));

@@ -3,7 +3,7 @@ import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import type { ExecReceipt } from '../../src/credentials/receipt.ts';
 import { sharedBroker } from '../support/broker.ts';
 import { callPeer } from '../support/cluster.ts';

@@ -1,4 +1,4 @@
-import type { RequestKind } from '../../src/watch/baseline/kinds.ts';
+import type { RequestKind } from '../../src/watch/baseline/request-kinds.ts';
 import { type Call, traffic } from '../watch/baseline/traffic.ts';
 
 const PLACES: Readonly<

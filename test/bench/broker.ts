@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { endAll } from '../support/at-end.ts';
 import { baoBinary } from '../support/server.ts';
 import { startBroker } from '../support/broker.ts';

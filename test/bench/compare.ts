@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import type { Benchmark, Measure, Row, Sample } from './case.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { Agent, request } from 'node:https';
 import { readFileSync } from 'node:fs';
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import type { Side } from './case.ts';
 
 /** How many tasks run at any moment. */

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startThrowawayCluster, type ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import { startThrowawayCluster, type ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { baoBinary } from '../support/server.ts';
 import { at, call } from '../support/http.ts';
 import { waitUntil } from '../support/wait.ts';

@@ -1,6 +1,6 @@
 import { UsageBaseline } from '../../src/watch/baseline/baseline.ts';
 import { type Call, DAY, HOUR, START, traffic } from '../watch/baseline/traffic.ts';
-import { Chance } from '../watch/baseline/chance.ts';
+import { Chance } from '../watch/baseline/random.ts';
 import type { Sample } from './case.ts';
 
 const DAYS = 365;

@@ -1,7 +1,7 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { COMMANDS, main } from '../../src/cli/command-table.ts';
+import { COMMANDS, main } from '../../src/main/command-table.ts';
 import type { CommandTableEntry } from '../../src/cli/command.ts';
 
 /** Runs a command line in this process, without a terminal, 80 columns wide. */

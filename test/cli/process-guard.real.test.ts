@@ -57,8 +57,8 @@ describe('a signal that comes while Node is busy starting', () => {
   it('is for the command that takes signals then', async () => {
     const guard = pathToFileURL(join(import.meta.dirname, '../../src/cli/process-guard.ts')).href;
     const program = `
-      import { guardProcess } from '${guard}';
-      const { takeSignals } = guardProcess(process);
+      import { hardenProcess } from '${guard}';
+      const { takeSignals } = hardenProcess(process);
       process.kill(process.pid, 'SIGTERM');
       takeSignals((name) => { console.log(name); process.exit(0); });
       setTimeout(() => process.exit(1), 5000);`;

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { extractCertificates, readCertificates } from '../../src/core/certificates.ts';
-import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
+import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
 
 const made = [(await generateClusterCertificates(['a'])).ca, (await generateClusterCertificates(['b'])).ca];
 const certificates = made.map((pem) => new X509Certificate(pem));

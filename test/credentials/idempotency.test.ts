@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { IdempotencyEntry } from '../../src/credentials/idempotency-store.ts';
 import { IdempotencyKey, type IdempotentIssuance, issueIdempotently } from '../../src/credentials/idempotency.ts';
-import type { ResponseFields } from '../../src/vault/responses.ts';
+import type { ResponseFields } from '../../src/vault/responses/parse.ts';
 import { codeOf } from '../support/errors.ts';
 
 /** One entry with check-and-set, which several jobs share. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import { AutoRenewer } from '../../src/credentials/renewer.ts';
-import type { RenewalResult } from '../../src/vault/tokens.ts';
+import type { RenewalResult } from '../../src/vault/auth/token-lifecycle.ts';
 import { TestClock } from '../support/clock.ts';
 
 const MINUTE = 60_000;

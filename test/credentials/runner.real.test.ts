@@ -1,7 +1,7 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import { type ChildJob, startChildJob } from '../../src/core/programs/job.ts';
+import { type ChildJob, startChildJob } from '../../src/core/programs/child-job.ts';
 import {
   type JobCredential,
   NO_EXPIRY,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { VaultSession } from '../../src/database/caller.ts';
+import type { VaultSession } from '../../src/database/vault-session.ts';
 import { issueDatabaseCredential } from '../../src/database/lease.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 

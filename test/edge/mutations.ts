@@ -1,4 +1,4 @@
-import type { ServerProduct } from '../../src/vault/flavour.ts';
+import type { ServerProduct } from '../../src/vault/cluster/server-product.ts';
 
 /*
  * For each line that `quorate deploy haproxy` generates: ways to break it with the expected report of `edge check`, or

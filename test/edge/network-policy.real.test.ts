@@ -2,7 +2,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { forged } from '../support/forge.ts';
 import { at } from '../support/http.ts';

@@ -1,12 +1,12 @@
 import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { callPeer, freshCluster, leaderIndex } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { PATHS } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import { unwrapResponseData } from '../../src/vault/responses.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
+import { unwrapResponseData } from '../../src/vault/responses/parse.ts';
 
 /** Shares of one generation, in hexadecimal. */
 export interface ShareList {

@@ -2,12 +2,12 @@ import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { omitUndefined } from '../../src/core/defined.ts';
-import { slugifyPersonName } from '../../src/ceremony/script.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
+import { slugifyPersonName } from '../../src/ceremony/engine/script-schema.ts';
 import { renderRoster } from '../../src/ceremony/roster/roster.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
-import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { atThisEnd } from '../support/at-end.ts';
 import {
   callPeer,

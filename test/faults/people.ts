@@ -7,7 +7,7 @@ import { takeBack } from '../support/rotation-faults.ts';
 import type { Kind } from './cells.ts';
 import type { ShareList } from './judge.ts';
 import type { Lab } from './lab.ts';
-import type { Sitting } from './room.ts';
+import type { Sitting } from './terminal-participants.ts';
 
 /* What people do between two sittings, by what the screens say and the manual. */
 

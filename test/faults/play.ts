@@ -1,5 +1,5 @@
-import { omitUndefined } from '../../src/core/defined.ts';
-import { WRITES } from '../support/torn-disk.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
+import { WRITES } from '../support/partial-writes.ts';
 import { CALLS, type Cell, peersOf } from './cells.ts';
 import { Judge } from './judge.ts';
 import { type Crew, HOLDERS, Lab, makeCrew, type Size } from './lab.ts';

@@ -3,7 +3,7 @@ import { callPeer, leaderIndex } from '../support/cluster.ts';
 import type { Fault as WireFault } from '../support/cutting-proxy.ts';
 import { at } from '../support/http.ts';
 import { PATHS } from '../support/server.ts';
-import { putBack, writesOn } from '../support/torn-disk.ts';
+import { putBack, writesOn } from '../support/partial-writes.ts';
 import { waitUntil } from '../support/wait.ts';
 import { changes, type Fault } from './cells.ts';
 import type { Lab } from './lab.ts';

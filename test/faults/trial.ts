@@ -1,8 +1,8 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { isQuorateError } from '../../src/core/errors.ts';
-import { getCurrentRotationAttempt } from '../../src/ceremony/rotation/attempt.ts';
+import { getCurrentRotationAttempt } from '../../src/ceremony/rotation/attempt-state.ts';
 import { reseal, startOver, waitForAll } from '../support/cluster.ts';
 import { attemptOf, rootAccessors } from '../support/quorum.ts';
 import { underWay } from '../support/rotation.ts';
@@ -17,7 +17,7 @@ import type { Judge, ShareList } from './judge.ts';
 import type { Lab, Size } from './lab.ts';
 import type { Chance } from './random.ts';
 import { anySealed, attend, bringBack, follow, rejoin, UNSEAL } from './people.ts';
-import { type Sitting, sit } from './room.ts';
+import { type Sitting, sit } from './terminal-participants.ts';
 import type { Strike } from './strike.ts';
 import { AUDIT_WRITES, CEREMONY_POLICY } from '../support/ceremony.ts';
 

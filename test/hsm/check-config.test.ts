@@ -1,7 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { checkSealConfig, listKeyLabelOverrides, checkEnvironmentOverrides } from '../../src/hsm/check-config.ts';
 import { parseServerConfig } from '../../src/hsm/server-config.ts';
-import { type SealStanzaSpec, renderSealStanza, type SealTokenSpec, type ServerVariant } from '../../src/hsm/stanza.ts';
+import {
+  type SealStanzaSpec,
+  renderSealStanza,
+  type SealTokenSpec,
+  type ServerVariant,
+} from '../../src/hsm/seal-stanza.ts';
 import { readSealEnvironment, parseSealSettings } from '../../src/hsm/kms/configuration.ts';
 import { codeOf } from '../support/errors.ts';
 import { toFindingJson } from '../../src/core/finding.ts';

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { HEAD, TAIL } from '../../bin/start.ts';
 import { version } from '../../src/core/build.ts';
 import { KmsPluginClient } from '../../src/hsm/kms/client.ts';
-import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
+import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
 import { listen, type Play, SEAL_STATUS } from '../support/listener.ts';
 import { runProgram } from '../wallet/library/run-program.ts';
 

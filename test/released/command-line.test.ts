@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { COMMANDS } from '../../src/cli/command-table.ts';
+import { COMMANDS } from '../../src/main/command-table.ts';
 import type { ArgumentSpec, Command, CommandTableEntry, OptionSpec } from '../../src/cli/command.ts';
 import { ERROR_CODES, EXIT } from '../../src/core/errors.ts';
 import { releasedJson } from '../support/released.ts';
@@ -17,12 +17,10 @@ interface ReleasedCommandLine {
 }
 
 const find = (name: string): CommandTableEntry | undefined =>
-  name
-    .split(' ')
-    .reduce<CommandTableEntry | undefined>((entry, word) => entry?.commands?.[word], {
-      summary: '',
-      commands: COMMANDS,
-    });
+  name.split(' ').reduce<CommandTableEntry | undefined>((entry, word) => entry?.commands?.[word], {
+    summary: '',
+    commands: COMMANDS,
+  });
 
 /** What somebody could have typed then, and cannot now. */
 function missing(then: ReleasedCommand, now: Command): string[] {

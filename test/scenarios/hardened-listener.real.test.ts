@@ -3,10 +3,10 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { renderRoster } from '../../src/ceremony/roster/roster.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
-import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
-import { connectPeer } from '../../src/vault/connect.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
+import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
+import { connectPeer } from '../../src/vault/cluster/connect-peer.ts';
 import {
   callPeer,
   initialisedCluster,

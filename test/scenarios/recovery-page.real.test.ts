@@ -2,11 +2,11 @@ import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ROLE_ID_FILE } from '../../src/ceremony/kinds/init/login.ts';
+import { ROLE_ID_FILE } from '../../src/ceremony/kinds/init/auth-schema.ts';
 import { QuorateError } from '../../src/core/errors.ts';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
-import { unwrapResponseData } from '../../src/vault/responses.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import { unwrapResponseData } from '../../src/vault/responses/parse.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../support/ceremony.ts';
 import {
   callPeer,
@@ -34,7 +34,7 @@ import { shareFiles } from '../support/sealed.ts';
 import { PATHS } from '../support/server.ts';
 import { sessionAt } from '../support/session.ts';
 import type { TestTerminal } from '../support/terminal.ts';
-import { putBack, WRITES, writesOn } from '../support/torn-disk.ts';
+import { putBack, WRITES, writesOn } from '../support/partial-writes.ts';
 import { asks, typeQuorate } from '../support/typing.ts';
 import { waitUntil } from '../support/wait.ts';
 

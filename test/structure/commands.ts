@@ -1,4 +1,4 @@
-import { COMMANDS } from '../../src/cli/command-table.ts';
+import { COMMANDS } from '../../src/main/command-table.ts';
 import type { CommandTableEntry } from '../../src/cli/command.ts';
 
 /** What the first words name, as deep as the groups go, and the words after them. */

@@ -1,27 +1,33 @@
 import { describe, expect, it } from 'vitest';
 import { type Import, importsOf, trackedFiles } from './source-tree.ts';
 
-/** What each folder of src/ may import besides itself, types included. */
+/** The folders that every feature may import. */
+const FOUNDATION = ['core', 'config', 'vault', 'cli'];
+
+/** The folders of src/ from the bottom up, each with the other folders that it may import, types included. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
-  core: [],
-  config: ['core'],
-  vault: ['core', 'config'],
-  hsm: ['core', 'config', 'vault'],
-  credentials: ['core', 'vault'],
-  exec: ['core'],
-  database: ['core', 'config', 'vault', 'credentials'],
-  wallet: ['core', 'config', 'vault', 'hsm'],
-  ceremony: ['core', 'config', 'vault', 'hsm', 'wallet'],
-  access: ['core', 'config', 'vault', 'credentials'],
-  secrets: ['core', 'config', 'vault'],
-  edge: ['core', 'config', 'vault', 'ceremony'],
-  rehearsal: ['core', 'config', 'vault', 'hsm', 'ceremony'],
-  watch: ['core', 'config', 'vault', 'ceremony'],
-  cli: ['core', 'config', 'vault', 'hsm', 'credentials', 'database'],
+  'core': [],
+  'config': ['core'],
+  'vault': ['core', 'config'],
+  'cli': ['core', 'config', 'vault'],
+  'local-cluster': ['core', 'vault'],
+  'hsm': FOUNDATION,
+  'credentials': FOUNDATION,
+  'edge': FOUNDATION,
+  'database': [...FOUNDATION, 'credentials'],
+  'access': [...FOUNDATION, 'credentials'],
+  'secrets': [...FOUNDATION, 'credentials'],
+  'wallet': [...FOUNDATION, 'hsm'],
+  'exec': [...FOUNDATION, 'credentials', 'database'],
+  'ceremony': [...FOUNDATION, 'local-cluster', 'hsm', 'wallet'],
+  'deploy': [...FOUNDATION, 'edge', 'wallet'],
+  'separation': [...FOUNDATION, 'local-cluster', 'ceremony'],
+  'watch': [...FOUNDATION, 'access', 'wallet', 'ceremony'],
+  'rehearsal': [...FOUNDATION, 'local-cluster', 'hsm', 'ceremony'],
 };
-/** Loads the commands; nobody imports it. */
-const TABLE = 'src/cli/command-table.ts';
-const START = 'src/cli/main.ts';
+/** The entry point and the command table, above all features. */
+const TOP = 'main';
+const START = 'src/main/main.ts';
 
 /** Packages whose one place is decided; any other may be anywhere, but in one folder only. */
 const OWNERS: Readonly<Record<string, string>> = {
@@ -41,6 +47,8 @@ const imports = sources.flatMap(importsOf);
 const show = (i: Import): string => `${i.from} -> ${i.to}`;
 const folderOf = (path: string): string => path.split('/')[1] ?? path;
 const isCommand = (path: string): boolean => path.split('/')[2] === 'commands';
+const isCommandLine = (path: string): boolean => /^src\/(?:cli|[^/]+\/(?:cli|commands))\//.test(path);
+const belowTop = imports.filter(({ from, own }) => own && folderOf(from) !== TOP);
 
 describe('imports', () => {
   it('are found at all', () => {
@@ -58,14 +66,38 @@ describe('imports', () => {
     expect(imports.filter((i) => i.own && !files.has(i.to)).map(show)).toEqual([]);
   });
 
-  it('go in the direction of the design; commands may use all but the table of commands', () => {
-    const wrong = imports.filter(({ from, to, own }) => {
-      if (!own || from === TABLE || from === START) return false;
-      if (to === TABLE) return true;
-      if (isCommand(from)) return false;
-      return isCommand(to) || (folderOf(from) !== folderOf(to) && !MAY_IMPORT[folderOf(from)]?.includes(folderOf(to)));
-    });
+  it('point down, also from commands', () => {
+    const wrong = belowTop.filter(
+      ({ from, to }) => folderOf(from) !== folderOf(to) && MAY_IMPORT[folderOf(from)]?.includes(folderOf(to)) !== true,
+    );
     expect(wrong.map(show)).toEqual([]);
+  });
+
+  it('cannot form a cycle between folders', () => {
+    const order = Object.keys(MAY_IMPORT);
+    const upwards = Object.entries(MAY_IMPORT).flatMap(([folder, allowed], index) =>
+      allowed.filter((other) => !order.slice(0, index).includes(other)).map((other) => `${folder} -> ${other}`),
+    );
+    expect(upwards).toEqual([]);
+  });
+
+  it('use every permission between features', () => {
+    const used = new Set(belowTop.map(({ from, to }) => `${folderOf(from)} -> ${folderOf(to)}`));
+    const granted = Object.entries(MAY_IMPORT).flatMap(([folder, allowed]) =>
+      allowed.filter((other) => !FOUNDATION.includes(other)).map((other) => `${folder} -> ${other}`),
+    );
+    expect(granted.filter((edge) => !used.has(edge))).toEqual([]);
+  });
+
+  it("keep a feature's commands private", () => {
+    const wrong = belowTop.filter(
+      ({ from, to }) => isCommand(to) && !(isCommand(from) && folderOf(from) === folderOf(to)),
+    );
+    expect(wrong.map(show)).toEqual([]);
+  });
+
+  it('keep the command line and the terminal out of library code', () => {
+    expect(belowTop.filter(({ from, to }) => isCommandLine(to) && !isCommandLine(from)).map(show)).toEqual([]);
   });
 
   it('leave the KMS plugin a small program of its own', () => {
@@ -104,9 +136,9 @@ describe('imports', () => {
 
   it('load nothing but the command line at start', () => {
     const reached = reachedFrom([START]);
-    expect(reached.filter((path) => !/^src\/(cli|core\/(platform\/(system|memory)|[a-z-]+)\.ts)/.test(path))).toEqual(
-      [],
-    );
+    expect(
+      reached.filter((path) => !/^src\/(main|cli|core\/(platform\/(system|memory)|[a-z-]+)\.ts)/.test(path)),
+    ).toEqual([]);
     const packages = imports.filter((i) => reached.includes(i.from) && !i.own && i.kind === 'static').map((i) => i.to);
     expect(packages.filter((name) => name !== 'commander')).toEqual([]);
   });

@@ -5,9 +5,9 @@ const PLATFORM_DETAIL = /\/proc\b|\/dev\/shm|process\.(?:platform|arch)\b|\b(?:p
 
 const LINUX_BY_PURPOSE = [
   // Kubernetes manifests.
-  'src/wallet/deploy/kubernetes.ts',
+  'src/deploy/kubernetes.ts',
   // Instructions that are stored with a backup.
-  'src/wallet/backup/recipe.ts',
+  'src/wallet/backup/restore-instructions.ts',
   // Only Linux can read a deleted file that another process has open.
   'src/watch/deleted-logs.ts',
 ];

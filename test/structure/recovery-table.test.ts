@@ -38,13 +38,13 @@ const TESTS: Readonly<Record<string, readonly [file: string, title: string, proo
   '#a-snapshot-from-before-a-rotation-was-restored': [PAGE, 'unseals a snapshot from before a rotation'],
   '#a-custodian-has-left': [PAGE, 'rotates the shares without a custodian who has left'],
   '#no-root-token-is-left': [
-    'test/ceremony/kinds/root-token-without-login.real.test.ts',
+    'test/ceremony/kinds/root-token-unauthenticated.real.test.ts',
     'creates a login without any token',
   ],
   '#the-roster-is-lost-or-wrong': [PAGE, 'is unsealed although its roster is wrong'],
   '#the-reply-of-init-was-lost': [PAGE, 'starts again on empty storage after its reply was lost'],
   '#a-custodian-cannot-read-their-share-during-init': [PAGE, 'starts again with another key after a custodian'],
-  'kms-plugin.md#when-an-hsm-is-gone': ['test/hsm/kms/replaced.real.test.ts', 'does without another one then'],
+  'kms-plugin.md#when-an-hsm-is-gone': ['test/hsm/kms/replaced-token.real.test.ts', 'does without another one then'],
   'wallet-backup.md#after-a-loss': [
     'test/wallet/disasters/disasters.real.test.ts',
     'signs again after the disaster',

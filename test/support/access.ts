@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { omitUndefined } from '../../src/core/defined.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { callPeer, type InitOptions, type LiveCluster, sharedCluster, temporaryFolder } from './cluster.ts';
 import { clientOf, type Identity } from './edge-client.ts';
 import { at, type HttpReply } from './http.ts';

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { at } from './http.ts';
 
 /** Each request that the peers have in their audit logs: what was asked for, and the address of who asked. */

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { callPeer, enableAudit, freshCluster, type LiveCluster, waitForAll, waitForVoters } from './cluster.ts';
 import { at } from './http.ts';
 import { prepareRotation, rosterOf, underWay } from './rotation.ts';

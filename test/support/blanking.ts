@@ -1,4 +1,4 @@
-import { isRecord } from '../../src/vault/fields.ts';
+import { isRecord } from '../../src/vault/responses/field-reader.ts';
 import type { Reply, Watcher } from './cutting-proxy.ts';
 
 /*

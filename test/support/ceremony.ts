@@ -1,21 +1,21 @@
 import { QuorateError } from '../../src/core/errors.ts';
 import { join } from 'node:path';
-import type { CeremonyEnvironment } from '../../src/ceremony/engine.ts';
+import type { CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
 import { getIssuedSharePath } from '../../src/ceremony/kinds/init/initialise.ts';
 import type { InitScript } from '../../src/ceremony/kinds/init/script.ts';
-import type { ParticipantInteraction } from '../../src/ceremony/people.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import type { ParticipantInteraction } from '../../src/ceremony/people/interaction.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { openPgp } from '../../src/core/openpgp/keys.ts';
 import type { GpgCli } from '../../src/core/programs/gpg.ts';
 import { loadExternalPrograms } from '../../src/core/programs/programs.ts';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
-import { createSimulatedParticipants } from '../../src/rehearsal/people.ts';
-import { connectPeer } from '../../src/vault/connect.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import { createSimulatedParticipants } from '../../src/rehearsal/simulated-participants.ts';
+import { connectPeer } from '../../src/vault/cluster/connect-peer.ts';
 import { PAPER_KEYS, readMessage } from './quorum-people.ts';
 import { FLAVOUR, PATHS } from './server.ts';
-import { type Sittings, sittings } from './sittings.ts';
-import type { Peer } from '../../src/vault/peer.ts';
+import { type Sittings, sittings } from './ceremony-sessions.ts';
+import type { Peer } from '../../src/vault/cluster/peer.ts';
 
 /** Whoever is in a ceremony of the tests: the last holds the key of the root token, all before are custodians. */
 export type Crew = readonly Pick<SimulatedCustodian, 'name' | 'gnupgHome' | 'pgpFile' | 'fingerprint'>[];

@@ -6,8 +6,8 @@ import {
   type ThrowawayClusterOptions,
   startThrowawayCluster,
   type ThrowawayCluster,
-} from '../../src/rehearsal/cluster.ts';
-import { PEER_FILES } from '../../src/rehearsal/layout.ts';
+} from '../../src/local-cluster/cluster.ts';
+import { PEER_FILES } from '../../src/local-cluster/cluster-files.ts';
 import { INSTALLED, type ServerName } from '../servers.ts';
 import { askAfterFailure, atEnd } from './at-end.ts';
 import { binaryOf, SERVER } from './server.ts';

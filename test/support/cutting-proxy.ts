@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import { createServer, request } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { atEnd } from './at-end.ts';
 import { agentOf, repeatable } from './http.ts';
 

@@ -5,8 +5,8 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { once } from 'node:events';
 import { beforeAll } from 'vitest';
-import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
-import { CleanupWatchdog } from '../../src/rehearsal/watchdog.ts';
+import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
+import { CleanupWatchdog } from '../../src/local-cluster/watchdog.ts';
 import { atEnd } from './at-end.ts';
 import { waitUntil } from './wait.ts';
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import tls from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, type RunnerTask, vi } from 'vitest';
-import { releasePorts } from '../../src/rehearsal/ports.ts';
+import { releasePorts } from '../../src/local-cluster/ports.ts';
 import { askAll, endAll } from './at-end.ts';
 
 // Left to choose, OpenSSL makes a key for several groups at each connection, which doubles what a handshake costs; tests

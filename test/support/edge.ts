@@ -1,13 +1,13 @@
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loadConfig } from '../../src/config/config.ts';
-import { omitUndefined } from '../../src/core/defined.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
-import { resolveEdgeTopology, type EdgeTopology, type PeerFrontend } from '../../src/edge/edge.ts';
-import { renderHaproxyConfig } from '../../src/edge/haproxy.ts';
-import { renderListenerStanza } from '../../src/edge/listeners.ts';
-import { generateClusterCertificates } from '../../src/rehearsal/certificates.ts';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
+import { resolveEdgeTopology, type EdgeTopology, type PeerFrontend } from '../../src/edge/topology.ts';
+import { renderHaproxyConfig } from '../../src/edge/haproxy-config.ts';
+import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
+import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import { type LiveCluster, temporaryFolder, unsealAll, waitForVoters } from './cluster.ts';
 import { startHaproxy, type TestHaproxy } from './haproxy.ts';
 

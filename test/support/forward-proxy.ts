@@ -1,6 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import { temporaryFolder } from './cluster.ts';
 import { runnerFor, startServer } from './database-server.ts';
 import { isListening, waitUntil } from './wait.ts';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import type { TestDatabase } from './database-server.ts';
 import { at, type HttpReply } from './http.ts';

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { renderBlocklistMap, BLOCKLIST_TEST_NAME, BLOCKLIST_TEST_ADDRESS } from '../../src/edge/refused.ts';
+import { renderBlocklistMap, BLOCKLIST_TEST_NAME, BLOCKLIST_TEST_ADDRESS } from '../../src/edge/blocklist.ts';
 import { atThisEnd } from './at-end.ts';
 import { endServer, runnerFor, startServer } from './database-server.ts';
 import { waitUntil } from './wait.ts';

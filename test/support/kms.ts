@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { KmsPluginClient } from '../../src/hsm/kms/client.ts';
 import { installPlugin, type InstalledPlugin, renderPluginStanza } from '../../src/hsm/kms/install.ts';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { atEnd } from './at-end.ts';
 import { baoBinary } from './server.ts';
 import { callPeer, freshCluster, leaderIndex, temporaryFolder } from './cluster.ts';

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { request } from 'node:https';
 import { join } from 'node:path';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import { atEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 import { waitUntil } from './wait.ts';

@@ -1,5 +1,5 @@
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { atEnd } from './at-end.ts';
 
 const closers: (() => void)[] = [];

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { replaceSealStanzas } from '../../src/rehearsal/layout.ts';
+import { replaceSealStanzas } from '../../src/local-cluster/cluster-files.ts';
 import { callPeer, type LiveCluster, reseal, unsealAll, waitForAll, waitForVoters } from './cluster.ts';
 import { at } from './http.ts';
 import { leader } from './rotation-faults.ts';

@@ -2,7 +2,7 @@ import { chownSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MongoClient } from 'mongodb';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CeremonyEnvironment } from '../../src/ceremony/engine.ts';
+import type { CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
 import { QuorateError } from '../../src/core/errors.ts';
-import type { Peer, PeerSession } from '../../src/vault/peer.ts';
+import type { Peer, PeerSession } from '../../src/vault/cluster/peer.ts';
 
 /** One sitting of quorate that ends at a given line of its record, as a SIGKILL would end it. */
 export interface Sitting {

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import mysql from 'mysql2/promise';
-import { omitUndefined } from '../../src/core/defined.ts';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,

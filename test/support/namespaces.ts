@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { omitUndefined } from '../../src/core/defined.ts';
-import type { CeremonyEnvironment } from '../../src/ceremony/engine.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
+import type { CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import { fingerprintShare } from '../../src/ceremony/share.ts';
+import { fingerprintShare } from '../../src/ceremony/shares/share.ts';
 import { Secret } from '../../src/core/secret.ts';
-import { scopePeersToNamespace, type PeerAuthenticator } from '../../src/vault/namespace.ts';
-import type { Peer } from '../../src/vault/peer.ts';
+import { scopePeersToNamespace, type PeerAuthenticator } from '../../src/vault/cluster/sealable-namespace.ts';
+import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { callPeer, leaderIndex, type LiveCluster } from './cluster.ts';
 import { at } from './http.ts';
 import { share } from './rotation.ts';

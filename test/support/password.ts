@@ -1,4 +1,4 @@
-import type { ServerProduct } from '../../src/vault/flavour.ts';
+import type { ServerProduct } from '../../src/vault/cluster/server-product.ts';
 import { FLAVOUR } from './server.ts';
 
 /** Of people that tests make. */

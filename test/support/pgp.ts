@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import * as pgp from 'openpgp';
 
 /** A binary OpenPGP message to a public key (binary), as the servers make them. */

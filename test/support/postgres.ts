@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { chownSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,

@@ -95,7 +95,7 @@ export async function untilSaid({ child }: Running, text: string): Promise<void>
 /** Runs it in this process, which takes a fraction of the time: for what kills nothing. */
 export async function quorateHere(given: readonly string[], { cwd, env: variables }: QuorateOptions): Promise<Ended> {
   const { args, env } = routeCommand(given, cwd, variables);
-  const { main } = await import('../../src/cli/command-table.ts');
+  const { main } = await import('../../src/main/command-table.ts');
   const { PATH = '', HOME = '' } = process.env;
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
   stdin.end();

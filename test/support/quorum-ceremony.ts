@@ -1,13 +1,13 @@
-import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine.ts';
-import type { ShareInput, ParticipantInteraction, ShareRequest } from '../../src/ceremony/people.ts';
+import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
+import type { ShareInput, ParticipantInteraction, ShareRequest } from '../../src/ceremony/people/interaction.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import { fingerprintShare, parseShare } from '../../src/ceremony/share.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { fingerprintShare, parseShare } from '../../src/ceremony/shares/share.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { Peer } from '../../src/vault/peer.ts';
+import type { Peer } from '../../src/vault/cluster/peer.ts';
 import type { LiveCluster } from './cluster.ts';
-import { type Sittings, sittings } from './sittings.ts';
+import { type Sittings, sittings } from './ceremony-sessions.ts';
 
 /** Ceremonies in which custodians give shares that the test has in clear. Also for programs outside of vitest. */
 

@@ -2,18 +2,18 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { QuorateError } from '../../src/core/errors.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { VaultRequest, TimedVaultResponse } from '../../src/vault/client.ts';
-import { toUnsealError } from '../../src/vault/connect.ts';
-import { resolveEndpointPath } from '../../src/vault/flavour.ts';
-import type { Peer } from '../../src/vault/peer.ts';
-import { parseHealthStatus, parseLeaderStatus, parseSealStatus } from '../../src/vault/responses.ts';
-import { openPeerSession } from '../../src/vault/session.ts';
+import type { VaultRequest, TimedVaultResponse } from '../../src/vault/http/client.ts';
+import { toUnsealError } from '../../src/vault/cluster/connect-peer.ts';
+import { resolveEndpointPath } from '../../src/vault/cluster/server-product.ts';
+import type { Peer } from '../../src/vault/cluster/peer.ts';
+import { parseHealthStatus, parseLeaderStatus, parseSealStatus } from '../../src/vault/responses/parse.ts';
+import { openPeerSession } from '../../src/vault/cluster/peer-session.ts';
 import { encrypted } from './quorum-people.ts';
 import { type Answer, type Body, DONE, no, ok, QuorumStorage, TOKEN_LENGTH } from './quorum-storage.ts';
 
 /**
  * The servers of a cluster as far as ceremonies with shares ask them, in this process: their answers are those of OpenBao
- * 2.7.2. `test/ceremony/quorum/answers.ts` asks both. What depends on Raft, on the disk or on the order of its writes is
+ * 2.7.2. `test/ceremony/quorum/server-responses.ts` asks both. What depends on Raft, on the disk or on the order of its writes is
  * tested on real servers alone.
  */
 

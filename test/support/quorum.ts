@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { parseYamlDocument } from '../../src/core/documents/document.ts';
+import { parseYamlDocument } from '../../src/core/documents/yaml.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at } from './http.ts';
 import { lockStoreAnswers } from './kv.ts';

@@ -1,6 +1,6 @@
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PEER_FILES } from '../../src/rehearsal/layout.ts';
+import { PEER_FILES } from '../../src/local-cluster/cluster-files.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at } from './http.ts';
 import { waitUntil } from './wait.ts';

@@ -2,7 +2,7 @@ import { chownSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createClient } from '@redis/client';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import {
   databaseFolder,
   type DatabaseUser,

@@ -1,13 +1,13 @@
 import { expect } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
-import type { Peer } from '../../src/vault/peer.ts';
+import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { peersOf } from './ceremony.ts';
 import { callPeer, type LiveCluster, leaderIndex, unsealPeer, waitForVoters } from './cluster.ts';
 import { type CuttingProxy, startCuttingProxy } from './cutting-proxy.ts';
 import { codeOf } from './errors.ts';
 import { at } from './http.ts';
 import type { RotationCeremony, RotationTest } from './rotation.ts';
-import { type Write, writesOn } from './torn-disk.ts';
+import { type Write, writesOn } from './partial-writes.ts';
 import { waitUntil } from './wait.ts';
 
 /** Whether a new share is asked for. */

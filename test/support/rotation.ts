@@ -1,19 +1,19 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine.ts';
-import type { ParticipantInteraction, ShareRequest } from '../../src/ceremony/people.ts';
+import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
+import type { ParticipantInteraction, ShareRequest } from '../../src/ceremony/people/interaction.ts';
 import { parseRoster } from '../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import { fingerprintShare, parseShare, type Share } from '../../src/ceremony/share.ts';
+import { fingerprintShare, parseShare, type Share } from '../../src/ceremony/shares/share.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../src/cli/connect-cluster.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import type { QuorateError } from '../../src/core/errors.ts';
 import { openPgp } from '../../src/core/openpgp/keys.ts';
 import { loadExternalPrograms } from '../../src/core/programs/programs.ts';
-import type { SimulatedCustodian } from '../../src/rehearsal/custodians.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { Peer } from '../../src/vault/peer.ts';
-import { unwrapResponseData } from '../../src/vault/responses.ts';
+import type { Peer } from '../../src/vault/cluster/peer.ts';
+import { unwrapResponseData } from '../../src/vault/responses/parse.ts';
 import { peersOf } from './ceremony.ts';
 import { PAPER_KEYS, readMessage } from './quorum-people.ts';
 import { QuorumServers } from './quorum-server.ts';
@@ -29,7 +29,7 @@ import {
 import { at } from './http.ts';
 import { lockStoreAnswers } from './kv.ts';
 import { FLAVOUR, PATHS } from './server.ts';
-import { sittings } from './sittings.ts';
+import { sittings } from './ceremony-sessions.ts';
 
 export const share = (hex: string, single = false): Share => parseShare(Secret.fromText(hex), { single });
 

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 
 const { QUORATE_TEST_RUN: run } = process.env;
 

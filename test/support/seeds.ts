@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { atEnd } from './at-end.ts';
-import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 
 /*
  * What a first peer, or a database, has on its disk right after it was initialised. A run of vitest keeps it, so that the

@@ -1,6 +1,6 @@
 import { access } from 'node:fs/promises';
-import { findServerBinary } from '../../src/core/programs/bao.ts';
-import type { ServerProduct } from '../../src/vault/flavour.ts';
+import { findServerBinary } from '../../src/core/programs/find-server-binary.ts';
+import type { ServerProduct } from '../../src/vault/cluster/server-product.ts';
 import { INSTALLED, isServerName, type ServerName } from '../servers.ts';
 
 function selectedServer(): ServerName {

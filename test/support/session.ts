@@ -1,6 +1,6 @@
 import { Secret } from '../../src/core/secret.ts';
-import { connectPeer } from '../../src/vault/connect.ts';
-import type { PeerSession } from '../../src/vault/peer.ts';
+import { connectPeer } from '../../src/vault/cluster/connect-peer.ts';
+import type { PeerSession } from '../../src/vault/cluster/peer.ts';
 import { atThisEnd } from './at-end.ts';
 import type { LiveCluster } from './cluster.ts';
 

@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { reserveFreePorts } from '../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../src/local-cluster/ports.ts';
 import { atThisEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 import { isListening, waitUntil } from './wait.ts';

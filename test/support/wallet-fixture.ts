@@ -3,7 +3,7 @@ import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { beforeAll, expect } from 'vitest';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at, type HttpReply } from './http.ts';
 import { mountKv } from './kv.ts';

@@ -1,10 +1,10 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
-import { omitUndefined } from '../../src/core/defined.ts';
-import { renderYaml } from '../../src/core/documents/document.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
+import { renderYaml } from '../../src/core/documents/yaml.ts';
 import type { PublishedStatement } from '../../src/wallet/shares/epochs.ts';
-import type { PeerSession } from '../../src/vault/peer.ts';
+import type { PeerSession } from '../../src/vault/cluster/peer.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at, type HttpReply } from './http.ts';
 import { type Ended, quorate, quorateHere } from './quorate.ts';

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { AuditEntry } from '../../src/vault/audit/entry.ts';
-import type { Peer } from '../../src/vault/peer.ts';
+import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { SpikeRule } from '../../src/watch/baseline/spikes.ts';
-import { AuditLogCanary } from '../../src/watch/canary.ts';
+import { AuditLogCanary } from '../../src/watch/audit-log-canary.ts';
 import { createExceptionMatcher } from '../../src/watch/exceptions.ts';
-import { ExpiringApiKeyRule } from '../../src/watch/expiring-keys.ts';
+import { ExpiringApiKeyRule } from '../../src/watch/expiring-api-keys.ts';
 import { createLostLinesFinding, createMissingLogFinding } from '../../src/watch/log-findings.ts';
 import type { WatchRule } from '../../src/watch/rule.ts';
-import { createNewNetworkRule } from '../../src/watch/rules/network.ts';
-import { createSealStatusMonitor } from '../../src/watch/seals.ts';
+import { createNewNetworkRule } from '../../src/watch/rules/new-network.ts';
+import { createSealStatusMonitor } from '../../src/watch/seal-status-monitor.ts';
 import { AuditLogWatcher } from '../../src/watch/watcher.ts';
 
 const NOW = Date.UTC(2026, 11, 24, 12);

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { beforeAll, expect } from 'vitest';
-import { omitUndefined } from '../../src/core/defined.ts';
+import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { callPeer, type LiveCluster, sharedCluster, temporaryFolder } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { mountKv } from '../support/kv.ts';

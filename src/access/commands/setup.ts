@@ -1,23 +1,23 @@
 import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
-import { renderChange } from '../../cli/changes.ts';
+import { renderChange } from '../../cli/setup-changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { diffResources } from '../../vault/setup/changes.ts';
-import { recordPlannedSetupChanges } from '../../watch/commands/announce.ts';
-import { planCertAuthRoles } from '../certificate-logins.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { diffResources } from '../../vault/setup/diff.ts';
+import { recordPlannedSetupChanges } from '../../cli/record-setup-changes.ts';
+import { planCertAuthRoles } from '../cert-auth-roles.ts';
 import { planSecretsEngineChanges } from '../engines/changes.ts';
-import { buildMountSettings } from '../engines/others.ts';
-import { findInvalidKvPolicyPaths } from '../missed-paths.ts';
-import { findObsoleteAccessResources, assertNoUnmanagedRoleChanges } from '../others.ts';
+import { buildMountSettings } from '../engines/ownership.ts';
+import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
+import { findObsoleteAccessResources, assertNoUnmanagedRoleChanges } from '../ownership.ts';
 import { type ServerFeatures, buildAccessResources } from '../resources.ts';
 import { type AccessSetup, loadAccessSetup } from '../schema.ts';
-import { isVersionOlderThan } from '../../vault/flavour.ts';
-import type { SealStatus } from '../../vault/peer.ts';
+import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
+import type { SealStatus } from '../../vault/cluster/peer.ts';
 import { QuorateError } from '../../core/errors.ts';
 
 /** `quorate access setup FILE`: makes the roles and authorities of a reviewed file, or tells how they differ. */

@@ -8,13 +8,13 @@ import type { RevocationResult } from '../../credentials/credential.ts';
 import { issueCertificate, revokeCertificate } from '../../credentials/providers/pki-certificate.ts';
 import { buildPkiResources } from '../engines/resources.ts';
 import type { PkiEngineConfig } from '../engines/schema.ts';
-import { readSignedCertificates } from '../engines/tls-authority.ts';
+import { readSignedCertificates } from '../engines/pki-ca.ts';
 import {
   runAccessCheck,
   compareWithSetupFile,
   type AccessDoctorRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
-} from './request.ts';
+} from './check-helpers.ts';
 
 type CertificateRole = PkiEngineConfig['roles'][number];
 

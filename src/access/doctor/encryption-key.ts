@@ -7,11 +7,11 @@ import {
   type TransitToken,
   revokeTransitToken,
 } from '../../credentials/providers/transit-token.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { type ResponseFields, getResponseData } from '../../vault/responses.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
 import { planTransitKey } from '../engines/encryption-key.ts';
-import { isSigningKey } from '../engines/key-login.ts';
+import { isSigningKey } from '../engines/transit-token-role.ts';
 import type { TransitKeyConfig } from '../engines/schema.ts';
 import { buildAccessResources } from '../resources.ts';
 import {
@@ -19,8 +19,8 @@ import {
   compareWithSetupFile,
   type AccessDoctorRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
-} from './request.ts';
-import { type ResourceChange, diffResources } from '../../vault/setup/changes.ts';
+} from './check-helpers.ts';
+import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
 
 /**
  * A key of the transit engine: with the login that `quorate exec` gives for it, what it encrypts can be decrypted, and what

@@ -2,14 +2,14 @@ import { isQuorateError, isNoResponseError, QuorateError } from '../../core/erro
 import { type Finding, okFinding, warningFinding } from '../../core/finding.ts';
 import type { Secret } from '../../core/secret.ts';
 import { writePath } from '../../vault/api/commands.ts';
-import { connectPeer } from '../../vault/connect.ts';
-import { isClientCertificateMissing, explainCertLoginFailure } from '../../vault/login/cert.ts';
-import { type LoginResult, sendLoginRequest } from '../../vault/login/outcome.ts';
-import type { VaultRequestOptions, Peer } from '../../vault/peer.ts';
-import type { PeerSettings } from '../../vault/settings.ts';
-import type { AuthRoleRef } from '../keys.ts';
+import { connectPeer } from '../../vault/cluster/connect-peer.ts';
+import { isClientCertificateMissing, explainCertLoginFailure } from '../../vault/auth/cert.ts';
+import { type LoginResult, sendLoginRequest } from '../../vault/auth/login-request.ts';
+import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
+import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
+import type { AuthRoleRef } from '../secret-ids.ts';
 import type { RoleKeyManager } from '../role-keys.ts';
-import type { TestTokenTracker } from './tokens.ts';
+import type { TestTokenTracker } from './token-tracker.ts';
 
 interface LoginTestResult {
   /** Undefined where there is no login. */

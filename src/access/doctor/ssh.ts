@@ -3,13 +3,13 @@ import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
 import { inspectSshCertificate, signNewSshKey } from '../../credentials/providers/ssh-certificate.ts';
 import { buildSshRoleResources } from '../engines/resources.ts';
 import type { SshEngineConfig } from '../engines/schema.ts';
-import { readSshCaPublicKey } from '../engines/ssh-authority.ts';
+import { readSshCaPublicKey } from '../engines/ssh-ca.ts';
 import {
   runAccessCheck,
   compareWithSetupFile,
   type AccessDoctorRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
-} from './request.ts';
+} from './check-helpers.ts';
 
 type SshRole = SshEngineConfig['roles'][number];
 

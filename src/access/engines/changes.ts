@@ -1,11 +1,11 @@
-import type { ServerProduct } from '../../vault/flavour.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { type ResourceChange, diffResources } from '../../vault/setup/changes.ts';
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
 import type { LoadedAccessSetup } from '../schema.ts';
 import { planTransitKey } from './encryption-key.ts';
 import { buildPkiResources, buildMountResource, buildSshRoleResources } from './resources.ts';
-import { planSshCa } from './ssh-authority.ts';
-import { planPkiCa } from './tls-authority.ts';
+import { planSshCa } from './ssh-ca.ts';
+import { planPkiCa } from './pki-ca.ts';
 
 interface EngineOptions {
   readonly flavour: ServerProduct;

@@ -1,8 +1,8 @@
 import { formatDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import type { ResourceChange } from '../../vault/setup/changes.ts';
-import { markUnchanged, postAndVerify, createCustomChange } from './authority.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { ResourceChange } from '../../vault/setup/diff.ts';
+import { markUnchanged, postAndVerify, createCustomChange } from './custom-change.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 interface LiveKey {

@@ -1,4 +1,4 @@
-import type { ServerProduct } from '../../vault/flavour.ts';
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
 import type { PkiEngineConfig, SshEngineConfig } from './schema.ts';
 

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { resourceNameSchema, durationSecondsSchema, hasUniqueNames } from '../../vault/setup/login-schema.ts';
+import { resourceNameSchema, durationSecondsSchema, hasUniqueNames } from '../../vault/setup/auth-role-schema.ts';
 
 const text = v.pipe(v.string(), v.minLength(1));
 const domain = v.pipe(

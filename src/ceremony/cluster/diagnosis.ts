@@ -4,7 +4,7 @@ import {
   isRemovedFromRaft,
   type PeerStatus,
   REMOVED_FROM_RAFT_MESSAGE,
-} from '../survey.ts';
+} from './peer-status.ts';
 
 /** A reason why a cluster or a peer does not serve requests, with the next step. */
 export interface ClusterDiagnosis {

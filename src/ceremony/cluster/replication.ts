@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
-import type { PeerStatus } from '../survey.ts';
+import type { PeerStatus } from './peer-status.ts';
 import type { ClusterDiagnosis } from './diagnosis.ts';
 import { pollUntil } from '../../core/retry.ts';
 

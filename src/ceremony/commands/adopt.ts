@@ -1,32 +1,32 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { addClusterToConfig, type ClusterConfigEntry } from '../adopt/description.ts';
-import { loadCeremonyPrerequisites } from '../adopt/needs.ts';
+import { addClusterToConfig, type ClusterConfigEntry } from '../adopt/config-entry.ts';
+import { loadCeremonyPrerequisites } from '../adopt/prerequisites.ts';
 import type { CommandContext } from '../../cli/context.ts';
-import { diffLines } from '../../core/documents/difference.ts';
-import { hasYamlEntry } from '../../core/documents/append.ts';
+import { diffLines } from '../../core/documents/diff.ts';
+import { hasYamlEntry } from '../../core/documents/edit-yaml.ts';
 import { EXIT } from '../../core/errors.ts';
 import { readTextFile, rewriteFile, writeExclusive } from '../../core/files/files.ts';
-import { formatRelativePath } from '../../core/layout.ts';
-import { DRILL_COMMAND, buildEnrollCommands, type AdoptOutcome, formatAdoptSummary } from './adopt/closing.ts';
+import { formatRelativePath } from '../../core/text-layout.ts';
+import { DRILL_COMMAND, buildEnrollCommands, type AdoptOutcome, formatAdoptSummary } from './adopt/summary.ts';
 import {
   applyClusterSetup,
   type ClusterSetupPlan,
   planClusterSetup,
   assertAdoptCapabilities,
-} from './adopt/cluster-side.ts';
+} from './adopt/cluster-setup.ts';
 import { kubernetesOptions } from './adopt/kubernetes.ts';
-import { discoverPeers } from './adopt/peers.ts';
-import { findRejectedAppRole } from './adopt/refused-login.ts';
-import { addTicketPrerequisites } from './adopt/remote.ts';
-import { resolveAdoptTarget, suggestClusterName, logInAsAdministrator } from './adopt/subject.ts';
+import { discoverPeers } from './adopt/discover-peers.ts';
+import { findRejectedAppRole } from './adopt/rejected-approle.ts';
+import { addTicketPrerequisites } from './adopt/ticket-setup.ts';
+import { resolveAdoptTarget, suggestClusterName, logInAsAdministrator } from './adopt/target-cluster.ts';
 import { remoteCustodiansOption } from './remote-custodians-option.ts';
-import { requireConfirmation, renderChange } from '../../cli/changes.ts';
+import { requireConfirmation, renderChange } from '../../cli/setup-changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
-import { POD_PLAINTEXT_NOTICE } from '../../vault/kubernetes/hints.ts';
-import { failedCheck, type PreflightFinding } from '../findings.ts';
+import { POD_PLAINTEXT_NOTICE } from '../../vault/kubernetes/error-hints.ts';
+import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const CLUSTER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
@@ -244,14 +244,14 @@ function showChanges(
 }
 
 async function renderDrillScript(cluster: string): Promise<string> {
-  const { renderYaml } = await import('../../core/documents/document.ts');
+  const { renderYaml } = await import('../../core/documents/yaml.ts');
   return renderYaml({ ceremony: 'drill', title: `Share drill of ${cluster}`, cluster });
 }
 
 /** What would stop a drill now, found with the login that ceremonies use. */
 async function runDrillPreflight(context: CommandContext, cluster: string): Promise<readonly PreflightFinding[]> {
   const [{ loadCeremonyScript }, { runLivePreflight }] = await Promise.all([
-    import('../load.ts'),
+    import('../engine/load-script.ts'),
     import('./ceremony/preflight.ts'),
   ]);
   const loaded = await loadCeremonyScript(await renderDrillScript(cluster), DRILL_COMMAND);
@@ -264,8 +264,8 @@ async function offerDrill(context: CommandContext, cluster: ConnectedCluster, si
   const { prompts, output } = context;
   if (silent || !prompts.interactive || output.format !== 'table') return;
   const [{ loadRosters }, { runCeremonyCommand }] = await Promise.all([
-    import('./ceremony/place.ts'),
-    import('./short-ceremony.ts'),
+    import('./ceremony/target.ts'),
+    import('./ceremony-command.ts'),
   ]);
   const { roster } = await loadRosters(context, cluster.name);
   if (roster?.shares.some(({ status }) => status === 'claimed') !== true) return;

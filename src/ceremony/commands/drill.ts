@@ -1,5 +1,5 @@
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate drill`: proves that custodians can open the cluster, and changes nothing. */
 export const command = defineCommand({

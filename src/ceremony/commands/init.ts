@@ -1,9 +1,9 @@
 import { dirname, resolve } from 'node:path';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteFolderOption, parsePersonOption } from './ceremony-setting.ts';
+import { acceptFailedCheckOptions, remoteFolderOption, parsePersonOption } from '../cli/common-options.ts';
 import { namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { askRemoteCustodians, remoteCustodiansOption } from './remote-custodians-option.ts';
@@ -55,8 +55,8 @@ export const command = defineCommand({
   ],
   async run(context, values, [file]) {
     const [{ loadCeremonyScript }, { runCeremonyWithSummary }] = await Promise.all([
-      import('../load.ts'),
-      import('./ceremony/closing.ts'),
+      import('../engine/load-script.ts'),
+      import('./ceremony/summary.ts'),
     ]);
     if (file !== undefined && values['remote-custodians'] !== undefined) {
       throw new QuorateError('usage', '--remote-custodians is for an init without a script', {
@@ -103,8 +103,8 @@ async function buildScriptFromOptions(
     );
   }
   const [{ renderYaml, parseYamlDocument }, { readCeremonyTemplate }, { chooseCluster }] = await Promise.all([
-    import('../../core/documents/document.ts'),
-    import('../../core/files/templates.ts'),
+    import('../../core/documents/yaml.ts'),
+    import('../../core/files/ceremony-templates.ts'),
     import('../../config/config.ts'),
   ]);
   // By its name, lest the bundle hold the whole package for every command that reads a document.

@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate migrate-seal`: another seal, peer by peer. */
 export const command = defineCommand({

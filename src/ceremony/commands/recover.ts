@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, clusterWideCeremonyOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate recover`: restores a sealed cluster from a snapshot after a failed rotation. */
 export const command = defineCommand({

@@ -1,6 +1,6 @@
 import { defineCommand } from '../../cli/command.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { runCeremonyCommand, clusterWideCeremonyOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate restart`: a rolling restart or upgrade. */
 export const command = defineCommand({

@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate root-token`: a root token by quorum for one plan, revoked however it ends. */
 export const command = defineCommand({
@@ -47,7 +47,7 @@ export const command = defineCommand({
 
 async function readPlan(path: string): Promise<unknown> {
   const [{ parseYamlDocument }, { rootTokenPlanSchema }] = await Promise.all([
-    import('../../core/documents/document.ts'),
+    import('../../core/documents/yaml.ts'),
     import('../plan/schema.ts'),
   ]);
   return parseYamlDocument(await readTextFile(path), rootTokenPlanSchema, { file: path });

@@ -1,5 +1,5 @@
 import { defineCommand } from '../../cli/command.ts';
-import { ceremonyOptions, runCeremonyCommand } from './short-ceremony.ts';
+import { ceremonyOptions, runCeremonyCommand } from './ceremony-command.ts';
 
 /** `quorate rotate-keyring`: exactly one new term of the keyring. */
 export const command = defineCommand({

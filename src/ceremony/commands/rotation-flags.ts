@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { parsePersonOption } from './ceremony-setting.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
+import { parsePersonOption } from '../cli/common-options.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 import type { OptionValues } from '../../cli/command.ts';
 
 /** The options of both rotations that issue shares. */

@@ -1,5 +1,5 @@
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './short-ceremony.ts';
+import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
 
 /** `quorate seal`: every peer, once an unseal quorum is seen to be at hand. */
 export const command = defineCommand({

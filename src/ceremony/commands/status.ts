@@ -1,7 +1,7 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { ERROR_CODES, EXIT, QuorateError } from '../../core/errors.ts';
 import { diagnoseCluster } from '../cluster/diagnosis.ts';
-import { warnOfPlaintextPods } from '../preflight.ts';
+import { warnOfPlaintextPods } from '../preflight/common-checks.ts';
 import { diagnoseReplication } from '../cluster/replication.ts';
 import {
   computeClockSkewMs,
@@ -9,12 +9,12 @@ import {
   isRemovedFromRaft,
   type PeerStatus,
   fetchPeerStatuses,
-} from '../survey.ts';
-import { prefixWithPeerName } from '../unseal/target.ts';
-import { formatTableToWidth, wrapLines } from '../../core/layout.ts';
+} from '../cluster/peer-status.ts';
+import { prefixWithPeerName } from '../unseal/target-state.ts';
+import { formatTableToWidth, wrapLines } from '../../core/text-layout.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { fetchNamespaceSealStatuses } from './namespace-surveys.ts';
+import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
 
 /** `quorate status`: what every peer says of itself, and of the namespaces in quorate.yaml; 3 while any is sealed. */
 export const command = defineCommand({

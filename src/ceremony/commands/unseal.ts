@@ -1,17 +1,17 @@
 import { relative } from 'node:path';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { diagnoseCluster } from '../cluster/diagnosis.ts';
-import { waitForActivePeer, hasUnsealedStandby } from '../leadership.ts';
-import { isPeerUnsealed, type PeerStatus } from '../survey.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts';
+import { isPeerUnsealed, type PeerStatus } from '../cluster/peer-status.ts';
 import { rethrowUnexpected, isQuorateError, EXIT } from '../../core/errors.ts';
-import { wrapLines } from '../../core/layout.ts';
-import { acceptFailedCheckOptions, remoteFolderOption } from './ceremony-setting.ts';
+import { wrapLines } from '../../core/text-layout.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
-import { findTargetNameByAddress, formatTargetName } from './ceremony/place.ts';
+import { findTargetNameByAddress, formatTargetName } from './ceremony/target.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { fetchNamespaceSealStatuses } from './namespace-surveys.ts';
-import { formatShareProgressTable } from './progress-table.ts';
-import { shareInputOptions } from './share-sources.ts';
+import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
+import { formatShareProgressTable } from '../cli/progress-table.ts';
+import { shareInputOptions } from '../cli/share-sources.ts';
 
 interface PeerStateRow {
   readonly name: string;
@@ -61,10 +61,10 @@ export const command = defineCommand({
       { describePeerState, fetchPeerStatuses },
     ] = await Promise.all([
       context.cluster(values),
-      import('../load.ts'),
-      import('../../core/documents/document.ts'),
-      import('./ceremony/conduct.ts'),
-      import('../survey.ts'),
+      import('../engine/load-script.ts'),
+      import('../../core/documents/yaml.ts'),
+      import('./ceremony/runner.ts'),
+      import('../cluster/peer-status.ts'),
     ]);
     const shown = (survey: PeerStatus): PeerStateRow => ({
       name: survey.peer.name,

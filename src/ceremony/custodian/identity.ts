@@ -2,12 +2,12 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { parseYamlDocument, renderYaml } from '../../core/documents/document.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/yaml.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { readTextFile, syncFolder, writeExclusive } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { personNameSchema } from '../script.ts';
+import { personNameSchema } from '../engine/script-schema.ts';
 
 const FOLDER = 'identity';
 const DESCRIPTION_FILE = 'identity.yaml';

@@ -1,4 +1,4 @@
-import { renderYaml } from '../../core/documents/document.ts';
+import { renderYaml } from '../../core/documents/yaml.ts';
 
 /** A custodian as a ceremony's script names one. */
 export interface CustodianScriptEntry {

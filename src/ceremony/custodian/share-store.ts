@@ -4,13 +4,13 @@ import { readdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { ignoreMissingFile, readFileWithLimit, readTextFile, replaceFile, syncFolder } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { parseJsonOrUndefined } from '../remote/armour.ts';
+import { parseJsonOrUndefined } from '../remote/line-encoding.ts';
 import { getLastShareVerificationTime } from '../roster/roster.ts';
 import { CLUSTER_NAME_PATTERN, type Roster, type RosterEntry, rosterSchema } from '../roster/schema.ts';
-import { slugifyPersonName } from '../script.ts';
+import { slugifyPersonName } from '../engine/script-schema.ts';
 
 /*
  * shares/CLUSTER/generation-N-ID.pgp   the OpenPGP message, as it was issued

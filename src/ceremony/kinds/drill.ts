@@ -1,20 +1,20 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
-import { withLeaderTracking } from '../leadership.ts';
-import { withLockReleaseOnError, releaseLockStep } from '../lock-steps.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLeaderTracking } from '../cluster/active-node.ts';
+import { withLockReleaseOnError, releaseLockStep } from '../cluster/lock-steps.ts';
 import { runShareDrill } from '../rotation/drill.ts';
 import { RotationOperation, type RotationPurpose } from '../rotation/operation.ts';
 import { detectRotationPurpose, runRotationPreflight } from '../rotation/preflight.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { createRotationLockStep } from '../rotation/steps.ts';
-import { saveRosterWithRecord } from '../roster/keep.ts';
+import { saveRosterWithRecord } from '../roster/save.ts';
 import { markSharesVerified } from '../roster/roster.ts';
-import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../script.ts';
-import { fetchClusterStatus } from '../survey.ts';
+import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import { getResponseData } from '../../vault/responses.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
 
 const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON_SCRIPT_FIELDS });
 

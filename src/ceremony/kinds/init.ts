@@ -1,25 +1,30 @@
-import type { CeremonyKind, PreflightContext, CeremonyStep } from '../kind.ts';
-import type { PgpKeysByHolder } from '../keys.ts';
-import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../lock-steps.ts';
-import { checkClockSkew, checkPeersReachable, checkSameVersion, checkThresholdPolicy } from '../preflight.ts';
-import { validateParticipants, validateShareCounts } from '../script.ts';
-import { type PeerStatus, fetchPeerStatuses } from '../survey.ts';
+import type { CeremonyKind, PreflightContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import type { PgpKeysByHolder } from '../shares/pgp-keys.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
+import {
+  checkClockSkew,
+  checkPeersReachable,
+  checkSameVersion,
+  checkThresholdPolicy,
+} from '../preflight/common-checks.ts';
+import { validateParticipants, validateShareCounts } from '../engine/script-schema.ts';
+import { type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { type InitScript, initScriptSchema } from './init/script.ts';
 import { initialiseClusterStep } from './init/initialise.ts';
 import { namespaceWritesStep, validateNamespaceInit, checkLockForNamespaceInit } from './init/namespace.ts';
-import { verifyIssuedSharesStep } from './init/prove.ts';
-import { validateRemoteCustodians, warnIfTicketRoleMissing } from './init/remote.ts';
+import { verifyIssuedSharesStep } from './init/verify-shares.ts';
+import { validateRemoteCustodians, warnIfTicketRoleMissing } from './init/remote-custodians.ts';
 import { writeInitialRosterStep } from './init/roster.ts';
-import { CachedPassword } from './init/login-session.ts';
-import { RootTokenSession } from './init/root-access.ts';
+import { CachedPassword } from './init/ceremony-credentials.ts';
+import { RootTokenSession } from './init/root-token-session.ts';
 import {
   verifyAuditDeviceStep,
   revokeRootTokenStep,
   verifyBreakGlassStep,
   initialWritesStep,
-} from './init/first-use.ts';
+} from './init/bootstrap-steps.ts';
 import { unsealNewClusterStep } from './init/unseal.ts';
-import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /** Either everybody has a key, or the script says in so many words that nobody has. */
 function validatePgpKeys(script: InitScript): string[] {

@@ -1,22 +1,22 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { findHclBlocks, parseHcl } from '../../core/documents/hcl.ts';
-import type { CeremonyKind, CeremonyStep } from '../kind.ts';
-import { withLockReleaseOnError, holdsCeremonyLock, releaseLockStep } from '../lock-steps.ts';
-import { withActivePeerSession } from '../leadership.ts';
-import { saveRosterWithRecord } from '../roster/keep.ts';
-import { waitForRaftReplication } from '../rotation/applied.ts';
+import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLockReleaseOnError, holdsCeremonyLock, releaseLockStep } from '../cluster/lock-steps.ts';
+import { withActivePeerSession } from '../cluster/active-node.ts';
+import { saveRosterWithRecord } from '../roster/save.ts';
+import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationLockStep } from '../rotation/steps.ts';
-import { cancelStaleOperations } from '../rotation/sweep.ts';
-import { validateParticipants } from '../script.ts';
-import { assertSameClusterId } from '../unseal/identity.ts';
+import { cancelStaleOperations } from '../rotation/cancel-stale.ts';
+import { validateParticipants } from '../engine/script-schema.ts';
+import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import {
   type MigrateSealScript,
   migrateSealScriptSchema,
   SHAMIR_SEAL_TYPE,
   getShareTypeForSeal,
 } from './migrate-seal/script.ts';
-import { REMOTE_MIGRATION_UNSUPPORTED } from './migrate-seal/bring-over.ts';
+import { REMOTE_MIGRATION_UNSUPPORTED } from './migrate-seal/migrate-peer.ts';
 import {
   verifyNewSealStep,
   hasMigrationStarted,
@@ -30,12 +30,12 @@ import {
   checkTransitSeal,
   validateSealTestSettings,
   formatUntestedSealWarning,
-} from './migrate-seal/try-seal.ts';
-import { failedCheck, type PreflightFinding, preflightNotice } from '../findings.ts';
-import { fetchClusterStatus } from '../survey.ts';
-import { recordAndShowNote } from '../acts.ts';
+} from './migrate-seal/check-transit-seal.ts';
+import { failedCheck, type PreflightFinding, preflightNotice } from '../preflight/findings.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
-import { isVersionOlderThan } from '../../vault/flavour.ts';
+import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 
 /**
  * Puts the cluster's keys under another seal, peer by peer, while it serves: Shamir to an auto-unseal seal, back, or

@@ -1,12 +1,12 @@
-import type { CeremonyKind, CeremonyStep } from '../kind.ts';
-import { validateSnapshotScript } from '../script.ts';
-import { describePeerState, isPeerUnsealed, fetchPeerStatuses } from '../survey.ts';
-import { prefixWithPeerName } from '../unseal/target.ts';
-import { cleanUpFailedRotationStep } from './recover/remains.ts';
+import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { validateSnapshotScript } from '../engine/script-schema.ts';
+import { describePeerState, isPeerUnsealed, fetchPeerStatuses } from '../cluster/peer-status.ts';
+import { prefixWithPeerName } from '../unseal/target-state.ts';
+import { cleanUpFailedRotationStep } from './recover/cleanup.ts';
 import { type RecoverScript, recoverScriptSchema } from './recover/script.ts';
-import { verifyRecoverySnapshotStep, readFailedRotation, createRecoveryPlan } from './recover/source.ts';
+import { verifyRecoverySnapshotStep, readFailedRotation, createRecoveryPlan } from './recover/failed-rotation.ts';
 import { restoreToEmptyPeerSteps } from './restore/steps.ts';
-import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /**
  * Brings the old shares, or the old root key, back from a snapshot, when a rotation was only partly written and no peer opens any more.

@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { readBackupFile, readBackupManifest, BACKUP_SHARES_FILE } from '../../wallet/backup/manifest.ts';
-import { decryptBackup } from '../../wallet/backup/pieces.ts';
+import { decryptBackup } from '../../wallet/backup/passphrase-pieces.ts';
 import {
   inspectRestore,
   restoreShare,
@@ -11,11 +11,17 @@ import {
 } from '../../wallet/backup/restore.ts';
 import { verifyShareCommitment } from '../../wallet/shares/commitment.ts';
 import { stripShareSalt } from '../../wallet/shares/envelope.ts';
-import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../findings.ts';
-import type { CeremonyKind, PreflightContext, CeremonyContext, CeremonyStep, WalletNode } from '../kind.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
+import type {
+  CeremonyKind,
+  PreflightContext,
+  CeremonyContext,
+  CeremonyStep,
+  WalletNode,
+} from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { validateParticipants } from '../script.ts';
-import { collectBackupPieces, type ShareBackupSource } from './restore-share/collect.ts';
+import { validateParticipants } from '../engine/script-schema.ts';
+import { collectBackupPieces, type ShareBackupSource } from './restore-share/collect-pieces.ts';
 import { type RestoreShareScript, restoreShareScriptSchema } from './restore-share/script.ts';
 
 /** Restores one node's share from its backup, on that node. No other node's share is involved. */

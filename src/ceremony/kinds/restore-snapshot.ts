@@ -1,31 +1,31 @@
-import { formatUtcMinute } from '../../core/layout.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { recordAndShowNote } from '../acts.ts';
-import { isFindingAccepted, preflightFailedError } from '../findings.ts';
-import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
-import { readCeremonyLock, releaseCeremonyLock } from '../lock.ts';
-import { InMemoryShares } from '../quorum/held-shares.ts';
+import { formatUtcMinute } from '../../core/text-layout.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
+import { isFindingAccepted, preflightFailedError } from '../preflight/findings.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { readCeremonyLock, releaseCeremonyLock } from '../cluster/ceremony-lock.ts';
+import { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import { filterRecordLines, getOpeningEvent } from '../record/events.ts';
-import { validateSnapshotScript } from '../script.ts';
+import { validateSnapshotScript } from '../engine/script-schema.ts';
 import {
   chooseSnapshot,
   type ChosenSnapshot,
   recordChosenSnapshot,
   getRecordedSnapshotFacts,
   reloadChosenSnapshot,
-} from '../snapshot/choice.ts';
-import { haveCommonShare } from '../snapshot/generation.ts';
-import { checkOldClusterStopped } from '../snapshot/old-cluster.ts';
+} from '../snapshot/choose-snapshot.ts';
+import { haveCommonShare } from '../snapshot/share-generation.ts';
+import { checkOldClusterStopped } from '../snapshot/old-cluster-check.ts';
 import { areSnapshotSharesVerified, collectSnapshotShares, getSnapshotShareSet } from '../snapshot/shares.ts';
-import { fetchClusterStatus } from '../survey.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { inPlaceRestoreSteps } from './restore-snapshot/in-place.ts';
-import { rejoinPeersStep } from './restore-snapshot/peers.ts';
+import { rejoinPeersStep } from './restore-snapshot/rejoin-peers.ts';
 import { runRestorePreflight } from './restore-snapshot/preflight.ts';
 import { type RestoreSnapshotScript, restoreSnapshotScriptSchema } from './restore-snapshot/script.ts';
-import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/standbys.ts';
-import { readLockTimestamp } from './restore/lock-time.ts';
+import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/restart-standbys.ts';
+import { readLockTimestamp } from './restore/lock-timestamp.ts';
 import type { RestorePlan } from './restore/plan.ts';
-import { postRestoreCleanupStep } from './restore/remains.ts';
+import { postRestoreCleanupStep } from './restore/cleanup.ts';
 import { restoreToEmptyPeerSteps } from './restore/steps.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 

@@ -1,11 +1,16 @@
 import * as v from 'valibot';
 import { isQuorateError } from '../../core/errors.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { recordAndShowNote } from '../acts.ts';
-import type { SharePromptOptions } from '../asking.ts';
-import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
-import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../lock-steps.ts';
-import { requireActivePeer, waitForActivePeer, hasUnsealedStandby, withActivePeerSession } from '../leadership.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
+import type { SharePromptOptions } from '../shares/share-prompt.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
+import {
+  requireActivePeer,
+  waitForActivePeer,
+  hasUnsealedStandby,
+  withActivePeerSession,
+} from '../cluster/active-node.ts';
 import { applyPlan, isPlanApplied } from '../plan/apply.ts';
 import { diffPlanAgainstServer } from '../plan/diff.ts';
 import { type RootTokenPlan, rootTokenPlanSchema, validatePlan } from '../plan/schema.ts';
@@ -16,11 +21,11 @@ import {
   checkSingleLeader,
   checkPeersReachable,
   checkSameVersion,
-} from '../preflight.ts';
+} from '../preflight/common-checks.ts';
 import { readRootGenerationStatus } from '../root-generation/attempt.ts';
-import { revokeUnexpectedRootTokens, revokeRootToken, revokeOrphanedRootTokens } from '../root-generation/ending.ts';
+import { revokeUnexpectedRootTokens, revokeRootToken, revokeOrphanedRootTokens } from '../root-generation/revoke.ts';
 import { cancelLeftoverRootGeneration, generateRootToken } from '../root-generation/generate.ts';
-import { reportStaleRootGenerations } from '../root-generation/stale.ts';
+import { reportStaleRootGenerations } from '../root-generation/stale-attempts.ts';
 import {
   getBaselineRootAccessors,
   mayHaveUnrevokedRootToken,
@@ -34,17 +39,17 @@ import {
   explainDisablingUnauthenticatedAccess,
   isUnauthenticatedCeremony,
 } from '../root-generation/unauthenticated.ts';
-import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../script.ts';
-import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../findings.ts';
-import { fetchClusterStatus } from '../survey.ts';
-import { runUnauthenticatedPreflight } from './root-token/login-check.ts';
+import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../preflight/findings.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { runUnauthenticatedPreflight } from './root-token/auth-preflight.ts';
 import { comparePlanWithServer, planMismatchError } from './root-token/plan-check.ts';
 import {
   generateRootAndApplyPlan,
   isUnauthenticatedRunComplete,
   recordServerTime,
   withUnauthenticatedSession,
-} from './root-token/without-login.ts';
+} from './root-token/unauthenticated.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const rootTokenScript = v.strictObject({

@@ -1,16 +1,21 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { apiCall, writePath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
-import { type ActiveNodeSession, withLeaderTracking } from '../leadership.ts';
-import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../lock-steps.ts';
-import { checkClockSkew, runAuthenticatedChecks, checkPeersReachable, checkSameVersion } from '../preflight.ts';
-import { getResponseData } from '../../vault/responses.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { type ActiveNodeSession, withLeaderTracking } from '../cluster/active-node.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
+import {
+  checkClockSkew,
+  runAuthenticatedChecks,
+  checkPeersReachable,
+  checkSameVersion,
+} from '../preflight/common-checks.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../script.ts';
-import { type PreflightFinding, passedCheck } from '../findings.ts';
-import { fetchClusterStatus } from '../survey.ts';
+import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';
+import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring'), ...COMMON_SCRIPT_FIELDS });

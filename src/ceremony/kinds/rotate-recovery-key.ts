@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import type { CeremonyKind } from '../kind.ts';
+import type { CeremonyKind } from '../engine/ceremony-kind.ts';
 import { createRotationPlan, ROTATION_SCRIPT_FIELDS, validateRotationScript } from '../rotation/plan.ts';
 import { runShareRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationSteps } from '../rotation/steps.ts';

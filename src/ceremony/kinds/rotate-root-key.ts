@@ -1,7 +1,7 @@
 import * as v from 'valibot';
-import { omitUndefined } from '../../core/defined.ts';
-import type { CeremonyKind } from '../kind.ts';
-import { createAutoUnsealRotationSteps } from '../rotation/auto-root.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import type { CeremonyKind } from '../engine/ceremony-kind.ts';
+import { createAutoUnsealRotationSteps } from '../rotation/auto-unseal-root-key.ts';
 import { checkNamespaceRotationSafety } from '../rotation/namespace-rotation.ts';
 import { runShareRotationPreflight, checkQuorumHasSshKeys, runRotationPreflight } from '../rotation/preflight.ts';
 import {
@@ -11,7 +11,7 @@ import {
   type RotationScript,
 } from '../rotation/plan.ts';
 import { createRotationSteps } from '../rotation/steps.ts';
-import { validateParticipants } from '../script.ts';
+import { validateParticipants } from '../engine/script-schema.ts';
 
 const rotateRootKeyScript = v.strictObject({
   ceremony: v.literal('rotate-root-key'),

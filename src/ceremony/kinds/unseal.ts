@@ -1,21 +1,26 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Peer } from '../../vault/peer.ts';
-import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../kind.ts';
-import { selectUnreachableHint, checkClockSkew, checkSameVersion } from '../preflight.ts';
+import type { Peer } from '../../vault/cluster/peer.ts';
+import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { selectUnreachableHint, checkClockSkew, checkSameVersion } from '../preflight/common-checks.ts';
 import { countShares } from '../roster/schema.ts';
-import { COMMON_SCRIPT_FIELDS, scriptNamespaceSchema, validateParticipants } from '../script.ts';
+import { COMMON_SCRIPT_FIELDS, scriptNamespaceSchema, validateParticipants } from '../engine/script-schema.ts';
 import { formatEmptyPeerHint, formatRemovedPeerHint } from '../cluster/diagnosis.ts';
-import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../survey.ts';
-import { assertSameClusterId } from '../unseal/identity.ts';
-import { selectUnsealTargets, waitForNamespaceStandbys } from '../unseal/takers.ts';
-import { type UnsealFailure, prefixWithPeerName, type SealedPeer, type ShareCountCheck } from '../unseal/target.ts';
-import { unsealPeers } from '../unseal/unsealing.ts';
-import { RAFT_JOIN_TIMEOUT_MS } from '../unseal/waiting.ts';
+import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
+import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
+import { selectUnsealTargets, waitForNamespaceStandbys } from '../unseal/select-targets.ts';
+import {
+  type UnsealFailure,
+  prefixWithPeerName,
+  type SealedPeer,
+  type ShareCountCheck,
+} from '../unseal/target-state.ts';
+import { unsealPeers } from '../unseal/unseal-peers.ts';
+import { RAFT_JOIN_TIMEOUT_MS } from '../unseal/wait-for-peers.ts';
 import { joinEmptyPods } from './init/join-pods.ts';
 import { announceAutoUnseal, autoUnsealFailedError } from './unseal/auto-unseal.ts';
 import { areNamespacesUnsealed, unsealNamespaces } from './unseal/namespaces.ts';
-import { type PreflightFinding, passedCheck } from '../findings.ts';
+import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 

@@ -3,21 +3,21 @@ import * as v from 'valibot';
 import { parseHcl } from '../../core/documents/hcl.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { formatCount } from '../../core/layout.ts';
-import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../findings.ts';
-import type { CeremonyKind, PreflightContext, CeremonyContext } from '../kind.ts';
-import { InMemoryShares } from '../quorum/held-shares.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../preflight/findings.ts';
+import type { CeremonyKind, PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
+import { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import { findRecordedChecks } from '../record/events.ts';
-import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, validateSnapshotScript } from '../script.ts';
+import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, validateSnapshotScript } from '../engine/script-schema.ts';
 import {
   chooseSnapshot,
   describeChosenSnapshot,
   recordChosenSnapshot,
   reloadChosenSnapshot,
   SNAPSHOT_SCRIPT_FIELDS,
-} from '../snapshot/choice.ts';
+} from '../snapshot/choose-snapshot.ts';
 import type { SnapshotFile } from '../snapshot/load.ts';
-import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/read-back.ts';
+import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/decrypt-entries.ts';
 import { checkTemporaryServer, withOpenSnapshot } from '../snapshot/recovery-mode.ts';
 import { getSnapshotShareSet } from '../snapshot/shares.ts';
 

@@ -1,8 +1,8 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { applyReviewedWrites, flattenMountConfig } from '../first-writes.ts';
-import type { CeremonyContext } from '../kind.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { applyReviewedWrites, flattenMountConfig } from './reviewed-writes.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { hasExpectedFields } from './diff.ts';
 import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
 

@@ -1,12 +1,12 @@
-import { diffLines, matchesServerField } from '../../core/documents/difference.ts';
+import { diffLines, matchesServerField } from '../../core/documents/diff.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { flattenMountConfig, readWrittenPath } from '../first-writes.ts';
-import { mayContainSecret } from '../../core/secret-shapes.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { flattenMountConfig, readWrittenPath } from './reviewed-writes.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
 import { summarisePemCertificates } from './certificates.ts';
-import { findMissingPrerequisite } from './needs.ts';
+import { findMissingPrerequisite } from './prerequisites.ts';
 import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
-import { type PreflightFinding, passedCheck } from '../findings.ts';
+import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 const MAX_LINE_CHARS = 200;
 const MAX_DIFF_LINES = 80;

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { apiWriteSchema } from '../first-writes.ts';
+import { apiWriteSchema } from './reviewed-writes.ts';
 
 const { path, data } = apiWriteSchema.entries;
 

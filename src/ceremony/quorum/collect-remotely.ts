@@ -1,6 +1,6 @@
-import type { CeremonyContext } from '../kind.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../remote/custodians.ts';
-import { collectRemoteShares, type ShareCollectionStatus } from '../remote/gather.ts';
+import { collectRemoteShares, type ShareCollectionStatus } from '../remote/collect-shares.ts';
 import { mayCountTowardThreshold, type ReceiptBody } from '../remote/receipt.ts';
 import {
   type ShareCollectionResult,
@@ -9,7 +9,7 @@ import {
   throwOperationGone,
   throwTooFewShares,
   createWrongSharesError,
-} from './collecting.ts';
+} from './collection-options.ts';
 import type { QuorumOperation } from './operation.ts';
 import type { ShareSet } from './share-set.ts';
 

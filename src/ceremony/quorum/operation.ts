@@ -1,5 +1,5 @@
 import type { ErrorCode } from '../../core/errors.ts';
-import type { Share } from '../share.ts';
+import type { Share } from '../shares/share.ts';
 
 /**
  * One operation that takes shares until it has enough: an unseal, a rotation, the verification of its new shares, the

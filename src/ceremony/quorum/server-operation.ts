@@ -1,14 +1,14 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
 import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
-import type { EndpointPurpose } from '../../vault/flavour.ts';
-import type { Peer, PeerSession } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
-import { AutoUnsealError } from '../../vault/seal-failure.ts';
-import type { ActiveNodeSession } from '../leadership.ts';
-import { type Share, encodeShareAsHex } from '../share.ts';
-import { fetchOperationStatus, type OperationStatus, parseShareResponse } from './answers.ts';
+import type { EndpointPurpose } from '../../vault/cluster/server-product.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
+import type { ActiveNodeSession } from '../cluster/active-node.ts';
+import { type Share, encodeShareAsHex } from '../shares/share.ts';
+import { fetchOperationStatus, type OperationStatus, parseShareResponse } from './server-responses.ts';
 import type { ShareResponse, QuorumOperation, QuorumStatus } from './operation.ts';
 
 export type KeyOperationKind = Extract<EndpointPurpose, 'rotate-root-key' | 'rotate-recovery-key' | 'generate-root'>;

@@ -1,5 +1,5 @@
-import { omitUndefined } from '../../core/defined.ts';
-import { type CeremonyContext, overrideCeremonyContext } from '../kind.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { type CeremonyContext, overrideCeremonyContext } from '../engine/ceremony-kind.ts';
 import type { Roster } from '../roster/schema.ts';
 import { countShares } from '../roster/schema.ts';
 

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { mayContainSecret, pathContainsSecret } from '../../core/secret-shapes.ts';
-import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hashes.ts';
+import { mayContainSecret, pathContainsSecret } from '../../core/secret-detection.ts';
+import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hmacs.ts';
 
 /**
  * The closed schema of a record's events. What is not named here cannot be written, so that a share, a token,

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { Finding } from '../../core/finding.ts';
 
 /** The result of one check of a record. An `unchecked` finding fails the verification, as an error does. */

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { lstat, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 
 /** The names in a ceremony's folder that quorate itself gives. */
 export const RECORD_FILE = 'record.jsonl';

@@ -17,7 +17,7 @@ import {
   isSafeRelativePath,
   listRecordFiles,
 } from './folder.ts';
-import { listIssuedShareSets } from './issued-sets.ts';
+import { listIssuedShareSets } from './issued-shares.ts';
 import { listParticipants, toSignerName } from './participants.ts';
 import { readValidRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';

@@ -1,4 +1,4 @@
-import { hasCombiningMarks } from '../names.ts';
+import { hasCombiningMarks } from '../people/person-names.ts';
 import { filterRecordLines, type RecordEvent } from './events.ts';
 
 export type ParticipantRole = Extract<RecordEvent, { event: 'participant' }>['role'];

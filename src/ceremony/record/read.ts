@@ -1,9 +1,9 @@
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
-import { formatCount } from '../../core/layout.ts';
-import { isRecord } from '../../vault/fields.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
 import type { RecordLine } from './events.ts';
-import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line.ts';
+import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
 
 /** Far beyond any ceremony: a million events of a few hundred bytes. */
 const MAX_RECORD_BYTES = 512 << 20;

@@ -1,13 +1,13 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
-import { isRecord } from '../../vault/fields.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { createExclusive } from '../../core/files/files.ts';
 import type { RecordEvent, RecordLine } from './events.ts';
-import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line.ts';
+import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
 import { validateRecord, findEventOrderProblem, createInvalidRecordError } from './read.ts';
-import { upgradeLegacyLine } from './released-notes.ts';
+import { upgradeLegacyLine } from './legacy-events.ts';
 
 interface RecorderOptions {
   readonly now?: () => Date;

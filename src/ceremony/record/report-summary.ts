@@ -1,7 +1,7 @@
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import { filterRecordLines, getOpeningEvent, type RecordLine } from './events.ts';
-import { listIssuedShareSets } from './issued-sets.ts';
+import { listIssuedShareSets } from './issued-shares.ts';
 import { listParticipants, type ParticipantRole } from './participants.ts';
 
 /** Each completes "a ceremony was held to ... the cluster prod". A purpose stays true when the ceremony fails. */

@@ -1,9 +1,9 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
 import { type NamedRecordLine, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, formatDateTime } from './report-events.ts';
-import { listIssuedShareSets, findShareSetAtEvent } from './issued-sets.ts';
+import { listIssuedShareSets, findShareSetAtEvent } from './issued-shares.ts';
 import { renderCode, renderDefinitionList, type Html, markup, renderHtmlTable, renderNoWrap } from '../../core/html.ts';
-import { digestToPgpWords } from './words.ts';
+import { digestToPgpWords } from './pgp-word-list.ts';
 
 /** Who took part. */
 export function renderParticipantsTable(lines: readonly RecordLine[]): Html | undefined {

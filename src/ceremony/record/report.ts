@@ -1,5 +1,5 @@
 import { filterRecordLines, getOpeningEvent, type RecordLine } from './events.ts';
-import { canonicalJson, sha256 } from './line.ts';
+import { canonicalJson, sha256 } from './line-format.ts';
 import { listParticipants, toSignerName } from './participants.ts';
 import { formatTimeOfDay, formatDateTime, renderEventItem } from './report-events.ts';
 import { renderChecksTable, groupChecksByPhase } from './report-checks.ts';
@@ -22,7 +22,7 @@ import {
   renderSharesTable,
   formatThreshold,
 } from './report-tables.ts';
-import { digestToPgpWords } from './words.ts';
+import { digestToPgpWords } from './pgp-word-list.ts';
 
 /** Events with tables of their own. All others are told, whole, where they happened. */
 const TABLED = new Set(['ceremony.opened', 'participant', 'peer', 'check', 'ceremony.closed']);

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import { createVerifyFinding, type VerifyFinding } from './finding.ts';

@@ -1,11 +1,11 @@
 import { realpath } from 'node:fs/promises';
 import { join, sep } from 'node:path';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { QuorateError, isQuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
-import { formatCount } from '../../core/layout.ts';
-import type { AuditCorrelation } from './audit/tie.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import type { AuditCorrelation } from './audit/correlate.ts';
 import {
   VERIFY_INSTRUCTIONS_FILE,
   RECORD_FILE,
@@ -17,13 +17,13 @@ import {
   listRecordFiles,
 } from './folder.ts';
 import { createVerifyFinding, type VerifyFinding, type VerifyFindingJson } from './finding.ts';
-import { sha256 } from './line.ts';
+import { sha256 } from './line-format.ts';
 import { renderVerifyInstructions, parseChecksums } from './outputs.ts';
 import { type Participant, type ParticipantRole, listParticipants, toSignerName } from './participants.ts';
 import { type ParsedRecord, readRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';
 import { type SignerResult, verifyRecordSignatures } from './verify-signers.ts';
-import { digestToPgpWords, matchesDigest } from './words.ts';
+import { digestToPgpWords, matchesDigest } from './pgp-word-list.ts';
 
 /** A verification in the JSON output of `ceremony verify`. */
 export type VerificationJson = Omit<RecordVerification, 'findings'> & {

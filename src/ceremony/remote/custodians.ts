@@ -1,7 +1,7 @@
 import type { Invitation } from './invitation.ts';
 import type { Receipt } from './receipt.ts';
 import type { SessionSigningKey } from './session-key.ts';
-import type { CeremonyStatusMessage } from './status.ts';
+import type { CeremonyStatusMessage } from './status-message.ts';
 
 /** The tickets in the invitations, each encrypted to its holder. */
 export interface SessionTickets {

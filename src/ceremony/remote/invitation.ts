@@ -1,12 +1,12 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { canonicalJson, sha256 } from '../record/line.ts';
-import { digestToPgpWords } from '../record/words.ts';
+import { canonicalJson, sha256 } from '../record/line-format.ts';
+import { digestToPgpWords } from '../record/pgp-word-list.ts';
 import { rosterSchema } from '../roster/schema.ts';
-import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './armour.ts';
+import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './line-encoding.ts';
 import { hasValidSessionSignature, sessionSignatureSchema } from './session-key.ts';
-import { personNameSchema } from '../script.ts';
-import { custodianTaskSchema } from './task.ts';
+import { personNameSchema } from '../engine/script-schema.ts';
+import { custodianTaskSchema } from './custodian-task.ts';
 
 /**
  * What the administrator hands to custodians who are not in the room: which ceremony, by which script, what is asked

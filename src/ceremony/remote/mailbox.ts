@@ -1,7 +1,7 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
-import type { HttpMethod, Peer, VaultResponse, PeerSession } from '../../vault/peer.ts';
-import { CEREMONY_LOCK_LOCATION } from '../lock.ts';
-import { sha256 } from '../record/line.ts';
+import type { HttpMethod, Peer, VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
+import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
+import { sha256 } from '../record/line-format.ts';
 
 /**
  * Carries invitations and receipts through the cluster's KV store while the cluster is unsealed. Every message is

@@ -1,10 +1,10 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { canonicalJson, sha256 } from '../record/line.ts';
-import { mayContainSecret } from '../../core/secret-shapes.ts';
-import { personNameSchema } from '../script.ts';
-import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './armour.ts';
-import { custodianTaskSchema } from './task.ts';
+import { canonicalJson, sha256 } from '../record/line-format.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
+import { personNameSchema } from '../engine/script-schema.ts';
+import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './line-encoding.ts';
+import { custodianTaskSchema } from './custodian-task.ts';
 
 /**
  * What a custodian hands back: what they did, for which ceremony, script, step and nonce, and what the servers said,

@@ -1,6 +1,6 @@
 import { createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto';
 import * as v from 'valibot';
-import { canonicalJson } from '../record/line.ts';
+import { canonicalJson } from '../record/line-format.ts';
 
 /**
  * The Ed25519 key with which one `ceremony run` or `ceremony resume` signs its invitations and status messages. The

@@ -1,9 +1,9 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { Peer, PeerSession } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import type { CeremonyContext } from '../kind.ts';
-import { withPeerSession } from '../leadership.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { withPeerSession } from '../cluster/active-node.ts';
 import { findRecordedChecks, getOpeningEvent, type RecordLine } from '../record/events.ts';
 import type { SessionTickets } from './custodians.ts';
 import { renderUnwrappedTicket } from './joining/ticket.ts';

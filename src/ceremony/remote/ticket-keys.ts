@@ -1,16 +1,16 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import * as v from 'valibot';
-import { parseYamlDocument } from '../../core/documents/document.ts';
+import { parseYamlDocument } from '../../core/documents/yaml.ts';
 import { rethrowBug } from '../../core/errors.ts';
-import { isFileSystemError } from '../../core/files/file-faults.ts';
+import { isFileSystemError } from '../../core/files/file-errors.ts';
 import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
-import { loadPgpKeys } from '../keys.ts';
-import type { CeremonyContext } from '../kind.ts';
+import { loadPgpKeys } from '../shares/pgp-keys.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { SCRIPT_FILE } from '../record/folder.ts';
-import { type Custodian, custodianSchema } from '../script.ts';
-import type { CeremonyDependencies } from '../tools.ts';
+import { type Custodian, custodianSchema } from '../engine/script-schema.ts';
+import type { CeremonyDependencies } from '../engine/dependencies.ts';
 
 /** Finds the OpenPGP public keys to which tickets are encrypted. The roster has only their fingerprints. */
 

@@ -1,11 +1,11 @@
-import { matchesServerField } from '../../core/documents/difference.ts';
+import { matchesServerField } from '../../core/documents/diff.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { getResponseData } from '../../vault/responses.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
-import { CEREMONY_LOCK_LOCATION } from '../lock.ts';
-import { missingRules } from '../rights.ts';
+import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
+import { missingRules } from '../../vault/auth/capabilities.ts';
 import { REMOTE_CEREMONY_POLICY, TICKET_ROLE, buildTicketRoleWrites } from './ticket-role.ts';
 
 export const TICKET_SETUP_HINT =

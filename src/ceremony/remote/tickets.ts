@@ -2,13 +2,13 @@ import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { recordSetup } from '../record/audit/setups.ts';
-import { slugifyPersonName } from '../script.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { recordSetup } from '../../vault/setup/setup-record.ts';
+import { slugifyPersonName } from '../engine/script-schema.ts';
 import type { Invitation } from './invitation.ts';
-import { getTaskPurpose } from './task.ts';
-import { isLegacyEndpoint } from '../../vault/flavour.ts';
+import { getTaskPurpose } from './custodian-task.ts';
+import { isLegacyEndpoint } from '../../vault/cluster/server-product.ts';
 
 /**
  * Tickets: tokens for the length of a ceremony, one a custodian, that can do nothing but look at one operation and give

@@ -1,19 +1,19 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import type { VaultResponse, PeerSession } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import type { CeremonyContext } from '../kind.ts';
-import { getResponseData } from '../../vault/responses.ts';
+import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
 import {
   isAlreadyInProgress,
   type OperationStatus,
   parseOperationStatus,
   requestOperationStart,
-} from '../quorum/answers.ts';
+} from '../quorum/server-responses.ts';
 import { cancelKeyOperation } from '../quorum/server-operation.ts';
-import { wasStartedByCeremony, recordOperationStart } from '../quorum/started.ts';
-import { recordResponseAuditHashes } from '../record/audit/hashes.ts';
+import { wasStartedByCeremony, recordOperationStart } from '../quorum/operation-ownership.ts';
+import { recordResponseAuditHashes } from '../record/audit/audit-hmacs.ts';
 
 /** `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */
 export interface RootGenerationStatus extends OperationStatus {

@@ -1,18 +1,18 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { SharePromptOptions } from '../asking.ts';
-import type { CeremonyContext } from '../kind.ts';
+import type { SharePromptOptions } from '../shares/share-prompt.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { parseTokenLookup } from '../../vault/responses.ts';
-import { type ActiveNodeSession, withLeaderTracking, FAILOVER_ERROR_CODES } from '../leadership.ts';
-import { storeNonceInLock, withoutAbortSignal } from '../lock-steps.ts';
-import { recordAuditHashes } from '../record/audit/hashes.ts';
-import { collectShares } from '../quorum/collect.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { parseTokenLookup } from '../../vault/responses/parse.ts';
+import { type ActiveNodeSession, withLeaderTracking, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
+import { storeNonceInLock, withoutAbortSignal } from '../cluster/lock-steps.ts';
+import { recordAuditHashes } from '../record/audit/audit-hmacs.ts';
+import { collectShares } from '../quorum/collect-shares.ts';
 import { ServerKeyOperation } from '../quorum/server-operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { wasStartedByCeremony } from '../quorum/started.ts';
+import { wasStartedByCeremony } from '../quorum/operation-ownership.ts';
 import {
   type RootGenerationStatus,
   cancelRootGeneration,
@@ -20,8 +20,8 @@ import {
   readRootGenerationStatus,
   startRootGeneration,
 } from './attempt.ts';
-import { type ActiveRootToken, revokeRootToken, revokeOrphanedRootTokens } from './ending.ts';
-import { confirmCancelOperation } from '../rotation/sweep.ts';
+import { type ActiveRootToken, revokeRootToken, revokeOrphanedRootTokens } from './revoke.ts';
+import { confirmCancelOperation } from '../rotation/cancel-stale.ts';
 import { decodeRootToken, generateOtp } from './otp.ts';
 import {
   getBaselineRootAccessors,

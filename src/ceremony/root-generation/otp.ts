@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import type { ServerProduct } from '../../vault/flavour.ts';
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 

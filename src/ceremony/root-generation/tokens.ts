@@ -1,9 +1,9 @@
 import { isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { apiCall, endpointPath, listPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import type { CeremonyContext } from '../kind.ts';
-import { getResponseData } from '../../vault/responses.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { findRecordedChecks, type RecordLine } from '../record/events.ts';
 
 /** A root token by what names it without being it. */

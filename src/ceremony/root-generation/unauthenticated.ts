@@ -1,8 +1,8 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import { isVersionOlderThan } from '../../vault/flavour.ts';
-import type { Peer, PeerSession } from '../../vault/peer.ts';
-import type { CeremonyContext } from '../kind.ts';
+import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../record/events.ts';
 
 /** The code of the preflight check that makes a root-token ceremony run without a login. */

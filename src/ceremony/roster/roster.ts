@@ -1,8 +1,8 @@
 import * as v from 'valibot';
-import { parseYamlDocument, renderYaml } from '../../core/documents/document.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/yaml.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { matchesShareFingerprint, type Share } from '../share.ts';
+import { matchesShareFingerprint, type Share } from '../shares/share.ts';
 import { type PreviousRosterEntry, type Roster, type RosterEntry, rosterSchema } from './schema.ts';
 
 /** @throws QuorateError `document-invalid` with every fault; `file` is the name that messages use. */

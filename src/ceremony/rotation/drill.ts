@@ -1,10 +1,10 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { CeremonyContext } from '../kind.ts';
-import { collectCurrentShares, type StartedRotation } from './collect.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { collectCurrentShares, type StartedRotation } from './collect-shares.ts';
 import type { RotationPurpose } from './operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { cancelStaleOperations } from './sweep.ts';
-import { withRotationOperation } from './with-operation.ts';
+import { cancelStaleOperations } from './cancel-stale.ts';
+import { withRotationOperation } from './run-operation.ts';
 
 interface DrillResult {
   readonly opens: boolean;

@@ -1,6 +1,6 @@
-import type { PreflightContext, CeremonyContext } from '../kind.ts';
-import { fetchPeerStatuses } from '../survey.ts';
-import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
+import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
+import { fetchPeerStatuses } from '../cluster/peer-status.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { findRecordedChecks } from '../record/events.ts';
 
 const CODE = 'namespace-rotation';

@@ -1,15 +1,15 @@
 import { QuorateError } from '../../core/errors.ts';
 import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
-import type { HttpMethod, VaultResponse, PeerSession } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { getResponseData } from '../../vault/responses.ts';
+import type { HttpMethod, VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
 import {
   isAlreadyInProgress,
   fetchOperationStatus,
   type OperationStatus,
   parseOperationStatus,
   requestOperationStart,
-} from '../quorum/answers.ts';
+} from '../quorum/server-responses.ts';
 import { cancelKeyOperation } from '../quorum/server-operation.ts';
 
 export type RotationPurpose = 'rotate-root-key' | 'rotate-recovery-key';

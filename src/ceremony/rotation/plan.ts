@@ -1,7 +1,7 @@
-import type { CeremonyContext } from '../kind.ts';
-import { type PgpKeysByHolder, requirePgpKey } from '../keys.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { type PgpKeysByHolder, requirePgpKey } from '../shares/pgp-keys.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { buildRosterEntries, type RecordedShareProof, readRecordedShareProofs } from '../proving.ts';
+import { buildRosterEntries, type RecordedShareProof, readRecordedShareProofs } from '../shares/collect-proofs.ts';
 import { createNextRosterGeneration } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
 import {
@@ -12,11 +12,11 @@ import {
   textLineSchema,
   validateParticipants,
   validateShareCounts,
-} from '../script.ts';
-import { type RotationAttempt, getCurrentRotationAttempt } from './attempt.ts';
+} from '../engine/script-schema.ts';
+import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
 import type { RotationPurpose } from './operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 
 /** What a rotation is to do, from its script. */

@@ -1,8 +1,8 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import type { PreflightContext } from '../kind.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { PreflightContext } from '../engine/ceremony-kind.ts';
 import {
   checkClockSkew,
   runAuthenticatedChecks,
@@ -10,18 +10,18 @@ import {
   checkPeersReachable,
   checkSameVersion,
   checkThresholdPolicy,
-} from '../preflight.ts';
+} from '../preflight/common-checks.ts';
 import { countShares } from '../roster/schema.ts';
 import { formatRemovedPeerHint } from '../cluster/diagnosis.ts';
-import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStatus } from '../survey.ts';
+import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { RotationOperation, type RotationPurpose } from './operation.ts';
-import { getResponseData } from '../../vault/responses.ts';
-import type { OperationStatus } from '../quorum/answers.ts';
-import { checkSealCanEncrypt } from './seal-encrypts.ts';
-import { checkRaftVoters } from './voters.ts';
-import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../findings.ts';
-import { lackedRules } from '../rights.ts';
-import type { Custodian } from '../script.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import type { OperationStatus } from '../quorum/server-responses.ts';
+import { checkSealCanEncrypt } from './seal-encryption-check.ts';
+import { checkRaftVoters } from './raft-voters.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
+import { lackedRules } from '../../vault/auth/capabilities.ts';
+import type { Custodian } from '../engine/script-schema.ts';
 import type { RotationScript } from './plan.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { isErrorFinding } from '../../core/finding.ts';

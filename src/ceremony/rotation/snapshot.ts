@@ -1,13 +1,13 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
-import type { CeremonyContext, CeremonyStep } from '../kind.ts';
-import { withLeaderTracking } from '../leadership.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLeaderTracking } from '../cluster/active-node.ts';
 import type { RecordLine } from '../record/events.ts';
-import type { TransferDigest, PeerSession } from '../../vault/peer.ts';
-import { getCurrentRotationAttempt } from './attempt.ts';
+import type { TransferDigest, PeerSession } from '../../vault/cluster/peer.ts';
+import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { requireRotationAttempt, type RotationPlan } from './plan.ts';
-import { performManualStep, recordAndShowNote } from '../acts.ts';
-import { readRaftSnapshotFiles } from '../../vault/raft-snapshot.ts';
+import { performManualStep, recordAndShowNote } from '../engine/manual-steps.ts';
+import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
 import { downloadSnapshot } from '../snapshot/download.ts';
 
 const MAX_FILE_NAME_ATTEMPTS = 1000;

@@ -1,15 +1,15 @@
-import type { CeremonyContext, CeremonyStep } from '../kind.ts';
-import { withLockReleaseOnError, listBusyPeers, acquireAndRecordLock, releaseLockStep } from '../lock-steps.ts';
-import { fetchClusterStatus } from '../survey.ts';
-import { getCurrentRotationAttempt } from './attempt.ts';
-import { createRestartCheckStep, createNewShareDrillStep, unsealPeersWithNewShares } from './cold.ts';
-import { createNamespaceUnsealCheckStep } from './cold-namespace.ts';
-import { createCollectSharesStep, createSaveSharesStep, createDecryptionCheckStep } from './issue.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLockReleaseOnError, listBusyPeers, acquireAndRecordLock, releaseLockStep } from '../cluster/lock-steps.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { getCurrentRotationAttempt } from './attempt-state.ts';
+import { createRestartCheckStep, createNewShareDrillStep, unsealPeersWithNewShares } from './restart-check.ts';
+import { createNamespaceUnsealCheckStep } from './namespace-unseal-check.ts';
+import { createCollectSharesStep, createSaveSharesStep, createDecryptionCheckStep } from './issue-shares.ts';
 import type { RotationPlan } from './plan.ts';
-import { createRetireOldSharesStep } from './retire.ts';
-import { createResolveOutcomeStep } from './settle.ts';
+import { createRetireOldSharesStep } from './retire-old-shares.ts';
+import { createResolveOutcomeStep } from './resolve-outcome.ts';
 import { createRotationSnapshotStep } from './snapshot.ts';
-import { cancelStaleOperations } from './sweep.ts';
+import { cancelStaleOperations } from './cancel-stale.ts';
 import { createVerifyNewSharesStep } from './verify-step.ts';
 
 /** The steps of a rotation that issues shares, in the order in which they are printed and run. */

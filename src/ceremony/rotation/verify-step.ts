@@ -1,16 +1,16 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { CeremonyContext, CeremonyStep } from '../kind.ts';
-import { type ActiveNodeSession, withLeaderTracking } from '../leadership.ts';
-import { isPeerUnsealed, fetchClusterStatus } from '../survey.ts';
-import { getCurrentRotationAttempt } from './attempt.ts';
-import { requestNewShares, fetchSharesFromBackup, verifyCustodiansCanDecrypt } from './issue.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { type ActiveNodeSession, withLeaderTracking } from '../cluster/active-node.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { getCurrentRotationAttempt } from './attempt-state.ts';
+import { requestNewShares, fetchSharesFromBackup, verifyCustodiansCanDecrypt } from './issue-shares.ts';
 import { RotationOperation } from './operation.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
-import { recordValidShareSet } from './settle.ts';
+import { recordValidShareSet } from './resolve-outcome.ts';
 import { ensureRecentSnapshot, takeCeremonySnapshot } from './snapshot.ts';
-import { collectNewShares } from './collect.ts';
-import { checkRaftVoters } from './voters.ts';
-import { readAcceptedFindings, failedCheck, toErrorDetails, toCheckFields } from '../findings.ts';
+import { collectNewShares } from './collect-shares.ts';
+import { checkRaftVoters } from './raft-voters.ts';
+import { readAcceptedFindings, failedCheck, toErrorDetails, toCheckFields } from '../preflight/findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const MAX_ATTEMPTS = 3;

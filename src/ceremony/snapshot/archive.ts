@@ -2,8 +2,8 @@ import { createHash, type Hash } from 'node:crypto';
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { MalformedProtobufError } from '../../core/protobuf.ts';
-import { readRaftSnapshotFiles } from '../../vault/raft-snapshot.ts';
-import { StorageEntryParser, type StorageEntry } from './entries.ts';
+import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
+import { StorageEntryParser, type StorageEntry } from './storage-entries.ts';
 
 const STATE = 'state.bin';
 const META = 'meta.json';

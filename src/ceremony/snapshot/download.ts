@@ -1,10 +1,10 @@
 import { PassThrough } from 'node:stream';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { writeExclusiveWith } from '../../core/files/files.ts';
 import { endpointPath, readPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { SEAL_UNAVAILABLE_HINT, trySealEncryption } from '../rotation/seal-encrypts.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { SEAL_UNAVAILABLE_HINT, trySealEncryption } from '../rotation/seal-encryption-check.ts';
 import { inspectSnapshot, readFileChunks, type SnapshotMetadata } from './inspect.ts';
 
 export const SNAPSHOT_PATH = endpointPath('downloadSnapshot');

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import * as v from 'valibot';
-import { toFileError } from '../../core/files/file-faults.ts';
-import { compareVersions, type ServerProduct } from '../../vault/flavour.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
+import { compareVersions, type ServerProduct } from '../../vault/cluster/server-product.ts';
 import { type SnapshotArchiveMetadata, createInvalidSnapshotError, readSnapshotArchive } from './archive.ts';
 
 /** How many shares exist, and how many of them are needed. */

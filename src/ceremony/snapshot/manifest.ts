@@ -1,10 +1,10 @@
 import * as v from 'valibot';
-import { parseYamlDocument, renderYaml } from '../../core/documents/document.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/yaml.ts';
 import { ignoreMissingFile, readTextFile } from '../../core/files/files.ts';
-import type { SealStatus } from '../../vault/peer.ts';
-import type { CeremonyCluster } from '../kind.ts';
+import type { SealStatus } from '../../vault/cluster/peer.ts';
+import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
 import { CLUSTER_NAME_PATTERN, type Roster, rosterSchema } from '../roster/schema.ts';
-import { rosterMatchesSnapshot } from './generation.ts';
+import { rosterMatchesSnapshot } from './share-generation.ts';
 import type { SnapshotMetadata } from './inspect.ts';
 
 /** A manifest's name is the snapshot's, followed by this. */

@@ -1,24 +1,24 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { apiCall, type ApiCall } from '../../vault/api/commands.ts';
-import { SERVER_PRODUCT_NAMES, type ServerProduct } from '../../vault/flavour.ts';
-import type { Peer, PeerSession } from '../../vault/peer.ts';
-import { getResponseData } from '../../vault/responses.ts';
-import { findAutoUnsealError } from '../../vault/seal-failure.ts';
-import { requireSuccessStatus } from '../../vault/session.ts';
-import { failedCheck, type PreflightFinding, passedCheck } from '../findings.ts';
-import type { PreflightContext, CeremonyContext } from '../kind.ts';
-import { parseShareResponse, parseOperationStatus } from '../quorum/answers.ts';
-import type { InMemoryShares } from '../quorum/held-shares.ts';
+import { SERVER_PRODUCT_NAMES, type ServerProduct } from '../../vault/cluster/server-product.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
+import { requireSuccessStatus } from '../../vault/cluster/peer-session.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
+import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
+import { parseShareResponse, parseOperationStatus } from '../quorum/server-responses.ts';
+import type { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { decodeRootToken, generateOtp } from '../root-generation/otp.ts';
-import { encodeShareAsHex } from '../share.ts';
-import { buildCustodianEvents } from '../taking-part.ts';
-import { waitForSnapshotApplied } from './applied.ts';
+import { encodeShareAsHex } from '../shares/share.ts';
+import { buildCustodianEvents } from '../people/participants.ts';
+import { waitForSnapshotApplied } from './wait-for-restore.ts';
 import type { SnapshotFile } from './load.ts';
 import { collectSnapshotShares, WRONG_GENERATION_HINT, recordSnapshotDecrypted } from './shares.ts';
 import type { TemporarySeal, TemporaryServer } from './temporary-server.ts';
-import { ThrowawayInitialisation, chooseThrowawayShareCount } from './throwaway.ts';
+import { ThrowawayInitialisation, chooseThrowawayShareCount } from './throwaway-keys.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
 
 /*

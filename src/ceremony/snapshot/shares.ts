@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
-import { type CeremonyContext, overrideCeremonyContext } from '../kind.ts';
-import type { InMemoryShares } from '../quorum/held-shares.ts';
+import { type CeremonyContext, overrideCeremonyContext } from '../engine/ceremony-kind.ts';
+import type { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import type { Roster } from '../roster/schema.ts';

@@ -1,5 +1,5 @@
-import type { ServerProduct } from '../../vault/flavour.ts';
-import type { Peer } from '../../vault/peer.ts';
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
+import type { Peer } from '../../vault/cluster/peer.ts';
 
 /** The seal that a temporary server needs for the snapshot of an auto-unseal cluster. */
 export interface TemporarySeal {

@@ -1,9 +1,9 @@
 import { stat } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { endpointPath } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import type { CeremonyContext } from '../kind.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { readFileChunks } from './inspect.ts';
 
 /** Restores a snapshot that the server's current seal cannot verify. */

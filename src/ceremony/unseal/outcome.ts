@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { PastCeremony } from '../attempts.ts';
+import type { PastCeremony } from '../engine/ceremony-history.ts';
 import { RECORD_FILE } from '../record/folder.ts';
 import { readRecord } from '../record/read.ts';
 

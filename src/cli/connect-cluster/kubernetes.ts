@@ -1,9 +1,9 @@
-import type { AuthSettings } from '../../config/logins.ts';
+import type { AuthSettings } from '../../config/auth-methods.ts';
 import type { PeerConfig } from '../../config/config.ts';
 import type { KubernetesConfig } from '../../config/kubernetes.ts';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { buildProgramEnvironment } from '../../core/programs/program-environment.ts';
-import type { Environment } from '../../vault/environment.ts';
+import type { Environment } from '../../vault/cluster/environment-variables.ts';
 import { Kubectl } from '../../vault/kubernetes/kubectl.ts';
 import { discoverPods, type PodPeer } from '../../vault/kubernetes/pods.ts';
 

@@ -1,7 +1,7 @@
 import { isQuorateError, EXIT, QuorateError } from '../../core/errors.ts';
-import { toFileError, isFileSystemError } from '../../core/files/file-faults.ts';
+import { toFileError, isFileSystemError } from '../../core/files/file-errors.ts';
 import { isColourAllowed } from './output.ts';
-import { wrapWithHangingIndent, wrapLines } from '../../core/layout.ts';
+import { wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
 
 interface ErrorStreams {
   readonly stdout: NodeJS.WriteStream;

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
-import { printIndented } from './say-indented.ts';
+import { printIndented } from './print-indented.ts';
 import { isQuorateError, type QuorateError } from '../../core/errors.ts';
-import { formatRelativePath, wrapLines } from '../../core/layout.ts';
+import { formatRelativePath, wrapLines } from '../../core/text-layout.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import type { CommandOutput, Prompts } from './terminal.ts';
 

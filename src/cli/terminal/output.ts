@@ -1,5 +1,5 @@
 import { stripVTControlCharacters } from 'node:util';
-import { wrapWithHangingIndent } from '../../core/layout.ts';
+import { wrapWithHangingIndent } from '../../core/text-layout.ts';
 import type { OutputFormat, CommandOutput, TextColours } from './terminal.ts';
 
 /** The streams and settings that decide how results and talk look. */
@@ -34,7 +34,7 @@ export async function createOutput(settings: OutputSettings): Promise<CommandOut
   const paint = colour ? await colours() : PLAIN;
   // Some terminals tell a width of 0, such as a serial console: a spinner would clear lines there without an end.
   const spinning = stderr.isTTY && stderr.columns !== 0 && env['CI'] === undefined && env['TERM'] !== 'dumb';
-  const toYaml = format === 'yaml' ? (await import('../../core/documents/document.ts')).renderYaml : String;
+  const toYaml = format === 'yaml' ? (await import('../../core/documents/yaml.ts')).renderYaml : String;
   const say = (line = ''): void => void stderr.write(`${line}\n`);
   return {
     format,

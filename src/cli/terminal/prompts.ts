@@ -3,8 +3,8 @@ import { styleText } from 'node:util';
 import type { createPromptModule } from 'inquirer';
 import { PromptCancelledError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import { mayContainSecret } from '../../core/secret-shapes.ts';
-import { createPasteReader, type PasteReader } from './pasting.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
+import { createPasteReader, type PasteReader } from './paste-reader.ts';
 import { findTypedPath, type ShellVariables } from './shell-path.ts';
 import type { ExpectedAnswer, PromptOptions, Prompts } from './terminal.ts';
 import {
@@ -13,7 +13,7 @@ import {
   looksLikePassword,
   checkAnswerForSecret,
   maskInput,
-} from './veil.ts';
+} from './input-mask.ts';
 
 /** Where questions are asked: stdin is read, and stderr written so that stdout stays the result's. */
 interface PromptStreams {

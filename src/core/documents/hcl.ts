@@ -1,5 +1,5 @@
 import { QuorateError } from '../errors.ts';
-import { describeLookalikeCharacter } from '../text.ts';
+import { describeLookalikeCharacter } from '../text-encoding.ts';
 
 /*
  * A strict reader of the configuration language of OpenBao and Vault servers: HCL 1 without what servers do not use

@@ -13,9 +13,9 @@ import type { FileHandle } from 'node:fs/promises';
 import { dirname, extname, relative, sep } from 'node:path';
 import { isQuorateError, QuorateError } from '../errors.ts';
 import { openPipes, readDescriptor } from './descriptor.ts';
-import { toFileError, isFileSystemError } from './file-faults.ts';
+import { toFileError, isFileSystemError } from './file-errors.ts';
 import { Secret } from '../secret.ts';
-import { decodeStrictUtf8, decodeText, toUtf8, trimTrailingNewlines, trimWhitespaceBytes } from '../text.ts';
+import { decodeStrictUtf8, decodeText, toUtf8, trimTrailingNewlines, trimWhitespaceBytes } from '../text-encoding.ts';
 
 const OWNER_ONLY = 0o600;
 const OTHERS = 0o077;
@@ -125,7 +125,7 @@ export async function readFileWithLimit(path: string, limit = 1 << 20): Promise<
 }
 
 /**
- * A text file as a string, whatever encoding text.ts tells by its bytes.
+ * A text file as a string, whatever encoding text-encoding.ts tells by its bytes.
  * @param exactly for what a server reads too: in UTF-8 only, and a byte order mark stays, as servers do not take one.
  * @throws QuorateError as `readFileWithLimit`; `file-invalid` with the line where it is in another encoding.
  */

@@ -1,7 +1,7 @@
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { QuorateError } from '../errors.ts';
-import { toFileError } from './file-faults.ts';
+import { toFileError } from './file-errors.ts';
 
 /**
  * Makes a folder, and those above it that are missing, for their owner alone (mode 0700); one that is there stays as it is.

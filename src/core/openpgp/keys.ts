@@ -1,7 +1,7 @@
 import type { AnyPacket, Key, SignaturePacket, Subkey } from 'openpgp';
 import { createMessage, encrypt, generateKey, PacketList, PublicKey, readKey, readKeys } from 'openpgp';
 import { QuorateError } from '../errors.ts';
-import { decodeTextLeniently } from '../text.ts';
+import { decodeTextLeniently } from '../text-encoding.ts';
 import { findArmouredBlocks, decodeBase64OrHex, isBinaryPgp } from './armour.ts';
 import { decryptWithPassphrase, encryptToKey, encryptWithPassphrase } from './encryption.ts';
 import { decodePgpMessage } from './message.ts';

@@ -1,5 +1,5 @@
 import { QuorateError } from '../errors.ts';
-import { decodeTextLeniently } from '../text.ts';
+import { decodeTextLeniently } from '../text-encoding.ts';
 import { findArmouredBlocks, decodeBase64OrHex, isBinaryPgp } from './armour.ts';
 
 /** No message to a public key is shorter; a share is. */

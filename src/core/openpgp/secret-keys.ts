@@ -1,6 +1,6 @@
 import { decrypt, decryptKey, type Message, type PrivateKey, readMessage, readPrivateKeys } from 'openpgp';
 import { QuorateError } from '../errors.ts';
-import { decodeTextLeniently } from '../text.ts';
+import { decodeTextLeniently } from '../text-encoding.ts';
 import { Secret } from '../secret.ts';
 import { findArmouredBlocks, isBinaryPgp } from './armour.ts';
 import { decodePgpMessage } from './message.ts';

@@ -1,5 +1,5 @@
 import type { AgeCli } from './age.ts';
-import type { ServerProgram } from './bao.ts';
+import type { ServerProgram } from './find-server-binary.ts';
 import type { GpgCli } from './gpg.ts';
 import type { Environment, SubprocessRunner } from './run.ts';
 import type { SshKeygen } from './ssh-keygen.ts';
@@ -28,6 +28,6 @@ export async function loadExternalPrograms(env: Environment): Promise<ExternalPr
     sshKeygen: createSshKeygen(run),
     gpg: createGpgCli(run, env),
     age: createAgeCli(run),
-    findServer: async (server) => (await import('./bao.ts')).findServerBinary(server, env),
+    findServer: async (server) => (await import('./find-server-binary.ts')).findServerBinary(server, env),
   };
 }

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { isAbsolute } from 'node:path';
-import { omitUndefined } from '../defined.ts';
-import { OutputCapture } from './capture.ts';
+import { omitUndefined } from '../omit-undefined.ts';
+import { OutputCapture } from './output-capture.ts';
 import { QuorateError } from '../errors.ts';
 import { Secret } from '../secret.ts';
 

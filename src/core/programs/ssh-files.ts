@@ -2,7 +2,7 @@ import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readFileWithLimit } from '../files/files.ts';
-import { UNICODE_SPACES, toUtf8 } from '../text.ts';
+import { UNICODE_SPACES, toUtf8 } from '../text-encoding.ts';
 
 /*
  * ssh-keygen takes files only as OpenSSH writes them: a byte order mark, UTF-16 or a blank from a web page makes a good

@@ -1,17 +1,17 @@
 import { join } from 'node:path';
 import { readCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { VaultRequestOptions } from '../../vault/peer.ts';
-import { getResponseData } from '../../vault/responses.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
-import type { VaultRequester } from '../../vault/versioned.ts';
+import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
 import type { ProviderContext } from '../provider-context.ts';
 import { readRoleSetting, readVariableNameSetting, type EngineRoleRequest } from '../role-request.ts';
-import { missingCapabilityHint, secretsEngineError } from './engine-refusal.ts';
+import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 
 interface ServiceAccount {
   /** `NAMESPACE/NAME`. */

@@ -1,24 +1,24 @@
 import { isDeepStrictEqual } from 'node:util';
-import { mapConcurrent } from '../../core/at-once.ts';
+import { mapConcurrent } from '../../core/map-concurrent.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { isRecord } from '../../vault/fields.ts';
-import { findKvMount, type KvMount } from '../../vault/kv-store.ts';
-import type { VaultRequestOptions, VaultResponse } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { getResponseData } from '../../vault/responses.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
-import type { VaultRequester } from '../../vault/versioned.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
+import { findKvMount, type KvMount } from '../../vault/kv/mounts.ts';
+import type { VaultRequestOptions, VaultResponse } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { NO_EXPIRY, NOTHING_TO_REVOKE, type CredentialProvider } from '../credential.ts';
 import type { ProviderContext } from '../provider-context.ts';
-import type { SecretSelector, VariableTemplate } from '../selector.ts';
-import { missingCapabilityHint } from './engine-refusal.ts';
+import type { SecretSelector, VariableTemplate } from '../secret-selector.ts';
+import { missingCapabilityHint } from './engine-error.ts';
 import {
   createSecretDelivery,
   toSecretFields,
   type SecretFields,
   type SelectedSecretFields,
   selectFields,
-} from './fields.ts';
+} from './secret-fields.ts';
 
 export interface KvProviderSpec {
   readonly selectors: readonly SecretSelector[];

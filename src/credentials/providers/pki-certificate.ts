@@ -1,15 +1,15 @@
 import { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import type { VaultRequestOptions } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { getResponseData, getResponseWarnings } from '../../vault/responses.ts';
-import { isTokenRejected } from '../../vault/tokens.ts';
-import type { VaultRequester } from '../../vault/versioned.ts';
+import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData, getResponseWarnings } from '../../vault/responses/parse.ts';
+import { isTokenRejected } from '../../vault/auth/token-lifecycle.ts';
+import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReceiptRevocationStatus } from '../revoke.ts';
 import { readRoleSetting, type EngineRoleRequest } from '../role-request.ts';
-import { missingCapabilityHint, secretsEngineError } from './engine-refusal.ts';
+import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 
 /** PEM texts, in the form that an idempotency key stores. */
 export type CertificatePemBundle = Readonly<Record<'certificate' | 'chain' | 'key', string>>;

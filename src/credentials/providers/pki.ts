@@ -1,12 +1,12 @@
 import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import type { VaultRequestOptions } from '../../vault/peer.ts';
+import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { lifetimeUntil, type CredentialProvider, type RevocationResult } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
 import type { ProviderContext } from '../provider-context.ts';
 import { readRoleSetting, readVariableNameSetting, type EngineRoleRequest } from '../role-request.ts';
-import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './validity.ts';
+import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './certificate-validity.ts';
 import {
   commonNameHint,
   isCertificateRevoked,

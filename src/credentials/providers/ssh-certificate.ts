@@ -1,13 +1,13 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { VaultRequestOptions } from '../../vault/peer.ts';
-import { getResponseData } from '../../vault/responses.ts';
-import type { VaultRequester } from '../../vault/versioned.ts';
+import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { readRoleSetting, type EngineRoleRequest } from '../role-request.ts';
-import { missingCapabilityHint, secretsEngineError } from './engine-refusal.ts';
+import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 import { generateSshKey, SSH_KEY_TYPES } from './ssh-key.ts';
-import type { CertificateValidity } from './validity.ts';
+import type { CertificateValidity } from './certificate-validity.ts';
 
 export interface SshCertificateDetails extends CertificateValidity {
   readonly serial: string;

@@ -11,7 +11,7 @@ import {
   signNewSshKey,
   type SshCertificateDetails,
 } from './ssh-certificate.ts';
-import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './validity.ts';
+import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './certificate-validity.ts';
 
 interface SshTools {
   readonly run: SubprocessRunner;

@@ -1,20 +1,20 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { VaultRequestOptions, ClusterSession, VaultResponse } from '../../vault/peer.ts';
-import { toResponseError } from '../../vault/refusal.ts';
-import { parseAuthResponse } from '../../vault/responses.ts';
+import type { VaultRequestOptions, ClusterSession, VaultResponse } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { parseAuthResponse } from '../../vault/responses/parse.ts';
 import {
   isTokenSubstituted,
   renewOwnToken,
   requestTokenLookupSelf,
   revokeOwnToken,
   type TokenSession,
-} from '../../vault/tokens.ts';
+} from '../../vault/auth/token-lifecycle.ts';
 import { discardIssuedToken, tokenSubstitutedError } from '../child-token.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReceiptRevocationStatus } from '../revoke.ts';
-import { missingCapabilityHint } from './engine-refusal.ts';
+import { missingCapabilityHint } from './engine-error.ts';
 
 /** A token that can use one transit key. */
 export interface TransitToken {

@@ -1,6 +1,6 @@
-import { buildVaultClientEnv } from '../../vault/environment.ts';
+import { buildVaultClientEnv } from '../../vault/cluster/environment-variables.ts';
 import { exposeProxyUrl } from '../../vault/http/proxy.ts';
-import { isTokenRejected, renewOwnToken, requestTokenLookupSelf } from '../../vault/tokens.ts';
+import { isTokenRejected, renewOwnToken, requestTokenLookupSelf } from '../../vault/auth/token-lifecycle.ts';
 import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
 import { DEFAULT_TOKEN_TTL_MS, type ProviderContext } from '../provider-context.ts';

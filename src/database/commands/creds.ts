@@ -1,18 +1,18 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { resolve } from 'node:path';
-import type { VaultSession } from '../caller.ts';
+import type { VaultSession } from '../vault-session.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import type { DatabaseTarget } from '../drivers/database.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import type { ClusterSession } from '../../vault/peer.ts';
+import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import type { VariableMapping } from '../output/fields.ts';
-import type { SecretSink } from '../../core/files/sink.ts';
+import type { SecretSink } from '../../core/files/secret-sink.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import type { resolveDatabaseTarget } from './find-place.ts';
+import type { resolveDatabaseTarget } from '../cli/resolve-target.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -20,7 +20,7 @@ import {
   parseVariableMapping,
   databaseMountOption,
   databaseVariableOptions,
-} from './options.ts';
+} from '../cli/options.ts';
 
 const FORMATS = ['json', 'yaml', 'env', 'url', 'pgpass', 'my.cnf', 'github', 'gitlab', 'dotenv'] as const;
 type Format = (typeof FORMATS)[number];
@@ -68,7 +68,9 @@ export const command = defineCommand({
     let failed = true;
     try {
       if (values.receipt !== undefined) {
-        receipt = await (await import('../../core/files/sink.ts')).createFileSink(resolve(context.cwd, values.receipt));
+        receipt = await (
+          await import('../../core/files/secret-sink.ts')
+        ).createFileSink(resolve(context.cwd, values.receipt));
       }
       const {
         session: caller,
@@ -107,7 +109,7 @@ export const command = defineCommand({
       } catch (error) {
         // Nothing hangs on a login that was made for this alone.
         if (own && values['idempotency-key'] === undefined) {
-          await (await import('../../vault/tokens.ts')).tryRevokeOwnToken(caller, accessor);
+          await (await import('../../vault/auth/token-lifecycle.ts')).tryRevokeOwnToken(caller, accessor);
         }
         throw error;
       }
@@ -130,7 +132,7 @@ async function openSink(context: CommandContext, values: Values, format: Format)
   const { output, fd } = values;
   if (output !== undefined && fd !== undefined) throw new QuorateError('usage', '--output and --fd cannot be combined');
   if (output !== undefined) {
-    const { createFileSink } = await import('../../core/files/sink.ts');
+    const { createFileSink } = await import('../../core/files/secret-sink.ts');
     return createFileSink(resolve(context.cwd, output));
   }
   if (format === 'github' && fd === undefined) {
@@ -141,7 +143,7 @@ async function openSink(context: CommandContext, values: Values, format: Format)
         hint: 'Run it in a step of a GitHub workflow, or name a file with --output.',
       });
     }
-    return (await import('../../core/files/sink.ts')).createAppendSink(file);
+    return (await import('../../core/files/secret-sink.ts')).createAppendSink(file);
   }
   if (fd !== undefined && !/^[0-9]{1,4}$/.test(fd))
     throw new QuorateError('usage', '--fd takes the number of a file descriptor');
@@ -159,7 +161,7 @@ async function resolveTargetForFormat(
 ): Promise<DatabaseTarget | undefined> {
   const isData = format === 'json' || format === 'yaml';
   if (isData && values.target === undefined) return undefined;
-  const { resolveDatabaseTarget } = await import('./find-place.ts');
+  const { resolveDatabaseTarget } = await import('../cli/resolve-target.ts');
   try {
     return await resolveDatabaseTarget(context, values, search, {
       kind: `--format ${format}`,
@@ -196,7 +198,7 @@ async function renderCredential(
       ...omitUndefined({ target }),
     };
     if (format === 'json') return Secret.fromText(`${JSON.stringify(value, null, 2)}\n`);
-    return Secret.fromText((await import('../../core/documents/document.ts')).renderYaml(value));
+    return Secret.fromText((await import('../../core/documents/yaml.ts')).renderYaml(value));
   }
   const [{ renderCredentialText }, { toCredentialFields }] = await Promise.all([
     import('../output/formats.ts'),
@@ -221,7 +223,7 @@ async function mask(
   target: DatabaseTarget | undefined,
 ): Promise<void> {
   const [{ createMasker }, { toCredentialFields, listValuesToMask }] = await Promise.all([
-    import('../../cli/mask-secrets.ts'),
+    import('../../credentials/cli/mask-secrets.ts'),
     import('../output/fields.ts'),
   ]);
   await createMasker(context)(listValuesToMask(toCredentialFields(credential, target)));
@@ -236,7 +238,7 @@ async function issueOnly(
   try {
     return await issueDatabaseCredential(caller, mount, role, { signal });
   } catch (error) {
-    const { retryIssueWithChildToken } = await import('../issue-renamed.ts');
+    const { retryIssueWithChildToken } = await import('../retry-with-child-token.ts');
     return retryIssueWithChildToken(caller, mount, role, { signal }, error);
   }
 }

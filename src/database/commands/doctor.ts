@@ -1,19 +1,24 @@
 import { resolve } from 'node:path';
-import { checkDatabaseRole } from '../doctor/examine.ts';
-import type { TokenLifetime } from '../doctor/times.ts';
-import { dropDatabaseUser, type DynamicDatabaseUser } from '../doctor/orphans.ts';
+import { checkDatabaseRole } from '../doctor/check-role.ts';
+import type { TokenLifetime } from '../doctor/ttl-checks.ts';
+import { dropDatabaseUser, type DynamicDatabaseUser } from '../doctor/orphaned-users.ts';
 import { type DatabaseSession, type DatabaseTarget, createIdentifierQuoter } from '../drivers/database.ts';
-import type { RoleTemplateName } from '../doctor/rights.ts';
+import type { RoleTemplateName } from '../doctor/privileges.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
 import type { Secret } from '../../core/secret.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { renderFindings } from '../../cli/finding-lines.ts';
+import { renderFindings } from '../../cli/render-findings.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { readPassword, resolveConnectionTarget, databaseTargetOptions } from './database-target.ts';
-import { parseDatabaseMount, parseDatabaseRoleName, databaseMountOption, parseDurationSeconds } from './options.ts';
+import { readPassword, resolveConnectionTarget, databaseTargetOptions } from '../cli/database-target.ts';
+import {
+  parseDatabaseMount,
+  parseDatabaseRoleName,
+  databaseMountOption,
+  parseDurationSeconds,
+} from '../cli/options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 const TEMPLATES = ['read-only', 'read-write', 'migration'] as const satisfies readonly RoleTemplateName[];

@@ -1,10 +1,10 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { childProgramOptions } from '../../cli/program-options.ts';
+import { childProgramOptions } from '../../cli/exec-options.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
-import { runProgram } from '../../cli/run-program.ts';
+import { runProgram } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { CredentialReplacementPolicy } from '../../credentials/slot.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/credential-slot.ts';
 import { addEarlierLeases, type DatabaseReceipt } from '../receipt.ts';
 import {
   parseDatabaseMount,
@@ -12,8 +12,8 @@ import {
   databaseJobOptions,
   databaseMountOption,
   databaseVariableOptions,
-} from './options.ts';
-import { prepareDatabaseProvider } from './provider.ts';
+} from '../cli/options.ts';
+import { prepareDatabaseProvider } from '../cli/provider.ts';
 
 const options = {
   ...databaseMountOption,

@@ -1,11 +1,11 @@
 import { formatDuration } from '../../core/duration.ts';
 import { listDatabaseLeases } from '../lease.ts';
 import { EXIT } from '../../core/errors.ts';
-import { formatTableToWidth } from '../../core/layout.ts';
+import { formatTableToWidth } from '../../core/text-layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { parseDatabaseMount, parseDatabaseRoleName, databaseMountOption } from './options.ts';
+import { parseDatabaseMount, parseDatabaseRoleName, databaseMountOption } from '../cli/options.ts';
 
 /** `quorate db leases`: what lives, per role; 2 while any is stuck. */
 export const command = defineCommand({

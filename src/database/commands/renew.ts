@@ -1,11 +1,11 @@
 import { formatDuration } from '../../core/duration.ts';
 import { lookUpLease, renewLease, unknownLeaseError } from '../../credentials/lease.ts';
 import { explainDatabaseRenewalError } from '../lease.ts';
-import { formatTableToWidth } from '../../core/layout.ts';
+import { formatTableToWidth } from '../../core/text-layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { parseLeaseId, parseDurationSeconds } from './options.ts';
+import { parseLeaseId, parseDurationSeconds } from '../cli/options.ts';
 
 /** `quorate db renew LEASE...`: lengthens leases, as far as their maximum goes. */
 export const command = defineCommand({

@@ -1,10 +1,10 @@
-import type { VaultSession } from '../caller.ts';
+import type { VaultSession } from '../vault-session.ts';
 import type { IdempotencyKeyRevocation } from '../idempotency.ts';
 import { revokeDatabaseLease } from '../lease.ts';
 import { lookUpLease } from '../../credentials/lease.ts';
 import type { RevokeRetryOptions } from '../../credentials/revoke.ts';
 import { QuorateError, rethrowBug } from '../../core/errors.ts';
-import { formatTable } from '../../core/layout.ts';
+import { formatTable } from '../../core/text-layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
@@ -14,7 +14,7 @@ import {
   parseDatabaseRoleName,
   databaseMountOption,
   parseDurationSeconds,
-} from './options.ts';
+} from '../cli/options.ts';
 
 const options = {
   'idempotency-key': {

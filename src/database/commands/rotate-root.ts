@@ -2,22 +2,31 @@ import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { requireConfirmation } from '../../cli/changes.ts';
+import { requireConfirmation } from '../../cli/setup-changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import type { VaultSession } from '../caller.ts';
+import type { VaultSession } from '../vault-session.ts';
 import {
   type DatabaseConnectionConfig,
   findConnectionRole,
   getEnableScramCommand,
   readDatabaseConnection,
 } from '../connection.ts';
-import { findSameAccountConnections, type SameAccountConnection, assertAccountNotShared } from '../root/neighbours.ts';
+import {
+  findSameAccountConnections,
+  type SameAccountConnection,
+  assertAccountNotShared,
+} from '../root/shared-account.ts';
 import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate.ts';
 import { connectAsSecondAdmin } from '../root/second-admin.ts';
-import { readPassword, resolveConnectionTarget, databaseTargetOptions } from './database-target.ts';
-import { parseDatabaseMount, parseDatabaseRoleName, databaseMountOption, parseDurationSeconds } from './options.ts';
+import { readPassword, resolveConnectionTarget, databaseTargetOptions } from '../cli/database-target.ts';
+import {
+  parseDatabaseMount,
+  parseDatabaseRoleName,
+  databaseMountOption,
+  parseDurationSeconds,
+} from '../cli/options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 const options = {

@@ -1,19 +1,19 @@
 import { resolve } from 'node:path';
 import { assertDatabasePluginInstalled, getSetupEngine, buildSetupTarget } from '../setup/engines.ts';
 import { type LoadedDatabaseSetup, loadDatabaseSetup } from '../setup/schema.ts';
-import { findObsoleteDatabaseResources } from '../setup/leftovers.ts';
+import { findObsoleteDatabaseResources } from '../setup/obsolete-resources.ts';
 import { assertNoPolicyNameConflict } from '../setup/policies.ts';
 import { buildDatabaseResources } from '../setup/resources.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import type { Secret } from '../../core/secret.ts';
-import { diffResources } from '../../vault/setup/changes.ts';
+import { diffResources } from '../../vault/setup/diff.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
-import { recordPlannedSetupChanges } from '../../watch/commands/announce.ts';
+import { recordPlannedSetupChanges } from '../../cli/record-setup-changes.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */

@@ -1,7 +1,7 @@
 import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
 import { errorFinding, type Finding, warningFinding } from '../../core/finding.ts';
 import { listMongodbSessions, readMongodbPrivileges } from '../mongodb-accounts.ts';
-import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './rights.ts';
+import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './privileges.ts';
 
 const FIX = 'Check the roles in the creation statement:';
 

@@ -11,8 +11,8 @@ import {
   type DatabaseServerChecks,
   type TestUserContext,
   TEST_REVOKE_TIMEOUT_MS,
-} from './request.ts';
-import { canExecuteSql, generateProbeName } from './rights.ts';
+} from './check-helpers.ts';
+import { canExecuteSql, generateProbeName } from './privileges.ts';
 
 export function buildMysqlChecks({
   session,

@@ -1,6 +1,6 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
@@ -11,8 +11,8 @@ import {
   type DatabaseServerChecks,
   type TestUserContext,
   TEST_REVOKE_TIMEOUT_MS,
-} from './request.ts';
-import { generateProbeName } from './rights.ts';
+} from './check-helpers.ts';
+import { generateProbeName } from './privileges.ts';
 
 const quote = createIdentifierQuoter('postgresql');
 /** So many other databases are logged in to. */

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { DatabaseSession, DatabaseRow } from '../drivers/database.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding } from '../../core/finding.ts';
-import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './rights.ts';
+import { privilegesMatchFinding, type RoleTemplateName, privilegesUnspecifiedFinding } from './privileges.ts';
 
 /** What a credential of Redis or Valkey turned out to be able to do. */
 interface RedisPrivileges {

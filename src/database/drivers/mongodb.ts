@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { MongoClient, type MongoClientOptions, MongoNetworkTimeoutError, MongoServerError } from 'mongodb';
 import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';

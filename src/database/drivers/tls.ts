@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
-import { loadDefaultCaCertificates } from '../../core/authorities.ts';
+import { loadDefaultCaCertificates } from '../../core/trusted-cas.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import type { DatabaseTarget } from './database.ts';

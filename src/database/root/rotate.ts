@@ -3,10 +3,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { DatabaseConnector, DatabaseTarget } from '../drivers/database.ts';
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import { Secret } from '../../core/secret.ts';
-import type { VaultRequestOptions } from '../../vault/peer.ts';
-import { type VaultSession, databaseEngineError } from '../caller.ts';
+import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
+import { type VaultSession, databaseEngineError } from '../vault-session.ts';
 import {
   type DatabaseConnectionConfig,
   resetDatabaseConnection,

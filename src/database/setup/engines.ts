@@ -1,7 +1,7 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import type { PeerSession } from '../../vault/peer.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { type DatabaseTarget, DEFAULT_DATABASE_PORTS } from '../drivers/database.ts';
 import type { DatabaseSetupEngine } from './engine.ts';
 import { mongodbSetupEngine } from './engines/mongodb.ts';

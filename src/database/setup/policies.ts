@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { ResourceChange } from '../../vault/setup/changes.ts';
+import type { ResourceChange } from '../../vault/setup/diff.ts';
 import { type PolicyRule, renderPolicyHcl } from '../../vault/setup/resource.ts';
-import type { PeerSession } from '../../vault/peer.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { idempotencyStoreRules } from '../../credentials/idempotency-store.ts';
 import { databaseTokenRoleName } from '../token-role.ts';
 import type { DatabaseSetup, DatabaseSetupRole } from './schema.ts';

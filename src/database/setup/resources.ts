@@ -1,5 +1,5 @@
-import { omitUndefined } from '../../core/defined.ts';
-import { buildAuthResources, type AuthRoleSpec as Login } from '../../vault/setup/logins.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { buildAuthResources, type AuthRoleSpec as Login } from '../../vault/setup/auth-roles.ts';
 import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
 import { idempotencyStoreResources } from '../../credentials/idempotency-store.ts';
 import { databaseTokenRoleName } from '../token-role.ts';

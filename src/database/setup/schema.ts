@@ -1,7 +1,7 @@
 import { dirname, resolve } from 'node:path';
 import * as v from 'valibot';
 import { cidrSchema } from '../../core/cidr.ts';
-import { parseYamlDocument } from '../../core/documents/document.ts';
+import { parseYamlDocument } from '../../core/documents/yaml.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import {
@@ -10,8 +10,8 @@ import {
   resourceNameSchema,
   durationSecondsSchema,
   hasUniqueNames,
-} from '../../vault/setup/login-schema.ts';
-import { readAuthPemFiles, type PemFileContents } from '../../vault/setup/logins.ts';
+} from '../../vault/setup/auth-role-schema.ts';
+import { readAuthPemFiles, type PemFileContents } from '../../vault/setup/auth-roles.ts';
 
 const login = createAuthRoleSchema(
   {

@@ -5,12 +5,12 @@ import { errorFinding, type Finding, okFinding, warningFinding } from '../../cor
 import { retry } from '../../core/retry.ts';
 import { Secret } from '../../core/secret.ts';
 import { apiCall, readPath, writePath } from '../../vault/api/commands.ts';
-import type { VaultResponse } from '../../vault/peer.ts';
-import { parseAuthResponse } from '../../vault/responses.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
+import type { VaultResponse } from '../../vault/cluster/peer.ts';
+import { parseAuthResponse } from '../../vault/responses/parse.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { checkLoggedAddress } from './audit-log.ts';
 import { describeReply, hasHttpStatus } from './frontend-client.ts';
-import { type EdgeCheckContext, isRunningOnProxy, type FrontendRoute } from './input.ts';
+import { type EdgeCheckContext, isRunningOnProxy, type FrontendRoute } from './context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 
 const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };

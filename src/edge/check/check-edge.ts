@@ -1,13 +1,13 @@
 import { errorFinding, type Finding } from '../../core/finding.ts';
 import { checkBoundTokens } from './bound-tokens.ts';
-import { checkClientsFrontend } from './clients-frontend.ts';
+import { checkClientsFrontend } from './mtls-frontend.ts';
 import { FrontendClient } from './frontend-client.ts';
-import type { EdgeCheckContext, EdgeCheckInput } from './input.ts';
+import type { EdgeCheckContext, EdgeCheckInput } from './context.ts';
 import { checkBlocklist, checkFirewall } from './network-access.ts';
 import { checkQuotas } from './quotas.ts';
 import type { EdgeCheckReport, UntestedAspect } from './report.ts';
 import { checkLeaderFrontend, checkPeerFrontends } from './tcp-frontends.ts';
-import { listUntestableAspects } from './untested.ts';
+import { listUntestableAspects } from './untested-aspects.ts';
 
 interface CheckResult {
   readonly findings: readonly Finding[];

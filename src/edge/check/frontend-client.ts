@@ -1,13 +1,13 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { readPath } from '../../vault/api/commands.ts';
-import { isRecord } from '../../vault/fields.ts';
-import type { VaultResponse } from '../../vault/peer.ts';
-import { parseLeaderStatus } from '../../vault/responses.ts';
-import type { PeerSettings } from '../../vault/settings.ts';
-import { HttpTransport } from '../../vault/transport.ts';
-import { sanitiseServerLines, sanitiseServerText } from '../../vault/wording.ts';
-import { PEER_NAME_HEADER } from '../listeners.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
+import type { VaultResponse } from '../../vault/cluster/peer.ts';
+import { parseLeaderStatus } from '../../vault/responses/parse.ts';
+import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
+import { HttpTransport } from '../../vault/http/transport.ts';
+import { sanitiseServerLines, sanitiseServerText } from '../../vault/responses/sanitise.ts';
+import { PEER_NAME_HEADER } from '../listener-stanzas.ts';
 
 /** Longer than HAProxy's connect timeout with its three retries. */
 const TIMEOUT_MS = 15_000;

@@ -1,9 +1,9 @@
 import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
-import { parseServerAddress } from '../../vault/address.ts';
-import { formatHostPort } from '../edge.ts';
-import { probeTlsHandshake, probeTcpPort } from '../reach.ts';
-import { BLOCKLIST_TEST_ADDRESS } from '../refused.ts';
-import { type EdgeCheckInput, isRunningOnProxy } from './input.ts';
+import { parseServerAddress } from '../../vault/http/address.ts';
+import { formatHostPort } from '../topology.ts';
+import { probeTlsHandshake, probeTcpPort } from '../connection-probes.ts';
+import { BLOCKLIST_TEST_ADDRESS } from '../blocklist.ts';
+import { type EdgeCheckInput, isRunningOnProxy } from './context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 import { findProxyHost } from './tcp-frontends.ts';
 

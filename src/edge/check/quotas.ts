@@ -1,12 +1,12 @@
-import { matchesServerField } from '../../core/documents/difference.ts';
+import { matchesServerField } from '../../core/documents/diff.ts';
 import { errorFinding, type Finding, okFinding, warningFinding, type CheckId } from '../../core/finding.ts';
 import { apiCall, endpointPath } from '../../vault/api/commands.ts';
-import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses.ts';
-import { sanitiseServerText } from '../../vault/wording.ts';
+import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
+import { sanitiseServerText } from '../../vault/responses/sanitise.ts';
 import { trimTrailingWildcard } from '../allowlist.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../quotas.ts';
 import { EDGE_CHECK_CAPABILITIES_HINT } from './bound-tokens.ts';
-import type { EdgeCheckContext } from './input.ts';
+import type { EdgeCheckContext } from './context.ts';
 import type { EdgeCheckReport } from './report.ts';
 
 const OTHER_QUOTAS_CHECK = { code: 'other-quotas', subject: 'other quotas' };

@@ -1,10 +1,10 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, namedCheck } from '../../core/finding.ts';
-import { parseServerAddress } from '../../vault/address.ts';
-import type { Peer, VaultResponse } from '../../vault/peer.ts';
-import { type EdgeTopology, formatHostPort } from '../edge.ts';
+import { parseServerAddress } from '../../vault/http/address.ts';
+import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
+import { type EdgeTopology, formatHostPort } from '../topology.ts';
 import { describeReply, type FrontendClient, type RespondingPeer } from './frontend-client.ts';
-import type { EdgeCheckContext, FrontendRoute } from './input.ts';
+import type { EdgeCheckContext, FrontendRoute } from './context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 
 const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };

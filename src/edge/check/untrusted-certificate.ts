@@ -1,6 +1,6 @@
 import { webcrypto } from 'node:crypto';
 import { loadX509, ensureTrailingNewline, exportPrivateKeyPem, generateSerialNumber } from '../../core/x509.ts';
-import type { PemKeyPair } from '../reach.ts';
+import type { PemKeyPair } from '../connection-probes.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** In both directions, so that a proxy with another clock refuses it for its issuer alone. */

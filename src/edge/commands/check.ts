@@ -1,24 +1,24 @@
 import { access, constants } from 'node:fs/promises';
 import { isIP } from 'node:net';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { renderFindings } from '../../cli/finding-lines.ts';
+import { renderFindings } from '../../cli/render-findings.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
 import type { ClusterConfig } from '../../config/config.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding.ts';
-import { formatCount, wrapWithHangingIndent, wrapLines } from '../../core/layout.ts';
-import { parseServerAddress } from '../../vault/address.ts';
+import { formatCount, wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
+import { parseServerAddress } from '../../vault/http/address.ts';
 import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
-import { type Environment, readVaultPathVariable } from '../../vault/environment.ts';
-import type { PeerSettings } from '../../vault/settings.ts';
+import { type Environment, readVaultPathVariable } from '../../vault/cluster/environment-variables.ts';
+import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import { checkEdge } from '../check/check-edge.ts';
-import type { ClientCertificate } from '../check/input.ts';
+import type { ClientCertificate } from '../check/context.ts';
 import type { UntestedAspect } from '../check/report.ts';
-import { resolveEdgeTopology } from '../edge.ts';
-import { probeTcpPort } from '../reach.ts';
+import { resolveEdgeTopology } from '../topology.ts';
+import { probeTcpPort } from '../connection-probes.ts';
 
 /** `quorate edge check`: tests a cluster's edge from this machine, and lists the aspects it could not test. */
 export const command = defineCommand({

@@ -3,7 +3,7 @@ import { dirname, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { clusterOptions } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { renderFindings } from '../../cli/finding-lines.ts';
+import { renderFindings } from '../../cli/render-findings.ts';
 import { chooseCluster } from '../../config/config.ts';
 import { parseDuration } from '../../core/duration.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -11,15 +11,15 @@ import { readFileWithLimit, readTextFile, replaceFile } from '../../core/files/f
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { errorFinding, type Finding, hasErrorFinding, okFinding, toFindingJson } from '../../core/finding.ts';
 import type { EdgeConfig } from '../../config/edge.ts';
-import { parseBlocklist } from '../lists.ts';
+import { parseBlocklist } from '../blocklist-parser.ts';
 import {
   parseBlocklistMap,
   refreshBlocklists,
   BLOCKLIST_MAP_FILE,
   renderBlocklistMap,
   type BlocklistSource,
-} from '../refused.ts';
-import { replaceHaproxyMap } from '../runtime.ts';
+} from '../blocklist.ts';
+import { replaceHaproxyMap } from '../haproxy-runtime-api.ts';
 
 const HAPROXY_CHECK = { code: 'haproxy', subject: 'HAProxy' };
 
@@ -103,7 +103,7 @@ function listBlocklistSources(refuse: EdgeConfig['refuse'], folder: string): rea
   const refused = countries.only === undefined ? 'these' : 'others';
   const read: BlocklistSource['read'] = async () => {
     const database = await readFileWithLimit(path, MAX_COUNTRY_DATABASE_BYTES);
-    const { listBlockedCountryNetworks } = await import('../countries.ts');
+    const { listBlockedCountryNetworks } = await import('../country-blocklist.ts');
     const networks = listBlockedCountryNetworks(database, { codes, refused });
     return { networks, tooWide: [], strange: 0, isSweeping: false, isBare: false, age: await ageOf(path) };
   };

@@ -1,5 +1,5 @@
 import { defineCommand } from '../../cli/command.ts';
-import { runProgram } from '../../cli/run-program.ts';
+import { runProgram } from '../../credentials/cli/run-program.ts';
 import { buildExecReceipt } from '../../credentials/receipt.ts';
 import { execOptions } from './options.ts';
 import { loadCredentialProviders } from './providers.ts';

@@ -1,7 +1,7 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { childProgramOptions } from '../../cli/program-options.ts';
-import { databaseJobOptions, databaseVariableOptions } from '../../database/commands/options.ts';
+import { childProgramOptions } from '../../cli/exec-options.ts';
+import { databaseJobOptions, databaseVariableOptions } from '../../database/cli/options.ts';
 
 export const execOptions = {
   'db': {

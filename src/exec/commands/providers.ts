@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
-import type { ExecProviderContext } from '../../cli/run-program.ts';
+import type { ExecProviderContext } from '../../credentials/cli/run-program.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
 import type { PrivateSshAgent } from '../../credentials/providers/ssh-agent.ts';
 import { readRoleSetting } from '../../credentials/role-request.ts';
@@ -37,11 +37,11 @@ export async function loadCredentialProviders(
     );
   }
   for (const database of databases) {
-    const { prepareDatabaseProvider } = await import('../../database/commands/provider.ts');
+    const { prepareDatabaseProvider } = await import('../../database/cli/provider.ts');
     factories.push(await prepareDatabaseProvider(context, database, database.options));
   }
   if (reads.length + writes.length > 0) {
-    const { groupSelectorsByPath, createPathProvider } = await import('../../credentials/providers/path.ts');
+    const { groupSelectorsByPath, createPathProvider } = await import('../../credentials/providers/generic-path.ts');
     for (const path of [
       ...groupSelectorsByPath('read', reads, isWatched),
       ...groupSelectorsByPath('write', writes, isWatched),

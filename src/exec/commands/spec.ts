@@ -16,9 +16,9 @@ import {
   type SecretSelector,
   type VariableTemplate,
   stripQueryString,
-} from '../../credentials/selector.ts';
-import type { CredentialReplacementPolicy } from '../../credentials/slot.ts';
-import type { DatabaseProviderOptions } from '../../database/commands/provider.ts';
+} from '../../credentials/secret-selector.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/credential-slot.ts';
+import type { DatabaseProviderOptions } from '../../database/cli/provider.ts';
 import { execOptions, type ExecOptionValues } from './options.ts';
 
 /** The credentials that a command line asks for, checked before the login. */

@@ -1,10 +1,10 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import type { ServerUser } from '../access.ts';
+import type { ServerUser } from '../file-permissions.ts';
 import type { SealTokenAccess } from '../seal-token.ts';
 import { parseServerConfig, type ServerConfig } from '../server-config.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';

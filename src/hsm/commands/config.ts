@@ -1,10 +1,10 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { createHash } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { readFileWithLimit, writeExclusive } from '../../core/files/files.ts';
 import { checkSealConfig } from '../check-config.ts';
 import { parseKeyId } from '../seal-keys.ts';
@@ -15,13 +15,13 @@ import {
   renderSealStanza,
   type ServerVariant,
   SERVER_VARIANTS,
-} from '../stanza.ts';
+} from '../seal-stanza.ts';
 import { PLUGIN_FILE_NAME, renderPluginStanza } from '../kms/install.ts';
 import type { HsmTokenSelector } from '../pkcs11/token.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
-import { renderFindings } from '../../cli/finding-lines.ts';
+import { renderFindings } from '../../cli/render-findings.ts';
 import { UNKNOWN_SERVER_ENVIRONMENT, loadServerConfig } from './config-files.ts';
-import { pkcs11ModuleOptions, openPkcs11Module, readPinFromOptions } from './opening.ts';
+import { pkcs11ModuleOptions, openPkcs11Module, readPinFromOptions } from '../cli/open-session.ts';
 import { OAEP_HASHES } from '../pkcs11/mechanisms.ts';
 
 const MAX_PLUGIN_BYTES = 64 << 20;

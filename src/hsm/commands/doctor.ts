@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { EXIT, type ExitStatus, QuorateError, rethrowBug } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { type ServerUser, findSystemUser } from '../access.ts';
+import { type ServerUser, findSystemUser } from '../file-permissions.ts';
 import {
   checkSealConfig,
   checkEnvironmentOverrides,
@@ -10,15 +10,15 @@ import {
   type ConfiguredHsmSeal,
   readHsmSealSettings,
 } from '../check-config.ts';
-import { checkPluginFile, checkRunningPlugins, MIGRATION_FINDING, testKmsPlugin } from '../examine-plugin.ts';
-import { checkSealToken, type TokenCheckContext } from '../examine-token.ts';
+import { checkPluginFile, checkRunningPlugins, MIGRATION_FINDING, testKmsPlugin } from '../check-plugin.ts';
+import { checkSealToken, type TokenCheckContext } from '../check-token.ts';
 import { type Finding, hasErrorFinding, okFinding, warningFinding, toFindingJson } from '../../core/finding.ts';
 import { buildPluginEnvironment, type ServerConfig, readBuiltInSealFeatures } from '../server-config.ts';
-import { type ServerVariant, SERVER_VARIANTS } from '../stanza.ts';
+import { type ServerVariant, SERVER_VARIANTS } from '../seal-stanza.ts';
 import { readStoredSeal, type StoredSeal } from '../stored-seal.ts';
 import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { renderFindings } from '../../cli/finding-lines.ts';
+import { renderFindings } from '../../cli/render-findings.ts';
 import { loadServerConfig, createSealTokenAccess, buildServerEnvironment } from './config-files.ts';
 
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };

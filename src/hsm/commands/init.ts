@@ -2,10 +2,16 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import type { Secret } from '../../core/secret.ts';
 import { defineCommand } from '../../cli/command.ts';
-import type { IsolatedPkcs11Library } from '../pkcs11/remote.ts';
+import type { IsolatedPkcs11Library } from '../pkcs11/isolated-library.ts';
 import type { HsmToken, HsmTokenSelector } from '../pkcs11/token.ts';
-import { promptForPin, openPkcs11Module, readPinFile, parseTokenSelector, hsmTokenOptions } from './opening.ts';
-import { replaceControlCharacters, formatSlotId } from './words.ts';
+import {
+  promptForPin,
+  openPkcs11Module,
+  readPinFile,
+  parseTokenSelector,
+  hsmTokenOptions,
+} from '../cli/open-session.ts';
+import { replaceControlCharacters, formatSlotId } from './format.ts';
 import { quoteShellWord } from '../../core/shell-word.ts';
 
 /** `quorate hsm init`: gives a token its label and its PINs; what was on it is lost. */

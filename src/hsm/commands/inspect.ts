@@ -1,12 +1,12 @@
 import { EXIT } from '../../core/errors.ts';
 import { type EvaluatedHsmKey, listHsmKeys, restrictToSupportedMechanisms } from '../seal-keys.ts';
-import { formatTable } from '../../core/layout.ts';
+import { formatTable } from '../../core/text-layout.ts';
 import type { HsmToken } from '../pkcs11/token.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { hsmTokenOptions, withHsmSession } from './opening.ts';
-import { hsmLoginOptions } from './pin-options.ts';
-import { hsmKeyToJson, replaceControlCharacters, formatSlotId } from './words.ts';
+import { hsmTokenOptions, withHsmSession } from '../cli/open-session.ts';
+import { hsmLoginOptions } from '../cli/pin-options.ts';
+import { hsmKeyToJson, replaceControlCharacters, formatSlotId } from './format.ts';
 
 /** `quorate hsm inspect`: the keys on a token, what each is fit for, and what is wrong with it; 5 when one is unfit. */
 export const command = defineCommand({

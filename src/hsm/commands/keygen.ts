@@ -1,11 +1,11 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { parseKeyId } from '../seal-keys.ts';
 import { generateAndTestSealKey } from '../keygen.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { hsmTokenOptions, withHsmSession } from './opening.ts';
-import { hsmLoginOptions } from './pin-options.ts';
-import { hsmKeyToJson } from './words.ts';
+import { hsmTokenOptions, withHsmSession } from '../cli/open-session.ts';
+import { hsmLoginOptions } from '../cli/pin-options.ts';
+import { hsmKeyToJson } from './format.ts';
 import { quoteShellWord } from '../../core/shell-word.ts';
 
 const DEFAULT_BITS = { aes: '256', rsa: '3072' } as const;

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { installPlugin, renderPluginStanza } from '../kms/install.ts';

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { checkSealConfig, listKeyLabelOverrides, QUORATE_KMS_SEAL_TYPE, readHsmSealSettings } from '../check-config.ts';
 import { hasErrorFinding } from '../../core/finding.ts';
 import {
@@ -16,14 +16,14 @@ import {
 } from '../rotate.ts';
 import { buildPluginEnvironment } from '../server-config.ts';
 import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
-import { formatCount } from '../../core/layout.ts';
-import { readRaftSnapshotFiles } from '../../vault/raft-snapshot.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { renderFindings } from '../../cli/finding-lines.ts';
+import { renderFindings } from '../../cli/render-findings.ts';
 import type { SealTokenAccess } from '../seal-token.ts';
 import { loadServerConfig, createSealTokenAccess, buildServerEnvironment } from './config-files.ts';
-import { replaceControlCharacters } from './words.ts';
+import { replaceControlCharacters } from './format.ts';
 
 /** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */
 export const command = defineCommand({

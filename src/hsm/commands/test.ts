@@ -1,10 +1,10 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { findHsmKey, parseKeyId } from '../seal-keys.ts';
-import { type LatencyStats, testSealKey } from '../trial.ts';
+import { type LatencyStats, testSealKey } from '../key-self-test.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { hsmTokenOptions, withHsmSession } from './opening.ts';
-import { hsmLoginOptions } from './pin-options.ts';
+import { hsmTokenOptions, withHsmSession } from '../cli/open-session.ts';
+import { hsmLoginOptions } from '../cli/pin-options.ts';
 import { OAEP_HASHES } from '../pkcs11/mechanisms.ts';
 
 const DEFAULT_ROUNDS = 10;

@@ -1,11 +1,11 @@
-import { findInstalledPkcs11Libraries } from '../places.ts';
-import { formatTable } from '../../core/layout.ts';
+import { findInstalledPkcs11Libraries } from '../library-paths.ts';
+import { formatTable } from '../../core/text-layout.ts';
 import type { Pkcs11LibraryInfo } from '../pkcs11/library.ts';
 import type { HsmToken, BrokenSlot } from '../pkcs11/token.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { pkcs11ModuleOptions, openPkcs11Module } from './opening.ts';
-import { replaceControlCharacters, formatSlotId } from './words.ts';
+import { pkcs11ModuleOptions, openPkcs11Module } from '../cli/open-session.ts';
+import { replaceControlCharacters, formatSlotId } from './format.ts';
 
 /** `quorate hsm tokens`: what a PKCS#11 library sees; without one, which libraries are installed here. */
 export const command = defineCommand({

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { concatBytes } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { ProcessUser } from '../pkcs11/wire.ts';
+import type { ProcessUser } from '../pkcs11/ipc-messages.ts';
 import {
   PLUGIN_MAGIC_COOKIE,
   type PluginHandshake,

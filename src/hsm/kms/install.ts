@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { access, chmod, mkdtemp, open, readFile, realpath, rename, rm, stat } fr
 import { dirname, isAbsolute, join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT } from './packed.ts';
+import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT } from './plugin-bundle.ts';
 
 /** The name of the plugin's file, in a package as in a plugin folder. */
 export const PLUGIN_FILE_NAME = 'quorate-kms';

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { isQuorateError } from '../../core/errors.ts';
 import { logToServer } from './log.ts';
-import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT, PluginBundle, type PluginBundleLayout } from './packed.ts';
+import { ADDON_CHECK_RESULTS, CHECK_ADDON_ARGUMENT, PluginBundle, type PluginBundleLayout } from './plugin-bundle.ts';
 import { runPlugin } from './plugin.ts';
 
 /*

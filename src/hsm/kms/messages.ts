@@ -39,7 +39,7 @@ interface Options {
   readonly disallowEnvironment: boolean;
 }
 
-/** Reads a request of any method of pb.Wrapper. @throws MalformedMessage */
+/** Reads a request of any method of pb.Wrapper. @throws MalformedProtobufError */
 export function readWrapperRequest(bytes: Uint8Array): WrapperRequest {
   const fields = decodeProtobuf(bytes);
   const field10 = readBytesField(fields, 10);
@@ -58,7 +58,7 @@ export function readWrapperRequest(bytes: Uint8Array): WrapperRequest {
   };
 }
 
-/** @throws MalformedMessage */
+/** @throws MalformedProtobufError */
 export function decodeBlobInfo(bytes: Uint8Array): BlobInfo {
   const fields = decodeProtobuf(bytes);
   const key = decodeProtobuf(readBytesField(fields, 5));

@@ -7,13 +7,13 @@ import { MAX_SOCKET_PATH_BYTES } from '../../core/platform/system.ts';
 import type { Secret } from '../../core/secret.ts';
 import { formatHandshakeLine, readLaunchEnvironment, generatePluginCertificate } from './handshake.ts';
 import { forwardLibraryOutput, setLogDescriptor, logToServer } from './log.ts';
-import { type PluginBundle, createTempFolderError } from './packed.ts';
+import { type PluginBundle, createTempFolderError } from './plugin-bundle.ts';
 import { readPin } from './pin.ts';
-import { collectGarbageWhenIdle } from './rest.ts';
+import { collectGarbageWhenIdle } from './idle-gc.ts';
 import { createGrpcServer } from './server.ts';
 import type { PinSource } from './configuration.ts';
-import { formatProcessTitle } from './title.ts';
-import { readWorkerThreadState } from './token-line.ts';
+import { formatProcessTitle } from './process-title.ts';
+import { readWorkerThreadState } from './token-worker.ts';
 import { createKmsMethods } from './wrapper.ts';
 
 /** Where bin/build-kms.ts has sh put what standard error is at the start. */

@@ -13,12 +13,12 @@ import {
   encodeWrappedShares,
   type HsmKeyInSlot,
 } from './envelope.ts';
-import { type KeysByToken, classifyPlaintext, SealHealthMonitor } from './watch.ts';
+import { type KeysByToken, classifyPlaintext, SealHealthMonitor } from './seal-health.ts';
 import { resolveLibraryPath, type HsmTokenClient } from './token-client.ts';
 import type { PluginLogger } from './log.ts';
 import type { BlobInfo } from './messages.ts';
 import { describeSeal, computeSealKeyId, type SealSettings } from './configuration.ts';
-import type { SealHealth } from './title.ts';
+import type { SealHealth } from './process-title.ts';
 import { type TokenResult, type TokenSuccess, describeTokenFailures, HsmTokenGroup } from './token-group.ts';
 
 /** A configured seal: what the server calls a wrapper. */

@@ -1,8 +1,8 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { HsmKeyInSlot, WrappedShare } from './envelope.ts';
-import { type PinAttemptHistory, PinLockoutGuard } from './pin-memory.ts';
-import { collectGarbageWhenIdle } from './rest.ts';
+import { type PinAttemptHistory, PinLockoutGuard } from './pin-lockout-guard.ts';
+import { collectGarbageWhenIdle } from './idle-gc.ts';
 import type { HsmTokenSettings } from './configuration.ts';
 import { SealToken } from './token.ts';
 

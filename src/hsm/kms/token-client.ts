@@ -1,9 +1,9 @@
 import { realpathSync } from 'node:fs';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { createPinAttemptHistory, type PinAttemptHistory } from './pin-memory.ts';
+import { createPinAttemptHistory, type PinAttemptHistory } from './pin-lockout-guard.ts';
 import { formatTokenKeyName, type HsmTokenSettings } from './configuration.ts';
 import type { TokenOperationName, TokenOperations } from './thread.ts';
-import { TokenWorker, type TokenWorkerCode } from './token-line.ts';
+import { TokenWorker, type TokenWorkerCode } from './token-worker.ts';
 
 /** After these the token is asked once more by a library that was initialised again: it may be back, or be another one. */
 const REINITIALISE_ON_ERRORS = new Set([

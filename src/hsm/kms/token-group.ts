@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { HsmTokenClient } from './token-client.ts';
-import type { SealHealthMonitor } from './watch.ts';
+import type { SealHealthMonitor } from './seal-health.ts';
 
 export interface TokenSuccess<T> {
   readonly token: HsmTokenClient;

@@ -6,7 +6,7 @@ import type { Pkcs11Session } from '../pkcs11/session.ts';
 import type { HsmToken } from '../pkcs11/token.ts';
 import { type Pkcs11KeyInfo, buildKeyQuery } from '../pkcs11/keys.ts';
 import type { HsmKeyInSlot, SealMechanism, WrappedShare } from './envelope.ts';
-import { classifyLoginFailure, type PinLockoutGuard } from './pin-memory.ts';
+import { classifyLoginFailure, type PinLockoutGuard } from './pin-lockout-guard.ts';
 import { readPin } from './pin.ts';
 import type { HsmTokenSettings } from './configuration.ts';
 import { RSA_PUBLIC_EXPONENT } from '../pkcs11/generate.ts';

@@ -7,9 +7,9 @@ import { readWrapperRequest, encodeBlobInfo, encodeSetConfigResponse, encodeSens
 import { encodeProtobuf } from '../../core/protobuf.ts';
 import { HsmSeal } from './seal.ts';
 import type { GrpcMethods, GrpcUnaryHandler } from './server.ts';
-import { type SealHealth, SealHealthRegistry } from './title.ts';
+import { type SealHealth, SealHealthRegistry } from './process-title.ts';
 import { HsmTokenClient } from './token-client.ts';
-import type { TokenWorkerCode } from './token-line.ts';
+import type { TokenWorkerCode } from './token-worker.ts';
 
 interface WrapperDependencies {
   readonly env: Readonly<Record<string, string | undefined>>;

@@ -1,7 +1,7 @@
 import type { Handle, PKCS11, Template } from 'pkcs11js';
 import { QuorateError } from '../../core/errors.ts';
 import type { Pkcs11js } from './addon.ts';
-import { callPkcs11 } from './failure.ts';
+import { callPkcs11 } from './errors.ts';
 import { readAttribute } from './keys.ts';
 
 /** CKA_EC_PARAMS of the curve P-256: its object identifier, in DER (RFC 5480). */

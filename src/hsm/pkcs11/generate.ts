@@ -1,7 +1,7 @@
 import type { Handle, KeyPair, PKCS11, Template } from 'pkcs11js';
 import type { Pkcs11js } from './addon.ts';
 import { P256_PARAMETERS } from './elliptic.ts';
-import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
 import { findPkcs11Objects } from './keys.ts';
 import { toBufferView } from './mechanisms.ts';
 

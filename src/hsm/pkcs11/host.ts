@@ -9,10 +9,10 @@ import {
   type Pkcs11HostReply,
   type Pkcs11HostRequest,
   deserialiseSecrets,
-} from './wire.ts';
+} from './ipc-messages.ts';
 
 /*
- * The process that holds a PKCS#11 library for `remote.ts`: a program of its own, started with an IPC channel. It ends
+ * The process that holds a PKCS#11 library for `isolated-library.ts`: a program of its own, started with an IPC channel. It ends
  * when the channel closes. A vendor's library may hang or crash here; who asked notices, and kills it.
  */
 

@@ -1,9 +1,9 @@
 import type { Handle, PKCS11, Template } from 'pkcs11js';
 import type { Pkcs11js } from './addon.ts';
-import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
 import { decodeUlong } from './token.ts';
 import { toBufferView } from './mechanisms.ts';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 
 const KEY_CLASSES = ['secret', 'private', 'public'] as const;
 type KeyClass = (typeof KEY_CLASSES)[number];

@@ -2,7 +2,7 @@ import type { Handle, PKCS11 } from 'pkcs11js';
 import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { loadPkcs11js, type Pkcs11js } from './addon.ts';
-import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
 import { formatMechanismName } from './mechanisms.ts';
 import { type Pkcs11SessionOptions, Pkcs11Session } from './session.ts';
 import {

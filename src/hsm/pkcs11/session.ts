@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { Pkcs11js } from './addon.ts';
 import { deriveP256, readP256Point, signP256 } from './elliptic.ts';
-import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './failure.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
 import { Pkcs11GcmCipher, type GcmCiphertext } from './gcm.ts';
 import { RSA_PUBLIC_EXPONENT, generateAes, generateP256, generateRsa, type HsmKeySpec } from './generate.ts';
 import {

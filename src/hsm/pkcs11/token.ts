@@ -1,6 +1,6 @@
 import type { Handle, PKCS11 } from 'pkcs11js';
 import { QuorateError, type ErrorCode } from '../../core/errors.ts';
-import { callPkcs11 } from './failure.ts';
+import { callPkcs11 } from './errors.ts';
 
 /** The flags of a token (CKF_* of CK_TOKEN_INFO, PKCS#11 2.40 section 3.2). */
 const TOKEN_FLAGS = {

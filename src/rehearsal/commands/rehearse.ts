@@ -5,11 +5,11 @@ import { join, relative, resolve } from 'node:path';
 import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import type { CommandContext } from '../../cli/context.ts';
-import type { ServerProduct } from '../../vault/flavour.ts';
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { RehearsalResult } from '../rehearse.ts';
 import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
 import type { SoftHsmSeal } from '../seal.ts';
-import { createCeremonyTools, readQuorateBuildInfo } from '../../ceremony/commands/ceremony-setting.ts';
+import { createCeremonyTools, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 
@@ -94,8 +94,8 @@ export const command = defineCommand({
     }
     const [{ rehearse }, { loadRehearsalPlan, needsAutoUnseal }, { chooseServerBinary }] = await Promise.all([
       import('../rehearse.ts'),
-      import('../agenda.ts'),
-      import('../server-choice.ts'),
+      import('../plan.ts'),
+      import('../server-binary.ts'),
     ]);
     const [file] = args;
     const agenda = await loadRehearsalPlan(
@@ -116,7 +116,7 @@ export const command = defineCommand({
     const wanted = isHsm ? 'openbao' : (values.server as ServerProduct | undefined);
     const server = await chooseServerBinary(programs, context.env, wanted, agenda);
     const directory = await chooseDirectory(cwd, values.directory);
-    const { createTerminalParticipants } = await import('../../ceremony/commands/room.ts');
+    const { createTerminalParticipants } = await import('../../ceremony/cli/terminal-participants.ts');
     const started = Date.now();
     const rehearsal = await rehearse({
       directory,
@@ -199,7 +199,7 @@ async function runAndReport<Result extends ScenarioResult>(
   renderSummary: (result: Result, elapsedMs: number) => string[],
 ): Promise<ExitStatus> {
   const { output, env, signal } = context;
-  const [{ chooseServerBinary }, programs] = await Promise.all([import('../server-choice.ts'), context.programs()]);
+  const [{ chooseServerBinary }, programs] = await Promise.all([import('../server-binary.ts'), context.programs()]);
   const server = await chooseServerBinary(programs, env, values.server as ServerProduct | undefined);
   const started = Date.now();
   const rehearsal = await rehearse({
@@ -219,7 +219,7 @@ async function runAndReport<Result extends ScenarioResult>(
 async function stop(context: CommandContext, folder: string): Promise<void> {
   const { output, prompts } = context;
   const [{ stopRunningRehearsal, removeFilesAndEmptyFolders }, { run }] = await Promise.all([
-    import('../kept.ts'),
+    import('../../local-cluster/keep-running.ts'),
     context.programs(),
   ]);
   const standing = await realpath(context.cwd);
@@ -252,7 +252,11 @@ function shortened(files: readonly string[]): string[] {
 function sealMaker(context: CommandContext, kind: string): (folder: string) => Promise<SoftHsmSeal> {
   return async (folder) => {
     const [{ createSoftHsmSeal }, { installPlugin, renderPluginStanza }, { findInstalledPkcs11Libraries }] =
-      await Promise.all([import('../seal.ts'), import('../../hsm/kms/install.ts'), import('../../hsm/places.ts')]);
+      await Promise.all([
+        import('../seal.ts'),
+        import('../../hsm/kms/install.ts'),
+        import('../../hsm/library-paths.ts'),
+      ]);
     const softHsm = findInstalledPkcs11Libraries().find(({ vendor }) => vendor === 'SoftHSM');
     if (softHsm === undefined) {
       throw new QuorateError('program-missing', 'a rehearsal with an HSM needs SoftHSM, which is not installed', {

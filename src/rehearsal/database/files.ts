@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { renderYaml } from '../../core/documents/document.ts';
+import { renderYaml } from '../../core/documents/yaml.ts';
 import { writeExclusive } from '../../core/files/files.ts';
-import { CA_FILE, CLUSTER_CONFIG_FILE } from '../layout.ts';
+import { CA_FILE, CLUSTER_CONFIG_FILE } from '../../local-cluster/cluster-files.ts';
 import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
 import { REHEARSAL_CLUSTER } from '../script.ts';
 

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { delimiter, isAbsolute, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { isExecutableFile } from '../../core/programs/bao.ts';
+import { isExecutableFile } from '../../core/programs/find-server-binary.ts';
 import type { Environment } from '../../core/programs/run.ts';
 
 /** A folder needs all of them: Debian and Homebrew's libpq put only some on PATH. */

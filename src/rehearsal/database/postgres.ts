@@ -7,16 +7,16 @@ import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
 import { locateOpenFolder } from '../../core/platform/descriptors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
-import { buildPostgresMarkerArgument } from '../kept.ts';
-import { reserveFreePorts } from '../ports.ts';
+import { buildPostgresMarkerArgument } from '../../local-cluster/keep-running.ts';
+import { reserveFreePorts } from '../../local-cluster/ports.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import {
   describeServerFailure,
   isChildProcessRunning,
   startGuardedProcess,
   DELAYED_START_SCRIPT,
-} from '../server-process.ts';
-import { CleanupWatchdog } from '../watchdog.ts';
+} from '../../local-cluster/server-process.ts';
+import { CleanupWatchdog } from '../../local-cluster/watchdog.ts';
 
 const DATA_FOLDER = 'data';
 const LOG_FILE = 'server.log';

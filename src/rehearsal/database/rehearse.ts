@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { SERVER_PRODUCT_NAMES } from '../../vault/flavour.ts';
-import { writeRehearsalStateFile } from '../kept.ts';
+import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
+import { writeRehearsalStateFile } from '../../local-cluster/keep-running.ts';
 import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
 import { BIN_FOLDER } from '../scenario/shell.ts';

@@ -1,10 +1,10 @@
 import { delimiter, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { wrapWithHangingIndent } from '../../core/layout.ts';
+import { wrapWithHangingIndent } from '../../core/text-layout.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
-import type { ServerProduct } from '../../vault/flavour.ts';
-import { ensureEmptyFolder } from '../layout.ts';
-import type { ServerBinary } from '../server-choice.ts';
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
+import { ensureEmptyFolder } from '../../local-cluster/cluster-files.ts';
+import type { ServerBinary } from '../server-binary.ts';
 import { createCancelledError, ScenarioShell, type ScenarioShellOptions } from './shell.ts';
 import { type RehearsedStep, ScenarioTranscript } from './transcript.ts';
 

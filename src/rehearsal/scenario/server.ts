@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
 import { apiCall } from '../../vault/api/commands.ts';
-import { connectPeer } from '../../vault/connect.ts';
-import { getResponseSection } from '../../vault/responses.ts';
-import { startThrowawayCluster, type ThrowawayCluster } from '../cluster.ts';
-import type { ServerBinary } from '../server-choice.ts';
-import { initialiseAndUnsealPeer } from '../single-peer.ts';
+import { connectPeer } from '../../vault/cluster/connect-peer.ts';
+import { getResponseSection } from '../../vault/responses/parse.ts';
+import { startThrowawayCluster, type ThrowawayCluster } from '../../local-cluster/cluster.ts';
+import type { ServerBinary } from '../server-binary.ts';
+import { initialiseAndUnsealPeer } from '../../local-cluster/single-peer.ts';
 
 /** In the folder of the cluster. */
 export const OPERATOR_TOKEN_FILE = 'operator.token';

@@ -1,6 +1,6 @@
 import { appendFile } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
-import { wrapWithHangingIndent, wrapLines } from '../../core/layout.ts';
+import { wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
 import { wrapCommand } from './command-line.ts';
 import type { ShellCommandResult, ScenarioShell } from './shell.ts';
 

@@ -1,13 +1,13 @@
 import { relative } from 'node:path';
-import type { SimulatedCustodian } from '../custodians.ts';
-import { formatRelativePath } from '../../core/layout.ts';
+import type { SimulatedCustodian } from '../../local-cluster/custodians.ts';
+import { formatRelativePath } from '../../core/text-layout.ts';
 import {
   WALLET_REHEARSAL_FILES,
   WALLET_REHEARSAL_FOLDERS,
   REHEARSAL_NODES,
   type RehearsalNode,
   REHEARSAL_WALLET_NAME,
-} from './cast.ts';
+} from './constants.ts';
 import { quoteShellArgument } from '../scenario/command-line.ts';
 
 /* The command lines that both the steps and the suggestions after --keep are made of. */

@@ -1,10 +1,10 @@
 import { relative } from 'node:path';
-import { renderYaml } from '../../core/documents/document.ts';
-import { type SimulatedCustodian, getSimulatedCustodian } from '../custodians.ts';
-import { CA_FILE } from '../layout.ts';
+import { renderYaml } from '../../core/documents/yaml.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/custodians.ts';
+import { CA_FILE } from '../../local-cluster/cluster-files.ts';
 import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
 import { REHEARSAL_CLUSTER } from '../script.ts';
-import { BACKUP_THRESHOLD, WALLET_REHEARSAL_FOLDERS, type RehearsalNode, REHEARSAL_WALLET_NAME } from './cast.ts';
+import { BACKUP_THRESHOLD, WALLET_REHEARSAL_FOLDERS, type RehearsalNode, REHEARSAL_WALLET_NAME } from './constants.ts';
 
 export interface EnrolledNode extends RehearsalNode {
   /** The address of its cluster. */

@@ -5,7 +5,7 @@ import { toSignerName } from '../../ceremony/record/participants.ts';
 import { deriveVerificationWords, parseInvitation } from '../../ceremony/remote/invitation.ts';
 import { EXIT } from '../../core/errors.ts';
 import { readTextFile, writeExclusive } from '../../core/files/files.ts';
-import { getSimulatedCustodian } from '../custodians.ts';
+import { getSimulatedCustodian } from '../../local-cluster/custodians.ts';
 import {
   BACKUP_THRESHOLD,
   WALLET_REHEARSAL_FILES,
@@ -14,9 +14,9 @@ import {
   NORTH_NODE,
   REHEARSAL_OPERATOR_NAME,
   REHEARSAL_WALLET_NAME,
-} from './cast.ts';
+} from './constants.ts';
 import { buildNodeCommand, buildSignCommand, buildSignerOptions, buildGnupgHomeAssignment } from './commands.ts';
-import type { WalletScenarioContext } from './scene.ts';
+import type { WalletScenarioContext } from './context.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import { enrollNode } from './wallet-steps.ts';
 

@@ -1,15 +1,20 @@
 import { basename, join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
-import { SERVER_PRODUCT_NAMES } from '../../vault/flavour.ts';
-import type { ThrowawayCluster } from '../cluster.ts';
-import { createSimulatedCustodians, type SimulatedCustodians } from '../custodians.ts';
-import { writeRehearsalStateFile } from '../kept.ts';
+import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
+import type { ThrowawayCluster } from '../../local-cluster/cluster.ts';
+import { createSimulatedCustodians, type SimulatedCustodians } from '../../local-cluster/custodians.ts';
+import { writeRehearsalStateFile } from '../../local-cluster/keep-running.ts';
 import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
-import { WALLET_REHEARSAL_FILES, WALLET_REHEARSAL_FOLDERS, REHEARSAL_NODES, REHEARSAL_OPERATOR_NAME } from './cast.ts';
-import { suggestCommands } from './next-commands.ts';
+import {
+  WALLET_REHEARSAL_FILES,
+  WALLET_REHEARSAL_FOLDERS,
+  REHEARSAL_NODES,
+  REHEARSAL_OPERATOR_NAME,
+} from './constants.ts';
+import { suggestCommands } from './suggested-commands.ts';
 import { destroyNode, replaceSigningKey, rehearseShareRestore, signAndVerifyRecord } from './recovery-steps.ts';
-import type { WalletScenarioContext } from './scene.ts';
+import type { WalletScenarioContext } from './context.ts';
 import {
   backUpShares,
   drillBackup,

@@ -3,8 +3,8 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
-import { getSimulatedCustodian } from '../custodians.ts';
-import { CLUSTER_CONFIG_FILE } from '../layout.ts';
+import { getSimulatedCustodian } from '../../local-cluster/custodians.ts';
+import { CLUSTER_CONFIG_FILE } from '../../local-cluster/cluster-files.ts';
 import {
   BACKUP_THRESHOLD,
   WALLET_REHEARSAL_FOLDERS,
@@ -13,7 +13,7 @@ import {
   REHEARSAL_OPERATOR_NAME,
   type RehearsalNode,
   REHEARSAL_WALLET_NAME,
-} from './cast.ts';
+} from './constants.ts';
 import {
   buildBootCommand,
   buildKeygenCommand,
@@ -25,7 +25,7 @@ import {
   buildGnupgHomeAssignment,
 } from './commands.ts';
 import { renderWalletConfig } from './config.ts';
-import type { WalletScenarioContext } from './scene.ts';
+import type { WalletScenarioContext } from './context.ts';
 import { verifyEd25519Signature } from './signature.ts';
 
 /* The steps of a wallet's normal operation. */

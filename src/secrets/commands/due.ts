@@ -4,10 +4,10 @@ import type { CommandContext } from '../../cli/context.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { parseDurationOption, formatDuration } from '../../core/duration.ts';
 import { EXIT } from '../../core/errors.ts';
-import { formatCount, formatTableToWidth } from '../../core/layout.ts';
-import { sanitiseLogText } from '../../watch/printable.ts';
-import { evaluateRotationDue, type SecretMetadata, type RotationState } from '../age.ts';
-import { type SecretMetadataScan, scanSecretMetadata } from '../survey.ts';
+import { formatCount, formatTableToWidth } from '../../core/text-layout.ts';
+import { sanitiseLogText } from '../../core/sanitise-log-text.ts';
+import { evaluateRotationDue, type SecretMetadata, type RotationState } from '../rotation-schedule.ts';
+import { type SecretMetadataScan, scanSecretMetadata } from '../scan-metadata.ts';
 
 /** `quorate secrets due`: which secrets of KV stores are old, by their metadata alone; 5 where there is one. */
 export const command = defineCommand({

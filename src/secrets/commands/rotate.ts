@@ -1,18 +1,18 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { CommandContext } from '../../cli/context.ts';
-import { runProgram } from '../../cli/run-program.ts';
-import { missingRules } from '../../ceremony/rights.ts';
+import { runProgram } from '../../credentials/cli/run-program.ts';
+import { missingRules } from '../../vault/auth/capabilities.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { ChildJobExit } from '../../core/programs/job.ts';
+import type { ChildJobExit } from '../../core/programs/child-job.ts';
 import { Secret } from '../../core/secret.ts';
 import type { JobAuthenticator } from '../../credentials/login.ts';
 import { createKvProvider } from '../../credentials/providers/kv.ts';
-import { parseSecretSelector } from '../../credentials/selector.ts';
-import { findKvMount } from '../../vault/kv-store.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
-import { type VaultRequester, readKvV2Entry, type KvV2Entry, type KvV2Location } from '../../vault/versioned.ts';
-import { assertReplacesSecret, parseSecretFields, storeSecretFields } from '../store.ts';
+import { parseSecretSelector } from '../../credentials/secret-selector.ts';
+import { findKvMount } from '../../vault/kv/mounts.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { type VaultRequester, readKvV2Entry, type KvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
+import { assertReplacesSecret, parseSecretFields, storeSecretFields } from '../store-fields.ts';
 
 /** Servers take no larger value. */
 const MAX_SECRET_BYTES = 1 << 20;

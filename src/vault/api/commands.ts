@@ -1,7 +1,7 @@
 import nodeVault from 'node-vault';
 import nodeVaultCommands from 'node-vault/src/commands.js';
 import { QuorateError } from '../../core/errors.ts';
-import type { HttpMethod } from '../peer.ts';
+import type { HttpMethod } from '../cluster/peer.ts';
 import { ADDED_ENDPOINTS, NODE_VAULT_ENDPOINTS } from './endpoints.ts';
 
 type Endpoints = typeof NODE_VAULT_ENDPOINTS & typeof ADDED_ENDPOINTS;

@@ -1,4 +1,4 @@
-import type { HttpMethod } from '../peer.ts';
+import type { HttpMethod } from '../cluster/peer.ts';
 
 /*
  * The fixed endpoints that quorate calls, as node-vault commands. `{{name}}` is a path parameter.

@@ -1,5 +1,5 @@
-import { omitUndefined } from '../../core/defined.ts';
-import { isRecord } from '../fields.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { isRecord } from '../responses/field-reader.ts';
 
 /** Who made a call, as the server knows them. A login has it in the response's entry only. */
 interface AuditAuth {

@@ -1,6 +1,6 @@
-import type { LogCollectorLine } from './collectors.ts';
+import type { LogCollectorLine } from './log-collectors.ts';
 import type { AuditEntry } from './entry.ts';
-import { classifyLogLine } from './line-content.ts';
+import { classifyLogLine } from './classify-line.ts';
 
 const LINE_FEED = 0x0a;
 /** Twice the size limit of a request. */

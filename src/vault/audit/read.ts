@@ -3,8 +3,8 @@ import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
-import { formatCount } from '../../core/layout.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import { AuditLogParser, type LogLineCounts, type TimedAuditEntry } from './parser.ts';
 
 /** Smaller chunks cost a tenth of the speed, and larger ones memory. */

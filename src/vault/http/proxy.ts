@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
-import { getVaultVariableName } from '../server-cli.ts';
+import { getVaultVariableName } from '../cluster/cli-name.ts';
 
 /** A forward proxy through which a peer is reached. */
 export interface ForwardProxy {

@@ -4,8 +4,8 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type SecureContext } from 'node:tls';
 import { SocksClient } from 'socks';
 import { QuorateError, readSystemErrorCode } from '../../core/errors.ts';
-import { type ServerAddress, isIpAddress } from '../address.ts';
-import { getVaultVariableName } from '../server-cli.ts';
+import { type ServerAddress, isIpAddress } from './address.ts';
+import { getVaultVariableName } from '../cluster/cli-name.ts';
 import type { ForwardProxy } from './proxy.ts';
 
 export interface ProxyTunnelOptions {

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import type { KubernetesConfig } from '../../config/kubernetes.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { sanitiseServerText } from '../wording.ts';
+import { sanitiseServerText } from '../responses/sanitise.ts';
 
 /** Leaves time for a credential plugin. */
 export const KUBECTL_TIMEOUT_MS = 30_000;

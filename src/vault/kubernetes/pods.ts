@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import type { KubernetesConfig } from '../../config/kubernetes.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { PodSettings } from '../settings.ts';
+import type { PodSettings } from '../cluster/peer-settings.ts';
 import type { Kubectl } from './kubectl.ts';
 
 const DEFAULT_PORT = 8200;

@@ -1,9 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
-import { toResponseError } from '../refusal.ts';
-import type { PeerSession } from '../peer.ts';
-import { type ResourceChange, diffResource, isAclPolicyPath } from './changes.ts';
+import { toResponseError } from '../responses/errors.ts';
+import type { PeerSession } from '../cluster/peer.ts';
+import { type ResourceChange, diffResource, isAclPolicyPath } from './diff.ts';
 import { waitUntilChangeVisible } from './read-back.ts';
 import type { VaultResource } from './resource.ts';
 

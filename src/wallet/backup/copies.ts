@@ -2,15 +2,15 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, realpath, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BackupConfig } from '../../config/wallet-backup.ts';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { syncFolder, writeExclusive } from '../../core/files/files.ts';
 import { hashStatementText } from '../shares/envelope.ts';
 import type { BackupReport, EpochState, Wallet } from '../shares/epochs.ts';
-import { hashBackupCustodians } from '../shares/pinned-wallet.ts';
-import type { MpcNode } from '../shares/ports.ts';
-import { publishBackupReport } from '../shares/retire.ts';
+import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
+import type { MpcNode } from '../shares/node-interfaces.ts';
+import { publishBackupReport } from '../shares/confirm-and-retire.ts';
 import { type ShareBackup, type BackupTools, createShareBackup } from './create.ts';
 import {
   listEncryptedFiles,
@@ -21,7 +21,7 @@ import {
   BACKUP_SIGNATURE_FILE,
   verifyBackupManifest,
 } from './manifest.ts';
-import { COMBINE_PIECES_SCRIPT, renderRestoreInstructions } from './recipe.ts';
+import { COMBINE_PIECES_SCRIPT, renderRestoreInstructions } from './restore-instructions.ts';
 
 /** Where a node's backups go, and for whom. */
 export interface BackupPlan extends BackupTools {

@@ -1,14 +1,14 @@
 import { randomFillSync } from 'node:crypto';
 import type { BackupConfig, BackupCustodian } from '../../config/wallet-backup.ts';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { encodeSecretHex } from '../../core/hex.ts';
 import type { OpenPgp, PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import { sha256 } from '../shares/envelope.ts';
 import type { EpochState, Wallet } from '../shares/epochs.ts';
-import { withDecryptedShare } from '../shares/own-share.ts';
-import { hashBackupCustodians } from '../shares/pinned-wallet.ts';
-import type { MpcNode } from '../shares/ports.ts';
+import { withDecryptedShare } from '../shares/stored-share.ts';
+import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
+import type { MpcNode } from '../shares/node-interfaces.ts';
 import { signStatement } from '../shares/statement.ts';
 import {
   BACKUP_FORMAT,
@@ -21,7 +21,7 @@ import {
   type SignedBackupManifest,
   verifyBackupManifest,
 } from './manifest.ts';
-import { decryptBackup, BACKUP_PASSPHRASE_BYTES, splitPassphrase } from './pieces.ts';
+import { decryptBackup, BACKUP_PASSPHRASE_BYTES, splitPassphrase } from './passphrase-pieces.ts';
 
 /** A backup in memory. Every file is encrypted. */
 export interface ShareBackup {

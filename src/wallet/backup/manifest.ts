@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { rethrowUnexpected, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
-import { tryConvertToUtf8 } from '../../core/text.ts';
+import { tryConvertToUtf8 } from '../../core/text-encoding.ts';
 import { hashStatementText, shareHeaderSchema, MAX_MPC_SHARE_BYTES, sha256 } from '../shares/envelope.ts';
 import {
   type EpochState,
@@ -12,7 +12,7 @@ import {
   computeWalletState,
   type Wallet,
 } from '../shares/epochs.ts';
-import { findCommittedShareHeader } from '../shares/own-share.ts';
+import { findCommittedShareHeader } from '../shares/stored-share.ts';
 import { statementHashSchema } from '../shares/statement.ts';
 
 export const BACKUP_FORMAT = 'quorate-backup/1';

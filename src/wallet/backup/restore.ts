@@ -13,8 +13,8 @@ import {
   publishEpochAcknowledgement,
   readVerifiedShareHeader,
   publishShareReadability,
-} from '../shares/own-share.ts';
-import type { MpcNode } from '../shares/ports.ts';
+} from '../shares/stored-share.ts';
+import type { MpcNode } from '../shares/node-interfaces.ts';
 import { buildRevertShare, stageShare } from '../shares/stage.ts';
 import { signStatement } from '../shares/statement.ts';
 import {

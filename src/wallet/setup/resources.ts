@@ -1,7 +1,7 @@
 import { resolveAppRoleId, type NodeAuth, resolveNodeAuth, type NodeRoleConfig } from '../../config/wallets.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { ResponseFields } from '../../vault/responses.ts';
-import { getAuthRolePath } from '../../vault/setup/logins.ts';
+import type { ResponseFields } from '../../vault/responses/parse.ts';
+import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
 import {
   getNodePolicyName,

@@ -2,14 +2,14 @@ import { lstat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { WalletConfig } from '../../config/config.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { writeExclusiveWith } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import type { ResponseFields } from '../../vault/responses.ts';
-import { getVaultCliName } from '../../vault/server-cli.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { ResponseFields } from '../../vault/responses/parse.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { getManagedNodeRole } from './resources.ts';
-import type { NodeAdminSession } from './leftovers.ts';
+import type { NodeAdminSession } from './obsolete-resources.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */
 export interface SecretIdFile {

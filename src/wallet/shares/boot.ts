@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './commitment.ts';
 import {
@@ -23,8 +23,8 @@ import {
   requireCommittedEpoch,
   requireNodeState,
 } from './node-state.ts';
-import { publishEpochAcknowledgement, withDecryptedShare } from './own-share.ts';
-import type { MpcNode, NodeState } from './ports.ts';
+import { publishEpochAcknowledgement, withDecryptedShare } from './stored-share.ts';
+import type { MpcNode, NodeState } from './node-interfaces.ts';
 
 /** One share as it is handed over. The receiver wipes it. */
 export interface DecryptedBootShare {

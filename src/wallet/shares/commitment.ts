@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import type { ShareHeader } from './envelope.ts';
 
 /** Whether a share was found to fit the public commitment of its set. */

@@ -11,7 +11,7 @@ import {
   type WalletState,
 } from './epochs.ts';
 import { signAndPublishStatement } from './node-state.ts';
-import type { MpcNode } from './ports.ts';
+import type { MpcNode } from './node-interfaces.ts';
 import { serialiseStatement } from './statement.ts';
 
 /** The conditions for retiring the epochs before a committed one, as far as the statements show them. */

@@ -57,7 +57,7 @@ export const shareHeaderSchema = v.strictObject({
 
 export type ShareHeader = v.InferOutput<typeof shareHeaderSchema>;
 
-/** A sealed key share, as the store holds it; format and test vectors are in FORMAT.md. */
+/** A sealed key share, as the store holds it; format and test vectors are in docs/format-wallet.md. */
 export const SHARE_ENVELOPE_FORMAT = {
   format: 'quorate-share/1',
   schema: v.strictObject({

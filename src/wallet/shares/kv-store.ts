@@ -1,13 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import type { PeerSession } from '../../vault/peer.ts';
-import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/versioned.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
 import { type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import { type StatementType, type PublishedStatement, publishedStatementSchema, type Wallet } from './epochs.ts';
-import { addStatementsToList } from './merging.ts';
-import { EnvelopePartStore, type StoredEnvelope, storedEnvelopeSchema } from './parts.ts';
-import type { NodeStore } from './ports.ts';
+import { addStatementsToList } from './merge-statements.ts';
+import { EnvelopePartStore, type StoredEnvelope, storedEnvelopeSchema } from './envelope-parts.ts';
+import type { NodeStore } from './node-interfaces.ts';
 import { parseSignedStatement, type SignedStatement } from './statement.ts';
 
 /** An envelope stays in the list while that is below this size, which leaves room for those that are in parts. */

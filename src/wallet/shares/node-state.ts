@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import {
   type EpochState,
   type StatementType,
@@ -9,7 +9,7 @@ import {
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import type { MpcNode, NodeState } from './ports.ts';
+import type { MpcNode, NodeState } from './node-interfaces.ts';
 import { signStatement } from './statement.ts';
 
 /** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */

@@ -1,7 +1,7 @@
 import { timingSafeEqual } from 'node:crypto';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { abandonEpoch, findPendingSignedEpoch, isEpochUnsignable, identifiesProtocolRun } from './abandon.ts';
+import { abandonEpoch, findPendingSignedEpoch, isEpochUnsignable, identifiesProtocolRun } from './abandon-epoch.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './commitment.ts';
 import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
@@ -26,8 +26,8 @@ import {
   type DecryptedNodeShare,
   publishShareReadability,
   withDecryptedShare,
-} from './own-share.ts';
-import type { MpcNode, NodeState } from './ports.ts';
+} from './stored-share.ts';
+import type { MpcNode, NodeState } from './node-interfaces.ts';
 import { signStatement, serialiseStatement } from './statement.ts';
 import { assertSameWalletKey } from './wallet-key.ts';
 

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import {
   canConfirmAutomatically,
   listNodesKeepingPreviousEpoch,
@@ -14,8 +14,8 @@ import {
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import { findPendingRefreshPhase } from './node.ts';
-import type { StoreAnomalies } from './relay.ts';
+import { findPendingRefreshPhase } from './refresh-steps.ts';
+import type { StoreAnomalies } from './relay-statements.ts';
 
 /** Where a wallet stands, by the statements of its nodes. */
 export interface WalletStatus {

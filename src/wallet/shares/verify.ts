@@ -1,6 +1,6 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import { listCurrentBackups, listNodesWithoutBackup } from './confirmation.ts';
 import { hashStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
@@ -15,10 +15,10 @@ import {
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import { mergeVerifiedStatements, countMissingStatements } from './merging.ts';
-import { isCommittedEnvelope } from './own-share.ts';
+import { mergeVerifiedStatements, countMissingStatements } from './merge-statements.ts';
+import { isCommittedEnvelope } from './stored-share.ts';
 import { parseStatement, type SignedStatement } from './statement.ts';
-import { findStoreAnomalies, selectStatementsToRelay } from './relay.ts';
+import { findStoreAnomalies, selectStatementsToRelay } from './relay-statements.ts';
 import { listWalletAdvice, listStoreAnomalyAdvice } from './status.ts';
 import { isSamePublicKey } from './wallet-key.ts';
 

@@ -18,7 +18,7 @@ function compress(key: string): string {
 
 /**
  * Refuses shares of another key than the pinned one and the committed epoch's. The scheme and the first point of the
- * commitment are compared: FORMAT.md says that this is the wallet's public key in every scheme.
+ * commitment are compared: docs/format-wallet.md says that this is the wallet's public key in every scheme.
  * @throws QuorateError `commitment-mismatch`; `epoch-conflict` when the store lacks the committed epoch's staged shares.
  */
 export async function assertSameWalletKey(wallet: Wallet, view: WalletState, next: PublicHeader): Promise<void> {

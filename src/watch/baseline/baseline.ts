@@ -1,8 +1,8 @@
 import * as v from 'valibot';
-import { SkewTolerantClock } from './clock.ts';
-import { logLevelToCount, type IdentityBaseline } from './habit.ts';
-import { type RequestKind, REQUEST_KINDS } from './kinds.ts';
-import { HOUR_MS, PopulationBaseline, populationBaselineSchema, type RequestSpike } from './norm.ts';
+import { SkewTolerantClock } from './skew-tolerant-clock.ts';
+import { logLevelToCount, type IdentityBaseline } from './identity-baseline.ts';
+import { type RequestKind, REQUEST_KINDS } from './request-kinds.ts';
+import { HOUR_MS, PopulationBaseline, populationBaselineSchema, type RequestSpike } from './population-baseline.ts';
 
 const DAYS_A_MONTH = 30.4;
 const HOURS_A_WEEK = 168;

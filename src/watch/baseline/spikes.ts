@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import {
   type AuditEntry,
   getClientIdentity,
@@ -9,8 +9,8 @@ import {
 import type { WatchFinding } from '../finding.ts';
 import type { FindingReporter, WatchRule } from '../rule.ts';
 import { UsageBaseline } from './baseline.ts';
-import type { RequestKind } from './kinds.ts';
-import type { RequestSpike } from './norm.ts';
+import type { RequestKind } from './request-kinds.ts';
+import type { RequestSpike } from './population-baseline.ts';
 
 const RULE = 'spike';
 /** One that stands out for longer is the same alert. */

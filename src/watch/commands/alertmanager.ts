@@ -2,9 +2,9 @@ import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { CommandContext } from '../../cli/context.ts';
 import type { WatchConfig } from '../../config/watch.ts';
-import { omitUndefined } from '../../core/defined.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
 import { readSecretFile, readTextFile } from '../../core/files/files.ts';
-import { formatAlertJson } from '../alert-text.ts';
+import { formatAlertJson } from '../alert-format.ts';
 import type { Alert } from '../finding.ts';
 import type { WatchBackgroundTask } from '../follow/follow.ts';
 

@@ -1,10 +1,10 @@
 import { openCertificateKeys } from '../../access/certificate-keys.ts';
-import { type AccessKey, filterExpiringKeys, listSecretIds } from '../../access/keys.ts';
+import { type AccessKey, filterExpiringKeys, listSecretIds } from '../../access/secret-ids.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 import { listPath, readPath } from '../../vault/api/commands.ts';
-import type { ClusterSession } from '../../vault/peer.ts';
-import type { WatchedApiKey } from '../expiring-keys.ts';
+import type { ClusterSession } from '../../vault/cluster/peer.ts';
+import type { WatchedApiKey } from '../expiring-api-keys.ts';
 
 /** As `quorate access key list` warns. */
 const EXPIRY_WARNING_DAYS = 14;

@@ -7,7 +7,7 @@ import {
   formatBaselineJson,
   formatBaselineOverview,
   formatWeeklyBaseline,
-} from '../baseline/explain.ts';
+} from '../baseline/format.ts';
 import { readWatchState } from '../follow/state-file.ts';
 
 /** `quorate watch --explain`: what a running watch has learnt of everybody, or of those who are named. */

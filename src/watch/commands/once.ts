@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../cli/context.ts';
 import { parseDuration } from '../../core/duration.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
-import { formatCount } from '../../core/layout.ts';
+import { formatCount } from '../../core/text-layout.ts';
 import type { TimedAuditEntry } from '../../vault/audit/parser.ts';
 import {
   describeAuditLogGaps,
@@ -11,8 +11,8 @@ import {
   readAuditLogs,
   UNREADABLE_LOG_HINT,
 } from '../../vault/audit/read.ts';
-import { formatAlertJson, formatAlertReport } from '../alert-text.ts';
-import { loadCeremonyRecordMatcher } from '../ceremonies.ts';
+import { formatAlertJson, formatAlertReport } from '../alert-format.ts';
+import { loadCeremonyRecordMatcher } from '../ceremony-matcher.ts';
 import { findDeletedLogs } from '../deleted-logs.ts';
 import type { Alert } from '../finding.ts';
 import { createMissingLogFinding } from '../log-findings.ts';

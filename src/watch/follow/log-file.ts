@@ -11,9 +11,14 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { AuditLogParser, type TimedAuditEntry } from '../../vault/audit/parser.ts';
-import { type LogFingerprint, readLogFingerprint, type FingerprintedLogFile, listLogRotations } from './known-file.ts';
+import {
+  type LogFingerprint,
+  readLogFingerprint,
+  type FingerprintedLogFile,
+  listLogRotations,
+} from './log-fingerprint.ts';
 
 const READ_CHUNK_BYTES = 1 << 20;
 const LINE_FEED = 0x0a;

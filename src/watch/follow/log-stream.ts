@@ -3,7 +3,7 @@ import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { CorruptArchiveError } from '../../core/files/decompress.ts';
-import { toFileError } from '../../core/files/file-faults.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
 import { AuditLogParser, type TimedAuditEntry } from '../../vault/audit/parser.ts';
 import { decodeLog } from '../../vault/audit/read.ts';
 

@@ -1,10 +1,10 @@
 import type { AuditEntry } from '../../vault/audit/entry.ts';
 import type { UsageBaseline } from '../baseline/baseline.ts';
-import { REQUEST_KINDS } from '../baseline/kinds.ts';
+import { REQUEST_KINDS } from '../baseline/request-kinds.ts';
 import type { Alert, AlertSeverity } from '../finding.ts';
 import type { FindingReporter, WatchRule } from '../rule.ts';
 import { isCanaryRequest } from '../watcher.ts';
-import { formatPrometheusMetrics, type MetricFamily, type MetricSample } from './exposition.ts';
+import { formatPrometheusMetrics, type MetricFamily, type MetricSample } from './prometheus-format.ts';
 
 const SEVERITIES: readonly AlertSeverity[] = ['critical', 'warning', 'info'];
 /** Working out what is normal for thousands takes a while, and it changes once a day. */

@@ -1,7 +1,12 @@
 import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
 import { compilePathPatterns } from '../path-pattern.ts';
 import { isWriteRequest } from '../rule.ts';
-import { type ApiAction, AUTH_METHOD_ACTIONS, CREDENTIAL_ENGINE_ACTIONS, ACTIONS_BY_MOUNT_TYPE } from './api-table.ts';
+import {
+  type ApiAction,
+  AUTH_METHOD_ACTIONS,
+  CREDENTIAL_ENGINE_ACTIONS,
+  ACTIONS_BY_MOUNT_TYPE,
+} from './api-actions.ts';
 
 type Method = 'GET' | 'DELETE' | 'WRITE';
 type Matchers = Readonly<Record<Method, readonly { readonly action: ApiAction; readonly pattern: RegExp }[]>>;

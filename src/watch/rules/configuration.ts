@@ -7,8 +7,8 @@ import {
   getNamespacedPath,
   type WatchRule,
 } from '../rule.ts';
-import type { ConfigurationChangeKind } from './api-table.ts';
-import { createChangeSubjectBuilder } from './change-subjects.ts';
+import type { ConfigurationChangeKind } from './api-actions.ts';
+import { createChangeSubjectBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify.ts';
 
 const ADVICE: RuleAdvice = {

@@ -1,6 +1,6 @@
 import { type RuleAdvice, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
-import type { KeyMaterialAction } from './api-table.ts';
-import { createChangeSubjectBuilder } from './change-subjects.ts';
+import type { KeyMaterialAction } from './api-actions.ts';
+import { createChangeSubjectBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify.ts';
 
 const ADVICE: RuleAdvice = {

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { formatDuration } from '../../core/duration.ts';
 import { type AuditEntry, isRefusedRequest } from '../../vault/audit/entry.ts';
-import { LruMap } from '../bounded.ts';
+import { LruMap } from '../lru-map.ts';
 
 const LONG_LIVED_SECONDS = 24 * 3600;
 const MAX_ROLES = 2000;

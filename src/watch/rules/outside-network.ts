@@ -8,7 +8,7 @@ import {
   getAuthRoleName,
   formatClientName,
 } from '../../vault/audit/entry.ts';
-import { LruMap } from '../bounded.ts';
+import { LruMap } from '../lru-map.ts';
 import {
   type RuleAdvice,
   createRequestFinding,

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { getClientIdentity } from '../../vault/audit/entry.ts';
-import { LruMap } from '../bounded.ts';
+import { LruMap } from '../lru-map.ts';
 import { type RuleAdvice, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
 import type { WalletSharePathDetector } from './share-paths.ts';
 

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
-import { isRecord } from '../../vault/fields.ts';
-import { LruMap } from '../bounded.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
+import { LruMap } from '../lru-map.ts';
 import { getRequestMountPath, type WatchRule } from '../rule.ts';
 
 /** A node's envelopes, and the parts of large ones, in a KV engine of version 2. */

@@ -1,7 +1,7 @@
 import { issueDatabaseCredential } from '../../../src/database/lease.ts';
 import { connectCluster } from '../../../src/cli/connect-cluster.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import { openClusterSession } from '../../../src/vault/cluster-session.ts';
+import { openClusterSession } from '../../../src/vault/cluster/cluster-session.ts';
 import { at } from '../../support/http.ts';
 import { brokerFor } from '../broker.ts';
 import type { Benchmark } from '../case.ts';

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
 import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';
 import { openPkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
-import { startThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
+import { startThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { baoBinary } from '../../support/server.ts';
 import { at, call } from '../../support/http.ts';

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { at, call } from '../../support/http.ts';
 import type { Benchmark } from '../case.ts';
 import { processSide } from '../process-side.ts';

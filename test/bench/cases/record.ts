@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { canonicalJson, NO_PREVIOUS_HASH, sha256 } from '../../../src/ceremony/record/line.ts';
+import { canonicalJson, NO_PREVIOUS_HASH, sha256 } from '../../../src/ceremony/record/line-format.ts';
 import { accepted, opened } from '../../ceremony/record/samples.ts';
 import type { Benchmark, Side } from '../case.ts';
 import { processSide, type ProcessRun } from '../process-side.ts';

@@ -1,8 +1,8 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { serialiseSeparationExport } from '../../../src/wallet/separation/model.ts';
-import { MadeUpCluster, rule } from '../../wallet/separation/made-up.ts';
+import { serialiseSeparationExport } from '../../../src/separation/export-schema.ts';
+import { MadeUpCluster, rule } from '../../separation/synthetic-cluster.ts';
 import type { Benchmark } from '../case.ts';
 import { processSide } from '../process-side.ts';
 import { environment, QUORATE } from '../quorate.ts';

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mapConcurrent } from '../../../src/core/at-once.ts';
+import { mapConcurrent } from '../../../src/core/map-concurrent.ts';
 import { endAll } from '../../support/at-end.ts';
 import { initialisedCluster } from '../../support/cluster.ts';
 import { asRoot, createOperationsDesk } from '../../support/operations.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { diagnoseCluster } from '../../../src/ceremony/cluster/diagnosis.ts';
-import type { PeerStatus } from '../../../src/ceremony/survey.ts';
-import type { Peer, SealStatus } from '../../../src/vault/peer.ts';
+import type { PeerStatus } from '../../../src/ceremony/cluster/peer-status.ts';
+import type { Peer, SealStatus } from '../../../src/vault/cluster/peer.ts';
 
 function survey(state: PeerStatus['state'], seal: Partial<SealStatus> = {}, leaderAddress = ''): PeerStatus {
   const peer = { name: state } as Peer;

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
 import { AUDIT_WRITES, initScriptText } from '../../support/ceremony.ts';
 import { freshCluster, temporaryFolder } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';

@@ -8,7 +8,7 @@ import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
 import { openTerminal, type TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
-import { unwrapResponseData } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 
 const shared = sharedCluster({ peers: 1 });
 let folder: string;

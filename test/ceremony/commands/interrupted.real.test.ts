@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { lastRecord, layDesk, rosterOf } from '../../support/desk.ts';
 import { at } from '../../support/http.ts';
@@ -10,7 +10,7 @@ import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
 import type { TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
-import { unwrapResponseData } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 
 const shared = sharedCluster({ peers: 1 });
 let folder: string;

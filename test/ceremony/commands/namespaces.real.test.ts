@@ -1,7 +1,7 @@
 import { cp, readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { callPeer, type LiveCluster, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { lastRecord } from '../../support/desk.ts';
 import { at } from '../../support/http.ts';

@@ -2,7 +2,14 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { findRecordedChecks } from '../../../src/ceremony/record/events.ts';
-import { administrate, expectNothingOf, handIn, invitationTo, joinWith, layApart } from '../../support/apart.ts';
+import {
+  administrate,
+  expectNothingOf,
+  handIn,
+  invitationTo,
+  joinWith,
+  layApart,
+} from '../../support/remote-custodians.ts';
 import { keyService, transitSeal } from '../../support/auto-seal.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { initialisedCluster, type LiveCluster, startAll, unsealAll, waitForVoters } from '../../support/cluster.ts';

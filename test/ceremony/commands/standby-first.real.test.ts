@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { readTextFile } from '../../../src/core/files/files.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer, leaderIndex, waitForVoters } from '../../support/cluster.ts';

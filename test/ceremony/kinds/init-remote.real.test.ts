@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/lock.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import { verifyAgainstAuditLogs } from '../../../src/ceremony/record/audit/verify.ts';
 import { readRecord } from '../../../src/ceremony/record/read.ts';
 import { buildTicketRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';

@@ -2,8 +2,8 @@
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { CeremonyEnvironment } from '../../../src/ceremony/engine.ts';
-import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
+import type { CeremonyEnvironment } from '../../../src/ceremony/engine/engine.ts';
+import type { ThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
 import { autoSeal } from '../../support/auto-seal.ts';
 import {
   AUDIT_WRITES,

@@ -15,7 +15,7 @@ import {
 } from '../../support/rotation.ts';
 import { withProxy } from '../../support/rotation-faults.ts';
 import { PATHS } from '../../support/server.ts';
-import { putBack, ROOT_KEY, writesOn } from '../../support/torn-disk.ts';
+import { putBack, ROOT_KEY, writesOn } from '../../support/partial-writes.ts';
 
 const HOLDERS = ['Alice Example', 'Bo Example', 'Cleo Example'];
 

@@ -2,7 +2,7 @@
 import { appendFile, mkdir, open, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { acquireCeremonyLock, readCeremonyLock } from '../../../src/ceremony/lock.ts';
+import { acquireCeremonyLock, readCeremonyLock } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import { createRecord } from '../../../src/ceremony/record/recorder.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
@@ -22,7 +22,7 @@ import { at } from '../../support/http.ts';
 import { handsOn, valueOf, writeValue } from '../../support/recovery.ts';
 import { opensCold, prepareRotation, rosterOf, type RotationTest } from '../../support/rotation.ts';
 import { PATHS } from '../../support/server.ts';
-import { unwrapResponseData } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 
 const HOLDERS = ['Alice Example', 'Bo Example', 'Cleo Example'];
 const ROTATION = '2027-03-01-rotate-root-key-1a2b3c4d';

@@ -32,7 +32,7 @@ async function opensItself(live: LiveCluster): Promise<void> {
   expect(at(body, 'data', 'data', 'written')).toBe('before');
 }
 
-/* What it makes of everything else that servers answer: test/ceremony/rotation/auto-root.test.ts. */
+/* What it makes of everything else that servers answer: test/ceremony/rotation/auto-unseal-root-key.test.ts. */
 
 describe('rotate-root-key of a cluster that unseals itself', () => {
   let live: LiveCluster;

@@ -1,6 +1,6 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ParticipantInteraction } from '../../../src/ceremony/people.ts';
+import type { ParticipantInteraction } from '../../../src/ceremony/people/interaction.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import {
@@ -26,7 +26,7 @@ import { leadAgain, leader, stepDown, withProxy } from '../../support/rotation-f
 import { SEALED, standings } from '../../support/sealed.ts';
 import { FLAVOUR, PATHS } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
-import { unwrapResponseData } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 
 /*

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Secret } from '../../../src/core/secret.ts';
-import type { Peer } from '../../../src/vault/peer.ts';
+import type { Peer } from '../../../src/vault/cluster/peer.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';
 import { codeOf } from '../../support/errors.ts';
 import { dyingBefore, mortalSitting, noLogin } from '../../support/mortal.ts';

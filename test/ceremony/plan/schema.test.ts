@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { loadCeremonyScript } from '../../../src/ceremony/load.ts';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { loadCeremonyScript } from '../../../src/ceremony/engine/load-script.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const load = (plan: unknown): Promise<unknown> =>

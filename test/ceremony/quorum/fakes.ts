@@ -1,7 +1,7 @@
-import type { CeremonyContext } from '../../../src/ceremony/kind.ts';
+import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
 import type { ShareResponse, QuorumOperation, QuorumStatus } from '../../../src/ceremony/quorum/operation.ts';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import type { Share } from '../../../src/ceremony/share.ts';
+import type { Share } from '../../../src/ceremony/shares/share.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 

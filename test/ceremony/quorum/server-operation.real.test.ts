@@ -5,7 +5,7 @@ import { Secret } from '../../../src/core/secret.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { leaderIndex, sharedCluster } from '../../support/cluster.ts';
 import { SERVER } from '../../support/server.ts';
-import { testAnswers } from './answers.ts';
+import { testAnswers } from './server-responses.ts';
 
 describe(`an operation on ${SERVER}`, () => {
   describe('on a real server', () => {

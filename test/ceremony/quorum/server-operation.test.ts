@@ -1,7 +1,7 @@
 import { describe } from 'vitest';
 import { Secret } from '../../../src/core/secret.ts';
 import { QuorumServers } from '../../support/quorum-server.ts';
-import { testAnswers } from './answers.ts';
+import { testAnswers } from './server-responses.ts';
 
 describe('an operation on the servers of unit tests', () => {
   testAnswers(() => {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { validateRecordLine } from '../../../src/ceremony/record/line.ts';
-import { mayContainSecret, pathContainsSecret } from '../../../src/core/secret-shapes.ts';
+import { validateRecordLine } from '../../../src/ceremony/record/line-format.ts';
+import { mayContainSecret, pathContainsSecret } from '../../../src/core/secret-detection.ts';
 import { accepted, closed, digestOf, opened } from './samples.ts';
 
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';

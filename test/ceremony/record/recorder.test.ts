@@ -264,7 +264,7 @@ describe('checking', async () => {
   });
 
   test('checks 10,000 events quickly', async () => {
-    const { canonicalJson, sha256 } = await import('../../../src/ceremony/record/line.ts');
+    const { canonicalJson, sha256 } = await import('../../../src/ceremony/record/line-format.ts');
     let prev = 'none';
     const time = '2027-01-12T10:00:00.000Z';
     const lines = Array.from({ length: 10_000 }, (_, i) => {

@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { listCeremonyKinds } from '../../../src/ceremony/kinds.ts';
+import { listCeremonyKinds } from '../../../src/ceremony/engine/kind-registry.ts';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
 import { groupChecksByPhase } from '../../../src/ceremony/record/report-checks.ts';
 import { summariseCeremony } from '../../../src/ceremony/record/report-summary.ts';
 import { readValidRecord } from '../../../src/ceremony/record/read.ts';
 import { markup } from '../../../src/core/html.ts';
 import { renderCeremonyReport } from '../../../src/ceremony/record/report.ts';
-import { digestToPgpWords } from '../../../src/ceremony/record/words.ts';
+import { digestToPgpWords } from '../../../src/ceremony/record/pgp-word-list.ts';
 import { accepted, closed, digestOf, everything, opened, temporary, writeRecord } from './samples.ts';
 
 const record = async (events = everything({ 'roster.yaml': digestOf('roster') }), mode?: 'REHEARSAL') => {

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { SCRIPT_FILE } from '../../../src/ceremony/record/folder.ts';
 import { findCustodianKeys, loadTicketEncryptionKeys } from '../../../src/ceremony/remote/ticket-keys.ts';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import type { PgpPublicKeyInfo } from '../../../src/core/openpgp/openpgp.ts';
 import { temporaryFolder } from '../../support/cluster.ts';

@@ -1,12 +1,12 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/lock.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import {
   REMOTE_CEREMONY_POLICY,
   TICKET_ROLE,
   TICKET_TTL_SECONDS,
   buildTicketRoleWrites,
 } from '../../../src/ceremony/remote/ticket-role.ts';
-import { omitUndefined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { callPeer, initialisedCluster, type LiveCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';

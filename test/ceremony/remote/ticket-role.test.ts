@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { loadCeremonyScript } from '../../../src/ceremony/load.ts';
-import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/lock.ts';
+import { loadCeremonyScript } from '../../../src/ceremony/engine/load-script.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import { buildTicketRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
-import { readCeremonyTemplate } from '../../../src/core/files/templates.ts';
+import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
 
 it('ships a root token plan with the same writes as an init', async () => {
   const { text, file } = await readCeremonyTemplate('remote-custodians');

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { CustodianTask } from '../../../src/ceremony/remote/task.ts';
+import type { CustodianTask } from '../../../src/ceremony/remote/custodian-task.ts';
 import { renderTicketPolicy } from '../../../src/ceremony/remote/tickets.ts';
 import { codeOf } from '../../support/errors.ts';
 import { anInvitation } from './samples.ts';

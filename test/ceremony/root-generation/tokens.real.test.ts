@@ -1,9 +1,9 @@
 // Servers: openbao, vault, vault-1.21
 import { describe, expect, it } from 'vitest';
 import { listRootTokens } from '../../../src/ceremony/root-generation/tokens.ts';
-import { countRootTokens } from '../../../src/ceremony/way-back.ts';
+import { countRootTokens } from '../../../src/ceremony/kinds/init/break-glass.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import type { PeerSession } from '../../../src/vault/peer.ts';
+import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, sharedCluster } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';

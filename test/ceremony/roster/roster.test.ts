@@ -1,13 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { validateShareAgainstRoster, type ShareValidationOptions } from '../../../src/ceremony/roster/admit.ts';
+import {
+  validateShareAgainstRoster,
+  type ShareValidationOptions,
+} from '../../../src/ceremony/roster/validate-share.ts';
 import {
   createShareClaim,
   mergeShareClaims,
   parseShareClaim,
   renderShareClaim,
   createRosterFromClaims,
-} from '../../../src/ceremony/roster/claims.ts';
+} from '../../../src/ceremony/roster/share-claims.ts';
 import {
   canReplaceRoster,
   identifyShare,

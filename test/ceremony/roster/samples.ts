@@ -1,4 +1,4 @@
-import { fingerprintShare, parseShare, type Share } from '../../../src/ceremony/share.ts';
+import { fingerprintShare, parseShare, type Share } from '../../../src/ceremony/shares/share.ts';
 import type { Roster, RosterEntry } from '../../../src/ceremony/roster/schema.ts';
 import { Secret } from '../../../src/core/secret.ts';
 

@@ -1,5 +1,5 @@
 import { beforeEach, expect, it } from 'vitest';
-import type { Peer } from '../../../src/vault/peer.ts';
+import type { Peer } from '../../../src/vault/cluster/peer.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 import { rosterOf } from '../../support/quorum-ceremony.ts';

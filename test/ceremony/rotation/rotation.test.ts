@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt.ts';
+import { getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt-state.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';

@@ -3,9 +3,9 @@ import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { omitUndefined } from '../../../src/core/defined.ts';
+import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { toFileError, isFileSystemError } from '../../../src/core/files/file-faults.ts';
+import { toFileError, isFileSystemError } from '../../../src/core/files/file-errors.ts';
 import {
   writeExclusiveWith,
   readSecretDescriptor,

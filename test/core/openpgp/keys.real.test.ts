@@ -9,7 +9,7 @@ import { createGpgCli } from '../../../src/core/programs/gpg.ts';
 import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
 import { type GnupgHome, gnupgHome } from '../../support/gnupg.ts';
 import { makeUnusualKeys, partsOf } from '../../support/pgp.ts';
-import { Judge } from './judge.ts';
+import { Judge } from './key-check-server.ts';
 
 const openpgp = openPgp;
 const program = createGpgCli(createSubprocessRunner(process.env), process.env);

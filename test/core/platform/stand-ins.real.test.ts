@@ -47,9 +47,9 @@ describe('without /proc and /dev/shm', () => {
       writeFileSync(join(home.path, 'gpg-agent.conf'), `pinentry-program ${pinentry}\n`);
       await home.gpg('--import', key);
       const decrypt = `const { gpg } = await load('core/programs/gpg.ts');
-        const { programRunner } = await load('core/programs/run.ts');
+        const { createSubprocessRunner } = await load('core/programs/run.ts');
         const message = fs.readFileSync('${message}');
-        const text = await gpg(programRunner(process.env), process.env).decrypt(message, { home: '${home.path}' });
+        const text = await gpg(createSubprocessRunner(process.env), process.env).decrypt(message, { home: '${home.path}' });
         console.log('decrypted', text.exposeText());`;
       const terminal = runInTerminal([...platform, ...nodeWords(decrypt)]);
       expect(await terminal.waitFor('decrypted abc')).toMatch(/asked on \/dev\/pts\/\d+/);
@@ -60,9 +60,9 @@ describe('without /proc and /dev/shm', () => {
 
   it('a program in a terminal is known to get Ctrl-C directly, and is stopped with its children', async () => {
     const script = `const { isForeground } = await load('core/programs/process-group.ts');
-      const { startJob } = await load('core/programs/job.ts');
+      const { startChildJob } = await load('core/programs/child-job.ts');
       const command = ['sh', '-c', 'sleep 600 >/dev/null & echo $!; exec >&-; wait'];
-      const job = await startJob({ command, env: process.env, cwd: '/', capture: 20 });
+      const job = await startChildJob({ command, env: process.env, cwd: '/', capture: 20 });
       const child = Buffer.from(await job.output).toString().trim();
       job.group.signal('SIGTERM');
       await job.ended;
@@ -77,11 +77,11 @@ describe('without /proc and /dev/shm', () => {
 
   it('a lock is held by a running process, but not by an earlier one with the same PID', async () => {
     const lock = join(await folderOnEveryPlatform(), 'lock');
-    const script = `const { exclusively, standingOf } = await load('core/files/exclusively.ts');
+    const script = `const { withFileLock, readLockState } = await load('core/files/file-lock.ts');
       fs.writeFileSync('${lock}.' + process.pid + '.1.aa', '');
       const options = { patience: 0, busy: () => new Error('busy') };
-      const second = () => exclusively('${lock}', options, async () => 'entered').catch(({ message }) => message);
-      console.log(await exclusively('${lock}', options, async () => await standingOf('${lock}') + ' ' + await second()));`;
+      const second = () => withFileLock('${lock}', options, async () => 'entered').catch(({ message }) => message);
+      console.log(await withFileLock('${lock}', options, async () => await readLockState('${lock}') + ' ' + await second()));`;
     expect(run([...platform, ...nodeWords(script)]).stdout).toBe('held busy\n');
   });
 
@@ -104,7 +104,7 @@ describe('without /proc and /dev/shm', () => {
   });
 
   it('masks are not written to standard output, which a shell may have captured', () => {
-    const words = nodeWords(`console.log((await load('credentials/mask.ts')).chooseMaskOutput({}) === 1);`);
+    const words = nodeWords(`console.log((await load('credentials/github-mask.ts')).chooseMaskDescriptor({}) === 1);`);
     expect([run(words).stdout, run([...platform, ...words]).stdout]).toEqual(['true\n', 'false\n']);
   });
 
@@ -113,8 +113,8 @@ describe('without /proc and /dev/shm', () => {
     const boot = [process.execPath, ...PROGRAM, 'node', 'boot', 'treasury', '--exec', '--', 'true'];
     const refused = run([...platform, ...boot], folder);
     expect([errorCode(refused), refused.stderr]).toEqual(['file-missing', expect.stringContaining('XDG_RUNTIME_DIR')]);
-    const handOver = `const { becomeProgram, findMemoryFolder } = await load('wallet/shares/hand-over.ts');
-      becomeProgram('/bin/sh', ['-c', 'cat <&3'], Buffer.from('shares'), findMemoryFolder(process.env), {});`;
+    const handOver = `const { execWithShares, findWritableTmpfs } = await load('wallet/shares/exec-with-shares.ts');
+      execWithShares('/bin/sh', ['-c', 'cat <&3'], Buffer.from('shares'), findWritableTmpfs(process.env), {});`;
     const withTmpfs = ['sh', '-c', 'mount -n -t tmpfs tmpfs "$0" && XDG_RUNTIME_DIR=$0 exec "$@"', folder];
     expect(run([...platform, ...withTmpfs, ...nodeWords(handOver)]).stdout).toBe('shares');
   });
@@ -146,9 +146,9 @@ it.each([
 ])("with %s as sh, a killed quorate's program is terminated", async (_, createPlatform) => {
   const file = join(await folderOnEveryPlatform(), 'pid');
   const script = `const { startOrphanGuard } = await load('core/programs/orphan-guard.ts');
-    const { startJob } = await load('core/programs/job.ts');
+    const { startChildJob } = await load('core/programs/child-job.ts');
     const command = ['sh', '-c', 'sleep 600 & echo $! >${file}; wait'];
-    await (await startJob({ command, env: process.env, cwd: '/', guard: startOrphanGuard() })).ended;`;
+    await (await startChildJob({ command, env: process.env, cwd: '/', guard: startOrphanGuard() })).ended;`;
   const [program = '', ...args] = [...(await createPlatform()), ...nodeWords(script)];
   const quorate = spawn(program, args, { stdio: 'ignore', detached: true });
   await waitUntil('the program runs', () => existsSync(file) && readFileSync(file, 'utf8').endsWith('\n'));

@@ -1,8 +1,8 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { omitUndefined } from '../../../src/core/defined.ts';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { omitUndefined } from '../../../src/core/omit-undefined.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { sharedBroker, setupOf, type TestBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { DatabaseTarget } from '../../../src/database/drivers/database.ts';
 import { databaseConnector } from '../../../src/database/drivers/open.ts';
-import { generateClusterCertificates } from '../../../src/rehearsal/certificates.ts';
+import { generateClusterCertificates } from '../../../src/local-cluster/certificates.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';

@@ -9,7 +9,7 @@ import {
   buildCredentialVariables,
 } from '../../../src/database/output/fields.ts';
 import type { DatabaseTarget, DatabaseEngine } from '../../../src/database/drivers/database.ts';
-import { generateClusterCertificates } from '../../../src/rehearsal/certificates.ts';
+import { generateClusterCertificates } from '../../../src/local-cluster/certificates.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 

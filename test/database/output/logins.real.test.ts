@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { createCredentialFolder } from '../../../src/database/output/job-files.ts';
+import { createCredentialFolder } from '../../../src/database/output/credential-files.ts';
 import { assertNoConflictingMyCnf } from '../../../src/database/output/environment.ts';
 import {
   type CredentialFields,

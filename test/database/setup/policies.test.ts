@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { buildDatabasePolicies } from '../../../src/database/setup/policies.ts';
 import { databaseSetupSchema } from '../../../src/database/setup/schema.ts';
-import { parseYamlDocument, renderYaml } from '../../../src/core/documents/document.ts';
+import { parseYamlDocument, renderYaml } from '../../../src/core/documents/yaml.ts';
 
 const policies = (...roles: readonly string[]): readonly string[] => {
   const connection = { name: 'app', engine: 'postgresql', host: 'db', database: 'app', admin: 'a' };

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import * as v from 'valibot';
-import { omitUndefined } from '../../../src/core/defined.ts';
-import { parseYamlDocument, renderYaml } from '../../../src/core/documents/document.ts';
+import { omitUndefined } from '../../../src/core/omit-undefined.ts';
+import { parseYamlDocument, renderYaml } from '../../../src/core/documents/yaml.ts';
 import { databaseAuthRolesSchema, databaseSetupSchema } from '../../../src/database/setup/schema.ts';
 import { buildDatabaseAuthRoles } from '../../../src/database/setup/resources.ts';
-import { buildAuthResources } from '../../../src/vault/setup/logins.ts';
+import { buildAuthResources } from '../../../src/vault/setup/auth-roles.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 
 const common = { 'name': 'app', 'host': 'db.example', 'admin': 'a', 'admin-password-file': 'f' };

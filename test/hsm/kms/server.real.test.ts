@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type FindingJson, toFindingJson } from '../../../src/core/finding.ts';
-import { checkRunningPlugins } from '../../../src/hsm/examine-plugin.ts';
+import { checkRunningPlugins } from '../../../src/hsm/check-plugin.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
-import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
 import { refusesRotation } from '../../support/auto-unseal.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { at, type HttpReply } from '../../support/http.ts';

@@ -27,7 +27,7 @@ it('says program-missing where neither copy loads', async () => {
     for (const part of ['core/platform', 'hsm/pkcs11']) await mkdir(join(folder, 'src', part), { recursive: true });
     for (const file of [
       'core/build.ts',
-      'core/defined.ts',
+      'core/omit-undefined.ts',
       'core/errors.ts',
       'core/platform/system.ts',
       'hsm/pkcs11/addon.ts',

@@ -1,9 +1,9 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { listCeremonyKinds } from '../../../src/ceremony/kinds.ts';
-import { renderYaml } from '../../../src/core/documents/document.ts';
-import { readCeremonyTemplate } from '../../../src/core/files/templates.ts';
+import { listCeremonyKinds } from '../../../src/ceremony/engine/kind-registry.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
+import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { eventsOf } from '../../support/completion.ts';
 import { itOn } from '../../support/only-on.ts';

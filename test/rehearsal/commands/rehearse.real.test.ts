@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import * as v from 'valibot';
-import { renderYaml } from '../../../src/core/documents/document.ts';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { FLAVOUR, PATHS, serverBinary } from '../../support/server.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { at, call } from '../../support/http.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../../src/local-cluster/ports.ts';
 import { atThisEnd } from '../at-end.ts';
 import { temporaryFolder } from '../cluster.ts';
 import { FLAVOUR, serverBinary } from '../server.ts';

@@ -1,5 +1,5 @@
-import type { Peer, PeerSession } from '../../../src/vault/peer.ts';
-import { connectPeer } from '../../../src/vault/connect.ts';
+import type { Peer, PeerSession } from '../../../src/vault/cluster/peer.ts';
+import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import { type Crew, prepareCeremony } from '../ceremony.ts';
 
 /** What the program is told, as JSON in its one argument. */

@@ -10,8 +10,8 @@ import {
   readPath,
 } from '../../../src/vault/api/commands.ts';
 import { ADDED_ENDPOINTS, NODE_VAULT_ENDPOINTS } from '../../../src/vault/api/endpoints.ts';
-import { connectPeer } from '../../../src/vault/connect.ts';
-import type { PeerSession } from '../../../src/vault/peer.ts';
+import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
+import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { codeOf } from '../../support/errors.ts';
 import { listen, type Listener } from '../../support/listener.ts';
 

@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { chooseProxy, buildVaultClientEnv } from '../../../src/vault/environment.ts';
+import { chooseProxy, buildVaultClientEnv } from '../../../src/vault/cluster/environment-variables.ts';
 import { parseProxyUrl } from '../../../src/vault/http/proxy.ts';
 
 const PASSWORD = 'Zk3canary9Qw';

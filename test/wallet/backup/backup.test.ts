@@ -5,19 +5,23 @@ import type { BackupConfig } from '../../../src/config/wallet-backup.ts';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { createShareBackup } from '../../../src/wallet/backup/create.ts';
-import { createPieceRecipient, encryptBackupPiece, verifyPieceRequest } from '../../../src/wallet/backup/hand-over.ts';
+import {
+  createPieceRecipient,
+  encryptBackupPiece,
+  verifyPieceRequest,
+} from '../../../src/wallet/backup/piece-transfer.ts';
 import {
   parseBackupManifest,
   getBackupPiecePath,
   BACKUP_SHARES_FILE,
   verifyBackupManifest,
 } from '../../../src/wallet/backup/manifest.ts';
-import { identifyBackupPiece, decryptBackup } from '../../../src/wallet/backup/pieces.ts';
+import { identifyBackupPiece, decryptBackup } from '../../../src/wallet/backup/passphrase-pieces.ts';
 import { inspectRestore, restoreShare } from '../../../src/wallet/backup/restore.ts';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { stripShareSalt } from '../../../src/wallet/shares/envelope.ts';
 import { readCommittedEpoch } from '../../../src/wallet/shares/node-state.ts';
-import { copyOf, Crash, makeWorld, shareOf } from '../shares/world.ts';
+import { copyOf, Crash, makeWorld, shareOf } from '../shares/simulated-wallet.ts';
 
 const NAMES = ['Ann', 'Bo Example', 'Çelik'];
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Ended } from '../../support/quorate.ts';
 import { assertCannotSign, assertCommitted, assertFailed, assertPrinted } from './checks.ts';
-import { assertDone, onAllNodes, type PerNode, type PlayedWallet, WAIT } from './played-wallet.ts';
+import { assertDone, onAllNodes, type PerNode, type PlayedWallet, WAIT } from './disaster-wallet.ts';
 import type { NodeName } from './site.ts';
 
 /* The disasters in which a refresh delivers shares that cannot sign. Each starts at epoch 1. */

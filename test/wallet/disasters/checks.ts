@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Ended } from '../../support/quorate.ts';
-import { assertDone, type PlayedWallet } from './played-wallet.ts';
+import { assertDone, type PlayedWallet } from './disaster-wallet.ts';
 
 /** Asserts that a command printed each text. A recovery checks a hint with this before it follows the hint. */
 export function assertPrinted({ stdout, stderr }: Ended, ...texts: readonly string[]): void {

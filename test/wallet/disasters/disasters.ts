@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Library } from '../programs/driver.ts';
 import * as badShares from './bad-shares.ts';
 import * as losses from './losses.ts';
-import { assertDone, onAllNodes, PlayedWallet, type WalletOptions } from './played-wallet.ts';
+import { assertDone, onAllNodes, PlayedWallet, type WalletOptions } from './disaster-wallet.ts';
 import type { Site } from './site.ts';
 
 export interface Disaster extends WalletOptions {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { assertCannotSign, assertCommitted, assertFailed, assertPrinted } from './checks.ts';
-import { assertDone, onAllNodes, type PlayedWallet } from './played-wallet.ts';
+import { assertDone, onAllNodes, type PlayedWallet } from './disaster-wallet.ts';
 import { takeSnapshot } from './site.ts';
 
 /* The disasters in which north loses keys or its store. Each starts at epoch 1. */

@@ -1,11 +1,11 @@
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { isEpochUncommittable, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
-import { findShareLossError } from '../../../src/wallet/shares/own-share.ts';
+import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
 import { stageRevertToEpoch } from '../../../src/wallet/shares/stage.ts';
 import { parseSignedStatement } from '../../../src/wallet/shares/statement.ts';
-import { copyOf, type Disk } from '../shares/world.ts';
+import { copyOf, type Disk } from '../shares/simulated-wallet.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
 
 /* One random history of a wallet, and the recovery that docs/wallet-backup.md prescribes after it. */

@@ -20,7 +20,7 @@ export interface Summary {
 const REPLACED: Readonly<Record<string, string>> = {
   'statement.ts': './signing.ts',
   'envelope.ts': './hpke.ts',
-  'retire.ts': './test-signature.ts',
+  'confirm-and-retire.ts': './test-signature.ts',
 };
 
 registerHooks({

@@ -10,14 +10,14 @@ import {
   type Wallet,
   type WalletState,
 } from '../../../src/wallet/shares/epochs.ts';
-import { mergeVerifiedStatements, addStatementsToList } from '../../../src/wallet/shares/merging.ts';
-import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
-import { withDecryptedShare } from '../../../src/wallet/shares/own-share.ts';
-import type { MpcNode } from '../../../src/wallet/shares/ports.ts';
-import { selectStatementsToRelay } from '../../../src/wallet/shares/relay.ts';
-import { confirmEpoch } from '../../../src/wallet/shares/retire.ts';
+import { mergeVerifiedStatements, addStatementsToList } from '../../../src/wallet/shares/merge-statements.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
+import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
+import type { MpcNode } from '../../../src/wallet/shares/node-interfaces.ts';
+import { selectStatementsToRelay } from '../../../src/wallet/shares/relay-statements.ts';
+import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire.ts';
 import { stageShare } from '../../../src/wallet/shares/stage.ts';
-import { copyOf, Crash, type Disk, nodeOver } from '../shares/world.ts';
+import { copyOf, Crash, type Disk, nodeOver } from '../shares/simulated-wallet.ts';
 import { newKey, openerFor, signChallenge, signerFor } from './fast-crypto.ts';
 
 /*

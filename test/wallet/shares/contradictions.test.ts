@@ -8,12 +8,12 @@ import {
   type StatementType,
   computeWalletState,
 } from '../../../src/wallet/shares/epochs.ts';
-import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
 import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
-import { copyOf, Crash, makeWorld, relay, type WorldNode } from './world.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
+import { copyOf, Crash, makeWorld, relay, type WorldNode } from './simulated-wallet.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 const NAMES = ['east', 'north', 'south'] as const;
 

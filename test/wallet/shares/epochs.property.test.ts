@@ -14,10 +14,10 @@ import {
   computeWalletState,
   type Wallet,
 } from '../../../src/wallet/shares/epochs.ts';
-import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
-import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './world.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
+import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 import { stageShare } from '../../../src/wallet/shares/stage.ts';
 
 const NAMES = ['north', 'south', 'west'];

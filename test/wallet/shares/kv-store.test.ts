@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { type PublishedStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
 import { createKvNodeStore, serialiseStatementsEntry } from '../../../src/wallet/shares/kv-store.ts';
-import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
-import type { PeerSession } from '../../../src/vault/peer.ts';
-import { committedDisk, makeWorld } from './world.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
+import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
+import { committedDisk, makeWorld } from './simulated-wallet.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 import { MAX_STORED_EPOCHS } from '../../../src/wallet/shares/stage.ts';
 
 it('a store that has no room for another share refuses it before it is written, and its node goes on', async () => {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
-import { copyOf, makeWorld, type WorldNode } from './world.ts';
-import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon.ts';
+import { copyOf, makeWorld, type WorldNode } from './simulated-wallet.ts';
+import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
 function setUp(names: readonly ('east' | 'north' | 'south')[] = ['east', 'north', 'south']) {
   const world = makeWorld(names);

@@ -2,7 +2,7 @@ import { parseArgs } from 'node:util';
 import { endAll } from '../../support/at-end.ts';
 import { SERVER } from '../../support/server.ts';
 import { layWallet, moveTo, NODES } from '../../support/wallet.ts';
-import { strikable, STRIKES, type StruckCommand } from './struck-move.ts';
+import { strikable, STRIKES, type StruckCommand } from './refresh-fault-injection.ts';
 
 /*
  * The second part of `npm run faults:shares`, on the server in QUORATE_TEST_SERVER.

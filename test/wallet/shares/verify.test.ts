@@ -2,15 +2,15 @@ import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/commitment.ts';
-import { runNextRefreshStep } from '../../../src/wallet/shares/node.ts';
-import { relayStatements } from '../../../src/wallet/shares/relay.ts';
+import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
+import { relayStatements } from '../../../src/wallet/shares/relay-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,
   type NodeStoreContents,
   verifyWallet,
 } from '../../../src/wallet/shares/verify.ts';
-import { makeWorld } from './world.ts';
+import { makeWorld } from './simulated-wallet.ts';
 
 const { BASE, Fn } = secp256k1.Point;
 

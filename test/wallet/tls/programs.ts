@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { connect, createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
 import { atEnd } from '../../support/at-end.ts';
 import { buildGo } from '../../support/go.ts';
-import { NODE_TLS_FILES } from '../../../src/wallet/tls/identity.ts';
+import { NODE_TLS_FILES } from '../../../src/wallet/tls/node-certificate.ts';
 
 /** Programs of nodes that speak mutual TLS, each by another library. `folder` is what `quorate node tls --output` wrote. */
 export interface Program {

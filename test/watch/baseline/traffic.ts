@@ -1,5 +1,5 @@
-import type { RequestKind } from '../../../src/watch/baseline/kinds.ts';
-import { Chance } from './chance.ts';
+import type { RequestKind } from '../../../src/watch/baseline/request-kinds.ts';
+import { Chance } from './random.ts';
 
 /** One request as the baseline counts it. */
 export interface Call {

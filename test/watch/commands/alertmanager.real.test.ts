@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../../src/local-cluster/ports.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { startQuorate } from '../../support/quorate.ts';

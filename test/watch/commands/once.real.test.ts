@@ -9,7 +9,7 @@ import { PASSWORD } from '../../support/password.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
 import { PATHS, SERVER } from '../../support/server.ts';
 import { addUser, auditedServer, briefly, foundIn } from '../support.ts';
-import { unwrapResponseData } from '../../../src/vault/responses.ts';
+import { unwrapResponseData } from '../../../src/vault/responses/parse.ts';
 
 describe(`quorate watch --once, with the log of ${SERVER}`, () => {
   describe('of a real server', () => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { reserveFreePorts } from '../../../src/rehearsal/ports.ts';
+import { reserveFreePorts } from '../../../src/local-cluster/ports.ts';
 import { examples } from '../../structure/manual.ts';
 import { readTracked, ROOT } from '../../structure/source-tree.ts';
 import { temporaryFolder } from '../../support/cluster.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import { classifyRequest } from '../../../src/watch/rules/classify.ts';
-import { createWatchRules } from '../../../src/watch/rules.ts';
+import { createWatchRules } from '../../../src/watch/create-rules.ts';
 import { AuditLogWatcher } from '../../../src/watch/watcher.ts';
 
 const TIME = '2026-12-24T08:00:00Z';

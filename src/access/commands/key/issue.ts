@@ -2,7 +2,7 @@ import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { openRoleKeys } from '../../open-keys.ts';
+import { openRoleKeys } from '../../open-role-keys.ts';
 import {
   parseKeyHolder,
   parseNetworkOptions,

@@ -3,17 +3,17 @@ import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { formatTableToWidth, formatUtcMinute } from '../../../core/layout.ts';
+import { formatTableToWidth, formatUtcMinute } from '../../../core/text-layout.ts';
 import {
   describeLogsWithoutEntries,
   type AuditLogSummary,
   openAuditLogArguments,
   UNREADABLE_LOG_HINT,
 } from '../../../vault/audit/read.ts';
-import { type AccessKey, filterExpiringKeys, filterKeysPastOverlap, type AuthRoleRef } from '../../keys.ts';
-import { openAllRoleKeys, openRoleKeys } from '../../open-keys.ts';
+import { type AccessKey, filterExpiringKeys, filterKeysPastOverlap, type AuthRoleRef } from '../../secret-ids.ts';
+import { openAllRoleKeys, openRoleKeys } from '../../open-role-keys.ts';
 import type { RoleKeyManager } from '../../role-keys.ts';
-import { isKeyAbsentFromLogs, readAccessKeyUsage, type AccessKeyUse } from '../../last-use.ts';
+import { isKeyAbsentFromLogs, readAccessKeyUsage, type AccessKeyUse } from '../../key-usage.ts';
 import { accessKeyToJson, authMountOption, parseAuthRole } from './options.ts';
 
 const DEFAULT_EXPIRY_WARNING_DAYS = 14;

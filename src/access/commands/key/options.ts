@@ -4,10 +4,10 @@ import type { CommandContext } from '../../../cli/context.ts';
 import { cidrSchema } from '../../../core/cidr.ts';
 import { parseDurationOption, formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { isTokenLike } from '../../../core/secret-shapes.ts';
-import { createFileSink } from '../../../core/files/sink.ts';
-import type { IdempotentAccessKey } from '../../key-once.ts';
-import { type AccessKey, getCappedTtlSeconds, type IssuedAccessKey, type AuthRoleRef } from '../../keys.ts';
+import { isTokenLike } from '../../../core/secret-detection.ts';
+import { createFileSink } from '../../../core/files/secret-sink.ts';
+import type { IdempotentAccessKey } from '../../idempotent-key.ts';
+import { type AccessKey, getCappedTtlSeconds, type IssuedAccessKey, type AuthRoleRef } from '../../secret-ids.ts';
 import type { RoleKeyManager } from '../../role-keys.ts';
 
 export const authMountOption = {

@@ -3,8 +3,8 @@ import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { filterKeysPastOverlap } from '../../keys.ts';
-import { openRoleKeys } from '../../open-keys.ts';
+import { filterKeysPastOverlap } from '../../secret-ids.ts';
+import { openRoleKeys } from '../../open-role-keys.ts';
 import { authMountOption, parseAuthRole } from './options.ts';
 
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */

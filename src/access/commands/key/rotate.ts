@@ -4,9 +4,9 @@ import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { IdempotentAccessKey } from '../../key-once.ts';
-import type { AccessKey, AccessKeyRequest } from '../../keys.ts';
-import { openRoleKeys } from '../../open-keys.ts';
+import type { IdempotentAccessKey } from '../../idempotent-key.ts';
+import type { AccessKey, AccessKeyRequest } from '../../secret-ids.ts';
+import { openRoleKeys } from '../../open-role-keys.ts';
 import {
   parseKeyHolder,
   accessKeyToJson,

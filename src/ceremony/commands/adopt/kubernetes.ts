@@ -1,17 +1,17 @@
 import * as v from 'valibot';
-import { probePeerAddress } from '../../adopt/ask-peer.ts';
-import { extractAddressHost, fetchClusterMembers } from '../../adopt/nodes.ts';
-import { prefixWithPeerName } from '../../unseal/target.ts';
+import { probePeerAddress } from '../../adopt/probe-peer.ts';
+import { extractAddressHost, fetchClusterMembers } from '../../adopt/cluster-members.ts';
+import { prefixWithPeerName } from '../../unseal/target-state.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { buildKubectlEnvironment } from '../../../cli/connect-cluster/kubernetes.ts';
 import { type KubernetesConfig, kubernetesSchema } from '../../../config/kubernetes.ts';
-import { omitUndefined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { isTokenLike } from '../../../core/secret-shapes.ts';
-import { readVaultVariable } from '../../../vault/environment.ts';
+import { isTokenLike } from '../../../core/secret-detection.ts';
+import { readVaultVariable } from '../../../vault/cluster/environment-variables.ts';
 import { readCurrentKubeContext } from '../../../vault/kubernetes/kubectl.ts';
-import type { Peer, PeerSession } from '../../../vault/peer.ts';
-import { getVaultCliName } from '../../../vault/server-cli.ts';
+import type { Peer, PeerSession } from '../../../vault/cluster/peer.ts';
+import { getVaultCliName } from '../../../vault/cluster/cli-name.ts';
 
 /** Matches the servers and the StatefulSet of both Helm charts, and neither the agent injector nor the CSI provider. */
 const CHART_SELECTOR = 'app.kubernetes.io/name in (vault,openbao)';

@@ -3,11 +3,11 @@ import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { openAuditLogArguments } from '../../../vault/audit/read.ts';
-import { RecordedCeremonies } from '../../record/audit/ceremonies.ts';
+import { RecordedCeremonies } from '../../record/audit/recorded-ceremonies.ts';
 import { type AuditVerificationResult, verifyAgainstAuditLogs } from '../../record/audit/verify.ts';
 import type { RecordLocation } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
-import { fetchAuditHashes } from '../../../vault/audit/hashes.ts';
+import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
 
 /**
  * Compares a record with audit logs. The records beside it may explain what else is in them. Where a cluster or a login is

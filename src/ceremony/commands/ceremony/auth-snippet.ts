@@ -1,6 +1,6 @@
-import type { AuthSettings } from '../../../config/logins.ts';
-import { renderYaml } from '../../../core/documents/document.ts';
-import { buildYamlSnippet, type YamlSnippet } from '../../../core/documents/snippet.ts';
+import type { AuthSettings } from '../../../config/auth-methods.ts';
+import { renderYaml } from '../../../core/documents/yaml.ts';
+import { buildYamlSnippet, type YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
 
 /** The snippet that gives `cluster` this login in an existing quorate.yaml. */
 export function buildAuthSnippet(file: string, text: string, cluster: string, auth: AuthSettings): YamlSnippet {

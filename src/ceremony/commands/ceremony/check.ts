@@ -1,15 +1,15 @@
 import { dirname, resolve } from 'node:path';
-import type { CeremonyStep } from '../../kind.ts';
-import type { LoadedScript } from '../../load.ts';
+import type { CeremonyStep } from '../../engine/ceremony-kind.ts';
+import type { LoadedScript } from '../../engine/load-script.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { readTextFile } from '../../../core/files/files.ts';
-import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/layout.ts';
+import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import type { TextColours } from '../../../cli/terminal/terminal.ts';
-import { createCeremonyTools } from '../ceremony-setting.ts';
+import { createCeremonyTools } from '../../cli/common-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { type PreflightFinding, toCheckFields } from '../../findings.ts';
-import { sha256 } from '../../record/line.ts';
-import { omitUndefined } from '../../../core/defined.ts';
+import { type PreflightFinding, toCheckFields } from '../../preflight/findings.ts';
+import { sha256 } from '../../record/line-format.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
 
 /** `quorate ceremony check`: every fault of a script at once, and the numbered steps that `run` will take. */
@@ -37,10 +37,10 @@ export const command = defineCommand({
     }
     const path = resolve(context.cwd, file);
     const [{ loadCeremonyScript, checkScriptKeys }, tools, policy, { digestToPgpWords }] = await Promise.all([
-      import('../../load.ts'),
+      import('../../engine/load-script.ts'),
       createCeremonyTools(context),
       context.policy(),
-      import('../../record/words.ts'),
+      import('../../record/pgp-word-list.ts'),
     ]);
     const loaded = await loadCeremonyScript(await readTextFile(path), file);
     const { script, kind } = loaded;

@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { normalisePersonName } from '../../names.ts';
-import { warnIfSwapEnabled } from '../swap.ts';
+import { normalisePersonName } from '../../people/person-names.ts';
+import { warnIfSwapEnabled } from '../swap-warning.ts';
 
 /** `quorate ceremony join`: a custodian takes part from their own machine. */
 export const command = defineCommand({
@@ -44,7 +44,7 @@ export const command = defineCommand({
     }
     await warnIfSwapEnabled(context);
     const { joinCeremony } = await import('./joining/start.ts');
-    const { parseShareSources } = await import('../share-sources.ts');
+    const { parseShareSources } = await import('../../cli/share-sources.ts');
     const list = (text: string | undefined): readonly string[] => (text === undefined ? [] : [text]);
     const [source] = parseShareSources({
       'share-file': list(values['share-file']),

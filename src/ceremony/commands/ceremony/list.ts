@@ -1,4 +1,4 @@
-import { wrapWithHangingIndent } from '../../../core/layout.ts';
+import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
 /** `quorate ceremony list`: the kinds of ceremony. */
@@ -6,7 +6,7 @@ export const command = defineCommand({
   options: {},
   examples: [{ command: 'quorate ceremony list', text: 'lists the kinds of ceremony' }],
   async run({ output }) {
-    const { listCeremonyKinds } = await import('../../kinds.ts');
+    const { listCeremonyKinds } = await import('../../engine/kind-registry.ts');
     const kinds = listCeremonyKinds();
     const width = Math.max(...kinds.map(({ name }) => name.length)) + 3;
     output.result(kinds, () =>

@@ -21,8 +21,8 @@ export const command = defineCommand({
   ],
   async run(context, values, [kind = '']) {
     const [{ loadCeremonyKind }, { readCeremonyTemplate }, { writeExclusive }] = await Promise.all([
-      import('../../kinds.ts'),
-      import('../../../core/files/templates.ts'),
+      import('../../engine/kind-registry.ts'),
+      import('../../../core/files/ceremony-templates.ts'),
       import('../../../core/files/files.ts'),
     ]);
     if (kind !== TICKET_SETUP) await loadCeremonyKind(kind);

@@ -1,11 +1,11 @@
-import type { PgpKeysByHolder } from '../../keys.ts';
-import type { PreflightContext } from '../../kind.ts';
-import { type LoadedScript, addRosterSshKeys } from '../../load.ts';
+import type { PgpKeysByHolder } from '../../shares/pgp-keys.ts';
+import type { PreflightContext } from '../../engine/ceremony-kind.ts';
+import { type LoadedScript, addRosterSshKeys } from '../../engine/load-script.ts';
 import type { CommandContext } from '../../../cli/context.ts';
-import { createCeremonyTools } from '../ceremony-setting.ts';
+import { createCeremonyTools } from '../../cli/common-options.ts';
 import { createLazyTemporaryServers } from './temporary-servers.ts';
 import { createWalletNodeOpener } from './wallet-node.ts';
-import type { PreflightFinding } from '../../findings.ts';
+import type { PreflightFinding } from '../../preflight/findings.ts';
 
 /** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */
 export async function runLivePreflight(
@@ -18,8 +18,8 @@ export async function runLivePreflight(
   const cluster = await context.cluster({ cluster: script.cluster });
   const held = context.heldLogin(cluster);
   const [{ revokeCeremonyToken }, { resolveCeremonyTarget }, policy, tools] = await Promise.all([
-    import('./conduct.ts'),
-    import('./place.ts'),
+    import('./runner.ts'),
+    import('./target.ts'),
     context.policy(),
     createCeremonyTools(context),
   ]);

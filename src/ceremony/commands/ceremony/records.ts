@@ -1,6 +1,6 @@
-import { omitUndefined } from '../../../core/defined.ts';
-import type { PastCeremony } from '../../attempts.ts';
-import { formatCount, formatUtcMinute, formatRelativePath } from '../../../core/layout.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import type { PastCeremony } from '../../engine/ceremony-history.ts';
+import { formatCount, formatUtcMinute, formatRelativePath } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
 /** `quorate ceremony records`: what was begun here, how it ended, and how to go on with it. */
@@ -16,7 +16,11 @@ export const command = defineCommand({
   ],
   async run(context, values) {
     const [{ listRecordedCeremonies, removeRecordIfNoEffect }, { classifyUnsealOutcome }, { resolveRecordsFolder }] =
-      await Promise.all([import('../../attempts.ts'), import('../../unseal/outcome.ts'), import('./conduct.ts')]);
+      await Promise.all([
+        import('../../engine/ceremony-history.ts'),
+        import('../../unseal/outcome.ts'),
+        import('./runner.ts'),
+      ]);
     const folder = await resolveRecordsFolder(context, values.records);
     const kept: (Omit<PastCeremony, 'state'> & { readonly state: string })[] = [];
     let removed = 0;

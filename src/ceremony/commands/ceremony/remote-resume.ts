@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { CommandContext } from '../../../cli/context.ts';
 import { rethrowUnexpected } from '../../../core/errors.ts';
-import { formatRelativePath } from '../../../core/layout.ts';
+import { formatRelativePath } from '../../../core/text-layout.ts';
 import { filterRecordLines, type RecordLine } from '../../record/events.ts';
 import { RECORD_FILE } from '../../record/folder.ts';
 import { listParticipants } from '../../record/participants.ts';

@@ -1,10 +1,10 @@
 import { dirname, join, resolve } from 'node:path';
-import { omitUndefined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { readTextFile } from '../../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteFolderOption } from '../ceremony-setting.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { shareInputOptions } from '../share-sources.ts';
+import { shareInputOptions } from '../../cli/share-sources.ts';
 
 /** `quorate ceremony resume`: asks the servers what is so, and goes on from there. */
 export const command = defineCommand({
@@ -34,11 +34,11 @@ export const command = defineCommand({
       { readRecord },
       { runCeremonyWithSummary },
     ] = await Promise.all([
-      import('../../load.ts'),
+      import('../../engine/load-script.ts'),
       import('../../record/events.ts'),
       import('../../record/folder.ts'),
       import('../../record/read.ts'),
-      import('./closing.ts'),
+      import('./summary.ts'),
     ]);
     const place = await locateRecord(resolve(context.cwd, record));
     const { lines } = await readRecord(place.record);

@@ -1,8 +1,8 @@
 import { dirname, resolve } from 'node:path';
 import { readTextFile } from '../../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteFolderOption } from '../ceremony-setting.ts';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../../cli/common-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { shareInputOptions } from '../share-sources.ts';
+import { shareInputOptions } from '../../cli/share-sources.ts';
 
 /** `quorate ceremony run`: a reviewed script, with the people at this terminal. */
 export const command = defineCommand({
@@ -24,8 +24,8 @@ export const command = defineCommand({
     const path = resolve(context.cwd, file);
     const scriptFolder = dirname(path);
     const [{ loadCeremonyScript }, { runCeremonyWithSummary }] = await Promise.all([
-      import('../../load.ts'),
-      import('./closing.ts'),
+      import('../../engine/load-script.ts'),
+      import('./summary.ts'),
     ]);
     const loaded = await loadCeremonyScript(await readTextFile(path), file);
     const cluster = await context.cluster({ cluster: loaded.script.cluster });

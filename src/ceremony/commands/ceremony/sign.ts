@@ -2,9 +2,9 @@ import { resolve } from 'node:path';
 import { locateRecord } from '../../record/folder.ts';
 import { readValidRecord } from '../../record/read.ts';
 import { signRecord } from '../../record/signatures.ts';
-import { digestToPgpWords } from '../../record/words.ts';
+import { digestToPgpWords } from '../../record/pgp-word-list.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { wrapLines } from '../../../core/layout.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { chooseSshSigner, signerOptions } from '../custodian/signer.ts';
 

@@ -4,7 +4,7 @@ import type { TemporaryServers } from '../../snapshot/temporary-server.ts';
 /** Starts servers on this machine. Few ceremonies do, so the code is loaded at the first use. */
 export function createLazyTemporaryServers(context: CommandContext): TemporaryServers {
   const load = async (): Promise<TemporaryServers> => {
-    const { createTemporaryServers } = await import('../../../rehearsal/temporary-server.ts');
+    const { createTemporaryServers } = await import('../../snapshot/start-temporary-server.ts');
     const { findServer } = await context.programs();
     return createTemporaryServers({ findServer, env: context.env, signal: context.signal });
   };

@@ -5,7 +5,7 @@ import type { ParticipantRole } from '../../record/participants.ts';
 import type { RecordVerification, VerificationJson } from '../../record/verify.ts';
 import type { TextColours } from '../../../cli/terminal/terminal.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { wrapWithHangingIndent, formatUtcMinute, wrapLines } from '../../../core/layout.ts';
+import { wrapWithHangingIndent, formatUtcMinute, wrapLines } from '../../../core/text-layout.ts';
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 

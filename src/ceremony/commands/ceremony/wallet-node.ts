@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../../cli/context.ts';
-import { omitUndefined } from '../../../core/defined.ts';
-import type { NodeOptionValues } from '../../../wallet/commands/shares/wallet.ts';
-import type { CeremonyContext, WalletNode, WalletNodeSelector } from '../../kind.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import type { NodeOptionValues } from '../../../wallet/cli/load-wallet.ts';
+import type { CeremonyContext, WalletNode, WalletNodeSelector } from '../../engine/ceremony-kind.ts';
 
 /** The node is opened once, because its secret id and its PIN may be good for one use. */
 export function createWalletNodeOpener(
@@ -11,8 +11,8 @@ export function createWalletNodeOpener(
   let opened: Promise<WalletNode> | undefined;
   const open = async ({ wallet, node, home }: WalletNodeSelector): Promise<WalletNode> => {
     const [{ loadConfiguredWallet, getShareLocation }, { openMpcNode }] = await Promise.all([
-      import('../../../wallet/commands/shares/wallet.ts'),
-      import('../../../wallet/commands/shares/open-node.ts'),
+      import('../../../wallet/cli/load-wallet.ts'),
+      import('../../../wallet/cli/open-node.ts'),
     ]);
     // A shared root is reported, and is no reason to refuse a restore.
     const known = await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true });

@@ -1,22 +1,22 @@
 import { resolve } from 'node:path';
 import { resolveCustodianHome } from '../../custodian/home.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
-import { countValidPaperCopyLines, PAPER_COPY_LINE_COUNT } from '../../custodian/paper.ts';
+import { countValidPaperCopyLines, PAPER_COPY_LINE_COUNT } from '../../custodian/paper-copy.ts';
 import { matchesRosterEntry, readCustodianShareStore } from '../../custodian/share-store.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { type Share, encodeShareAsHex } from '../../share.ts';
+import { type Share, encodeShareAsHex } from '../../shares/share.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { concatBytes } from '../../../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readFileWithLimit, readSecretFile } from '../../../core/files/files.ts';
-import { wrapLines } from '../../../core/layout.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 import { isEncryptedTo } from '../../../core/openpgp/custodian-key.ts';
 import { isPgpMessage, decodePgpMessage } from '../../../core/openpgp/message.ts';
 import { Secret } from '../../../core/secret.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
-import { parseIssuedShare } from './opening.ts';
+import { parseIssuedShare } from './issued-share.ts';
 import {
   describeStoredShare,
   findShareInRosters,

@@ -9,7 +9,7 @@ import {
   type CustodianScriptEntry,
 } from '../../custodian/script-entry.ts';
 import { toSignerName } from '../../record/participants.ts';
-import { slugifyPersonName, personNameSchema } from '../../script.ts';
+import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { findSshKey } from '../../../core/openpgp/custodian-key.ts';
 import { EXIT, QuorateError, rethrowBug } from '../../../core/errors.ts';

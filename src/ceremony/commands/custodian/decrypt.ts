@@ -1,17 +1,17 @@
 import { resolve } from 'node:path';
 import { resolveCustodianHome } from '../../custodian/home.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
-import { readIssuedShareFileInfo, type IssuedShareFileInfo } from '../../custodian/issued-file.ts';
+import { readIssuedShareFileInfo, type IssuedShareFileInfo } from '../../custodian/issued-share-file.ts';
 import { saveCustodianShare, type StoredCustodianShare, type ShareStoreEntry } from '../../custodian/share-store.ts';
-import { createDecryptionProof, serialiseDecryptionProof } from '../../proof.ts';
+import { createDecryptionProof, serialiseDecryptionProof } from '../../shares/decryption-proof.ts';
 import { CLUSTER_NAME_PATTERN } from '../../roster/schema.ts';
-import type { Share } from '../../share.ts';
+import type { Share } from '../../shares/share.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import { writeExclusiveWith, readFileWithLimit } from '../../../core/files/files.ts';
 import { encodeSecretHex } from '../../../core/hex.ts';
-import { wrapLines } from '../../../core/layout.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 import { decodePgpMessage } from '../../../core/openpgp/message.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
 import {

@@ -3,7 +3,7 @@ import type { StoredShareState } from '../../custodian/share-state.ts';
 import { deleteCustodianShare } from '../../custodian/share-store.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { wrapLines } from '../../../core/layout.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 import { describeStoredShare, loadShareInventory } from './stored-shares.ts';
 
 const CONSEQUENCES: Readonly<Record<StoredShareState, string>> = {

@@ -5,11 +5,11 @@ import {
   parseShareClaim,
   renderShareClaim,
   createRosterFromClaims,
-} from '../../roster/claims.ts';
+} from '../../roster/share-claims.ts';
 import { loadRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { slugifyPersonName } from '../../script.ts';
-import { parseShare } from '../../share.ts';
+import { slugifyPersonName } from '../../engine/script-schema.ts';
+import { parseShare } from '../../shares/share.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import {
@@ -21,9 +21,9 @@ import {
 } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import { readShareSource, parseShareSources } from '../share-sources.ts';
-import { type CustodianKeys, openCustodianKeys } from './keys.ts';
-import { passphraseOptions } from './passphrase-options.ts';
+import { readShareSource, parseShareSources } from '../../cli/share-sources.ts';
+import { type CustodianKeys, openCustodianKeys } from '../../cli/custodian-keys.ts';
+import { passphraseOptions } from '../../cli/passphrase-options.ts';
 
 const options = {
   'cluster': { value: 'NAME', description: "the cluster's name in quorate.yaml" },

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { renderPaperCopy } from '../../custodian/paper.ts';
+import { renderPaperCopy } from '../../custodian/paper-copy.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { writeExclusiveWith, readFileWithLimit } from '../../../core/files/files.ts';
-import { wrapLines } from '../../../core/layout.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
 import { shareSelectionOptions, pickStoredShare } from './stored-shares.ts';
 

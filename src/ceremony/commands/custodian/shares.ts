@@ -2,7 +2,7 @@ import { resolveCustodianHome } from '../../custodian/home.ts';
 import type { StoredShareWithState } from '../../custodian/share-state.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { EXIT } from '../../../core/errors.ts';
-import { formatTableToWidth, wrapLines } from '../../../core/layout.ts';
+import { formatTableToWidth, wrapLines } from '../../../core/text-layout.ts';
 import { loadShareInventory, SHARE_STATE_LABELS } from './stored-shares.ts';
 
 /** `quorate custodian shares`: lists the stored shares and their states, without decrypting any. */

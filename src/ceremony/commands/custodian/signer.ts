@@ -4,8 +4,8 @@ import type { CommandContext } from '../../../cli/context.ts';
 import { withSigningPrompts } from '../../../cli/terminal/key-prompts.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { SshSigner } from '../../../core/programs/ssh-keygen.ts';
-import { openCustodianKeys } from './keys.ts';
-import { passphraseOptions } from './passphrase-options.ts';
+import { openCustodianKeys } from '../../cli/custodian-keys.ts';
+import { passphraseOptions } from '../../cli/passphrase-options.ts';
 
 export const signerOptions = {
   key: {

@@ -10,11 +10,11 @@ import {
 } from '../../custodian/share-store.ts';
 import { identifyShare } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import type { Share } from '../../share.ts';
+import type { Share } from '../../shares/share.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { loadRosters } from '../ceremony/place.ts';
+import { loadRosters } from '../ceremony/target.ts';
 
 export const shareSelectionOptions = {
   cluster: { value: 'NAME', description: 'the cluster, or CLUSTER/NAMESPACE, if you have shares of several' },

@@ -9,18 +9,18 @@ import {
   type TicketIssuer,
   writeTicketPolicy,
 } from '../../remote/tickets.ts';
-import { requireActivePeer } from '../../leadership.ts';
-import { normalisePersonName } from '../../names.ts';
+import { requireActivePeer } from '../../cluster/active-node.ts';
+import { normalisePersonName } from '../../people/person-names.ts';
 import { getOpeningEvent } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { writeExclusiveWith, readTextFile } from '../../../core/files/files.ts';
-import { formatRelativePath } from '../../../core/layout.ts';
-import { allowsUnauthenticatedAccess } from '../../../vault/unauthenticated.ts';
+import { formatRelativePath } from '../../../core/text-layout.ts';
+import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import { recordPlannedSetupChanges } from '../../../watch/commands/announce.ts';
+import { recordPlannedSetupChanges } from '../../../cli/record-setup-changes.ts';
 
 const DEFAULT_TICKET_TTL_MINUTES = 120;
 const MAX_WRAP_TTL_MINUTES = 60;

@@ -1,6 +1,6 @@
 import { defineCommand } from '../../../cli/command.ts';
 import { pickClusterOptions, loginOption } from '../../../cli/cluster-options.ts';
-import { runCeremonyCommand, clusterWideCeremonyOptions } from '../short-ceremony.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from '../ceremony-command.ts';
 import { snapshotRosterOptions, buildSnapshotScriptFields } from './options.ts';
 
 /** `quorate snapshot restore`: onto empty servers, or in place. */

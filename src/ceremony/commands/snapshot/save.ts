@@ -2,13 +2,13 @@ import { resolve } from 'node:path';
 import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { formatRelativePath, formatTable } from '../../../core/layout.ts';
+import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { describeQuorum } from '../../snapshot/inspect.ts';
 import { type SnapshotManifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
 import { pruneSnapshots, saveSnapshot } from '../../snapshot/save.ts';
-import { revokeCeremonyToken } from '../ceremony/conduct.ts';
-import { resolveCeremonyTarget } from '../ceremony/place.ts';
+import { revokeCeremonyToken } from '../ceremony/runner.ts';
+import { resolveCeremonyTarget } from '../ceremony/target.ts';
 
 const { cluster: clusterOption, address, ca, pin } = clusterOptions;
 

@@ -2,11 +2,11 @@ import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { formatUtcMinute, formatRelativePath, formatTable, wrapLines } from '../../../core/layout.ts';
-import { SERVER_PRODUCT_NAMES } from '../../../vault/flavour.ts';
+import { formatUtcMinute, formatRelativePath, formatTable, wrapLines } from '../../../core/text-layout.ts';
+import { SERVER_PRODUCT_NAMES } from '../../../vault/cluster/server-product.ts';
 import { describeQuorum } from '../../snapshot/inspect.ts';
 import { loadSnapshot } from '../../snapshot/load.ts';
-import { runCeremonyCommand, clusterWideCeremonyOptions } from '../short-ceremony.ts';
+import { runCeremonyCommand, clusterWideCeremonyOptions } from '../ceremony-command.ts';
 import { snapshotRosterOptions, buildSnapshotScriptFields } from './options.ts';
 
 const { remote: _, ...roomOptions } = clusterWideCeremonyOptions;

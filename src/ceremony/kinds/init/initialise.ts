@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { createExclusive, ignoreMissingFile, readFileWithLimit } from '../../../core/files/files.ts';
-import type { InitResponse, Peer } from '../../../vault/peer.ts';
-import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
-import { decodeEncryptedShare, placeIssued } from '../../issuing.ts';
-import { type PgpKeysByHolder, requirePgpKey } from '../../keys.ts';
-import { slugifyPersonName } from '../../script.ts';
+import type { InitResponse, Peer } from '../../../vault/cluster/peer.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { decodeEncryptedShare, placeIssued } from '../../shares/save-issued.ts';
+import { type PgpKeysByHolder, requirePgpKey } from '../../shares/pgp-keys.ts';
+import { slugifyPersonName } from '../../engine/script-schema.ts';
 import { type InitScript, ROOT_TOKEN_HOLDER_NAME } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 

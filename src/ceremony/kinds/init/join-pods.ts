@@ -1,10 +1,10 @@
 import { rethrowUnexpected, isQuorateError, type QuorateError } from '../../../core/errors.ts';
 import { systemClock } from '../../../core/retry.ts';
-import { joinRaftCluster } from '../../../vault/raft-join.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import { recordAndShowNote } from '../../acts.ts';
-import type { CeremonyContext } from '../../kind.ts';
-import { fetchClusterStatus } from '../../survey.ts';
+import { joinRaftCluster } from '../../../vault/raft/join.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { recordAndShowNote } from '../../engine/manual-steps.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import { fetchClusterStatus } from '../../cluster/peer-status.ts';
 
 /* The Helm charts configure no retry_join, so quorate joins empty pods itself. */
 

@@ -1,9 +1,9 @@
-import { applyReviewedWrites } from '../../first-writes.ts';
-import type { PreflightContext, CeremonyStep } from '../../kind.ts';
-import { requireRaftLeader, withPeerSession, withActivePeerSession } from '../../leadership.ts';
-import { checkCeremonyLock } from '../../lock.ts';
+import { applyReviewedWrites } from '../../plan/reviewed-writes.ts';
+import type { PreflightContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireRaftLeader, withPeerSession, withActivePeerSession } from '../../cluster/active-node.ts';
+import { checkCeremonyLock } from '../../cluster/ceremony-lock.ts';
 import type { InitScript } from './script.ts';
-import type { PreflightFinding } from '../../findings.ts';
+import type { PreflightFinding } from '../../preflight/findings.ts';
 
 /** Entries that make no sense for a namespace, which comes without a root token: its parent's logins go on to work in it. */
 const CLUSTER_ONLY_KEYS = ['root-token', 'ceremony-login'] as const;

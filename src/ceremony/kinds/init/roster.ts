@@ -1,12 +1,12 @@
 import { join } from 'node:path';
-import { omitUndefined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile } from '../../../core/files/files.ts';
-import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
-import { saveRosterWithRecord, ROSTER_FILE } from '../../roster/keep.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { saveRosterWithRecord, ROSTER_FILE } from '../../roster/save.ts';
 import { parseRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { buildRosterEntries, readRecordedShareProofs } from '../../proving.ts';
+import { buildRosterEntries, readRecordedShareProofs } from '../../shares/collect-proofs.ts';
 import type { InitScript } from './script.ts';
 
 /** The roster's first generation, from the custodians' proofs; `clusterId` is known once a peer is unsealed. */

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
-import { apiWriteSchema } from '../../first-writes.ts';
-import { COMMON_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../script.ts';
-import { ceremonyAuthSchema } from './login.ts';
+import { apiWriteSchema } from '../../plan/reviewed-writes.ts';
+import { COMMON_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../engine/script-schema.ts';
+import { ceremonyAuthSchema } from './auth-schema.ts';
 
 /** The script of an init: who gets a share, what is written first, and which login remains. */
 export const initScriptSchema = v.strictObject({

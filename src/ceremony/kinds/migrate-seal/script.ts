@@ -1,6 +1,6 @@
 import * as v from 'valibot';
-import { mayContainSecret } from '../../../core/secret-shapes.ts';
-import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, textLineSchema } from '../../script.ts';
+import { mayContainSecret } from '../../../core/secret-detection.ts';
+import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, textLineSchema } from '../../engine/script-schema.ts';
 
 /** As `seal-status` names it: `shamir`, or the name in the seal stanza. */
 const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a seal type, such as shamir or pkcs11'));

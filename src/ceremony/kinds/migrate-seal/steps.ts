@@ -1,21 +1,21 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { omitUndefined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import type { SubmittedShare } from '../../asking.ts';
-import { requestPeerRestart } from '../../by-hand.ts';
-import { assertPeerSafeToStop, STEP_DOWN_TIMEOUT_MS, stepDownActiveNode } from '../../cluster/rolling.ts';
-import { isFindingAccepted, toCheckFields } from '../../findings.ts';
-import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
-import { InMemoryShares } from '../../quorum/held-shares.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import type { SubmittedShare } from '../../shares/share-prompt.ts';
+import { requestPeerRestart } from '../../cluster/manual-restart.ts';
+import { assertPeerSafeToStop, STEP_DOWN_TIMEOUT_MS, stepDownActiveNode } from '../../cluster/quorum-safety.ts';
+import { isFindingAccepted, toCheckFields } from '../../preflight/findings.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { takeCeremonySnapshot } from '../../rotation/snapshot.ts';
-import { prefixWithPeerName } from '../../unseal/target.ts';
+import { prefixWithPeerName } from '../../unseal/target-state.ts';
 import {
   migratePeerSeal,
   formatSealChangeInstruction,
   recordMigrationStage,
   waitForPeerAutoUnseal,
-} from './bring-over.ts';
+} from './migrate-peer.ts';
 import {
   describeMigrationStatus,
   areKeysUnderNewSeal,
@@ -24,9 +24,9 @@ import {
   fetchClusterMigrationStatus,
   type SealMigrationTypes,
   MIGRATION_STAGE_CHECK,
-} from './look.ts';
+} from './migration-status.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from './script.ts';
-import { NEW_SEAL_CHECK, checkTransitSeal } from './try-seal.ts';
+import { NEW_SEAL_CHECK, checkTransitSeal } from './check-transit-seal.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 
 const FINAL_RESTART_CHECK = 'final';

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { COMMON_SCRIPT_FIELDS } from '../../script.ts';
+import { COMMON_SCRIPT_FIELDS } from '../../engine/script-schema.ts';
 
 const path = v.pipe(v.string(), v.minLength(1), v.maxLength(1000));
 

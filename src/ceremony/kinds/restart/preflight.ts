@@ -1,12 +1,12 @@
 import { endpointPath } from '../../../vault/api/commands.ts';
-import { compareVersions, isVersionOlderThan } from '../../../vault/flavour.ts';
+import { compareVersions, isVersionOlderThan } from '../../../vault/cluster/server-product.ts';
 import type { PolicyRule } from '../../../vault/setup/resource.ts';
-import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../findings.ts';
-import type { PreflightContext } from '../../kind.ts';
-import { withPeerSession } from '../../leadership.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';
+import type { PreflightContext } from '../../engine/ceremony-kind.ts';
+import { withPeerSession } from '../../cluster/active-node.ts';
 import { detectRotationPurpose, checkQuorumHasSshKeys, runRotationPreflight } from '../../rotation/preflight.ts';
-import { checkSealCanEncrypt } from '../../rotation/seal-encrypts.ts';
-import { type PeerStatus, fetchClusterStatus } from '../../survey.ts';
+import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
+import { type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
 

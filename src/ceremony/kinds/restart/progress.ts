@@ -1,5 +1,5 @@
-import type { Peer, SealStatus } from '../../../vault/peer.ts';
-import type { CeremonyContext } from '../../kind.ts';
+import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 
 /* The checks by which a resumed restart knows how far it got. */

@@ -1,24 +1,24 @@
 import { QuorateError } from '../../../core/errors.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import { requestPeerRestart } from '../../by-hand.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { requestPeerRestart } from '../../cluster/manual-restart.ts';
 import {
   assertQuorumWithoutPeer,
   assertPeerSafeToStop,
   readLeaderStatus,
   STEP_DOWN_TIMEOUT_MS,
   stepDownActiveNode,
-} from '../../cluster/rolling.ts';
-import { isFindingAccepted, toCheckFields } from '../../findings.ts';
-import type { CeremonyContext } from '../../kind.ts';
-import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../../leadership.ts';
-import { acquireAndRecordLock } from '../../lock-steps.ts';
-import { isLockRecordedAsHeld } from '../../lock.ts';
-import { InMemoryShares } from '../../quorum/held-shares.ts';
-import { checkSealCanEncrypt } from '../../rotation/seal-encrypts.ts';
-import { isPeerUnsealed, type PeerStatus, fetchClusterStatus, fetchPeerStatus } from '../../survey.ts';
-import { unsealRestartedPeer, findRestartProblem } from './bring-back.ts';
+} from '../../cluster/quorum-safety.ts';
+import { isFindingAccepted, toCheckFields } from '../../preflight/findings.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../../cluster/active-node.ts';
+import { acquireAndRecordLock } from '../../cluster/lock-steps.ts';
+import { isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
+import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
+import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
+import { isPeerUnsealed, type PeerStatus, fetchClusterStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
+import { unsealRestartedPeer, findRestartProblem } from './unseal-restarted-peer.ts';
 import { isPeerRestarted, readPreRestartState, recordPeerStopping } from './progress.ts';
-import { verifyUnsealShares } from './prove-shares.ts';
+import { verifyUnsealShares } from './verify-shares.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
 import { pollUntil } from '../../../core/retry.ts';

@@ -5,7 +5,7 @@ import {
   textLineSchema,
   peerNameSchema,
   restartCommandSchema,
-} from '../../script.ts';
+} from '../../engine/script-schema.ts';
 
 export const DEFAULT_RESTART_TIMEOUT_SECONDS = 300;
 

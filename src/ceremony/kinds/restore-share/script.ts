@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { walletIdentifierSchema } from '../../../config/wallets.ts';
-import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema } from '../../script.ts';
+import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema } from '../../engine/script-schema.ts';
 
 export const restoreShareScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-share'),

@@ -2,30 +2,35 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, EXIT, isNoResponseError, QuorateError } from '../../../core/errors.ts';
 import { writeExclusive } from '../../../core/files/files.ts';
 import { writePath } from '../../../vault/api/commands.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import { performManualStep, recordAndShowNote } from '../../acts.ts';
-import { isFindingAccepted } from '../../findings.ts';
-import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
-import { requireActivePeer, withPeerSession } from '../../leadership.ts';
-import { withLockReleaseOnError, holdsCeremonyLock, acquireLockStep, acquireAndRecordLock } from '../../lock-steps.ts';
-import type { InMemoryShares } from '../../quorum/held-shares.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
+import { isFindingAccepted } from '../../preflight/findings.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer, withPeerSession } from '../../cluster/active-node.ts';
+import {
+  withLockReleaseOnError,
+  holdsCeremonyLock,
+  acquireLockStep,
+  acquireAndRecordLock,
+} from '../../cluster/lock-steps.ts';
+import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { findRecordedChecks, filterRecordLines } from '../../record/events.ts';
 import { takeCeremonySnapshot } from '../../rotation/snapshot.ts';
-import { VOTERS_CHECK_CODE } from '../../rotation/voters.ts';
-import { describeUnresponsivePeer } from '../../snapshot/applied.ts';
+import { VOTERS_CHECK_CODE } from '../../rotation/raft-voters.ts';
+import { describeUnresponsivePeer } from '../../snapshot/wait-for-restore.ts';
 import {
   chooseSnapshot,
   recordChosenSnapshot,
   getRecordedSnapshotFacts,
   reloadChosenSnapshot,
-} from '../../snapshot/choice.ts';
+} from '../../snapshot/choose-snapshot.ts';
 import { inspectSnapshot, readFileChunks } from '../../snapshot/inspect.ts';
 import { createSnapshotManifest, MANIFEST_SUFFIX, renderSnapshotManifest } from '../../snapshot/manifest.ts';
 import { TEMPORARY_SERVER_CHECK_CODE, withOpenSnapshot } from '../../snapshot/recovery-mode.ts';
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
-import { isPeerUnsealed, fetchClusterStatus } from '../../survey.ts';
-import { verifyUnsealShares } from '../restart/prove-shares.ts';
-import { readLockTimestamp } from '../restore/lock-time.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
+import { verifyUnsealShares } from '../restart/verify-shares.ts';
+import { readLockTimestamp } from '../restore/lock-timestamp.ts';
 import {
   isRestorePending,
   isSnapshotRestored,
@@ -33,10 +38,10 @@ import {
   type RestorePlan,
   SNAPSHOT_UPLOAD_CHECK,
 } from '../restore/plan.ts';
-import { restartPeersWithStaleSealConfig, unsealRestoredPeers } from './peers.ts';
+import { restartPeersWithStaleSealConfig, unsealRestoredPeers } from './rejoin-peers.ts';
 import { needsForcedRestore } from './preflight.ts';
 import type { RestoreSnapshotScript } from './script.ts';
-import { needsStandbyRestart } from './standbys.ts';
+import { needsStandbyRestart } from './restart-standbys.ts';
 
 /*
  * A server answers a restore before it applies it, and never reports the result. The ceremony lock is the witness: it

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
-import { COMMON_SCRIPT_FIELDS, peerNameSchema, restartCommandSchema } from '../../script.ts';
-import { SNAPSHOT_SCRIPT_FIELDS } from '../../snapshot/choice.ts';
+import { COMMON_SCRIPT_FIELDS, peerNameSchema, restartCommandSchema } from '../../engine/script-schema.ts';
+import { SNAPSHOT_SCRIPT_FIELDS } from '../../snapshot/choose-snapshot.ts';
 
 export const restoreSnapshotScriptSchema = v.strictObject({
   'ceremony': v.literal('restore-snapshot'),

@@ -1,18 +1,18 @@
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import { performManualStep, recordAndShowNote } from '../../acts.ts';
-import { promptUntilDone } from '../../by-hand.ts';
-import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
-import { requireActivePeer } from '../../leadership.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
+import { promptUntilDone } from '../../cluster/manual-restart.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer } from '../../cluster/active-node.ts';
 import { filterRecordLines } from '../../record/events.ts';
-import { waitForSnapshotApplied } from '../../snapshot/applied.ts';
+import { waitForSnapshotApplied } from '../../snapshot/wait-for-restore.ts';
 import {
   type ThrowawayInitialisation,
   type ThrowawayKeys,
   chooseThrowawayShareCount,
-} from '../../snapshot/throwaway.ts';
+} from '../../snapshot/throwaway-keys.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
-import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../survey.ts';
+import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
 import {
   selectRestorePeer,
   isSnapshotRestored,

@@ -1,7 +1,7 @@
 import { QuorateError } from '../../../core/errors.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import type { CeremonyContext } from '../../kind.ts';
-import type { InMemoryShares } from '../../quorum/held-shares.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../../quorum/share-set.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import type { Roster } from '../../roster/schema.ts';

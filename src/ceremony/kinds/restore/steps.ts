@@ -1,8 +1,8 @@
-import type { CeremonyContext, CeremonyStep } from '../../kind.ts';
-import { ThrowawayInitialisation } from '../../snapshot/throwaway.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { ThrowawayInitialisation } from '../../snapshot/throwaway-keys.ts';
 import { startEmptyPeerStep, initialiseEmptyPeerStep, forceRestoreStep } from './empty-peer.ts';
 import type { RestorePlan } from './plan.ts';
-import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } from './reopen.ts';
+import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } from './restart-and-unseal.ts';
 
 /**
  * Returns the steps that restore a snapshot into one empty peer, and unseal it.

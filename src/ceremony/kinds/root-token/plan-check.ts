@@ -1,7 +1,7 @@
 import { QuorateError } from '../../../core/errors.ts';
-import type { PeerSession } from '../../../vault/peer.ts';
-import type { PreflightFinding } from '../../findings.ts';
-import type { CeremonyContext } from '../../kind.ts';
+import type { PeerSession } from '../../../vault/cluster/peer.ts';
+import type { PreflightFinding } from '../../preflight/findings.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { isPlanActionDone } from '../../plan/apply.ts';
 import { diffPlanAgainstServer } from '../../plan/diff.ts';
 import type { RootTokenPlan } from '../../plan/schema.ts';

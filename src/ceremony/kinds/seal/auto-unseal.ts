@@ -1,10 +1,10 @@
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/seal-failure.ts';
-import type { CeremonyContext } from '../../kind.ts';
-import { withPeerSession } from '../../leadership.ts';
-import { trySealEncryption } from '../../rotation/seal-encrypts.ts';
-import type { PeerStatus } from '../../survey.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/responses/auto-unseal-error.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import { withPeerSession } from '../../cluster/active-node.ts';
+import { trySealEncryption } from '../../rotation/seal-encryption-check.ts';
+import type { PeerStatus } from '../../cluster/peer-status.ts';
 
 const OVERRIDE = 'quorate seal --without-quorum';
 const SEVERAL_HSMS =

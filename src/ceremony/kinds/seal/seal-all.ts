@@ -1,15 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Peer, PeerSession } from '../../../vault/peer.ts';
-import { promptUntilDone } from '../../by-hand.ts';
-import type { CeremonyContext } from '../../kind.ts';
+import type { Peer, PeerSession } from '../../../vault/cluster/peer.ts';
+import { promptUntilDone } from '../../cluster/manual-restart.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import {
   isPeerUnsealed,
   type PeerStatus,
   tryFetchSealStatus,
   fetchClusterStatus,
   fetchPeerStatus,
-} from '../../survey.ts';
+} from '../../cluster/peer-status.ts';
 
 /** Vault seals only the active node, so an election follows each. With Raft's default timing one takes up to 10 s. */
 const ELECTION_MS = 30_000;

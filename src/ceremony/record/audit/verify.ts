@@ -1,19 +1,19 @@
 import { createVerifyFinding, type VerifyFinding } from '../finding.ts';
 import type { RecordLine } from '../events.ts';
-import { formatCount } from '../../../core/layout.ts';
-import { omitUndefined } from '../../../core/defined.ts';
+import { formatCount } from '../../../core/text-layout.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { TimedAuditEntry } from '../../../vault/audit/parser.ts';
 import { type AuditLogInput, readAuditLogs } from '../../../vault/audit/read.ts';
 import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
-import { type AuditedRequest, AuditedRequestSet, classifyQuorumPath } from './logged.ts';
-import { isWithinTimeWindow, type RecordedCeremony, summariseRecordForAudit } from './recorded.ts';
+import { type AuditedRequest, AuditedRequestSet, classifyQuorumPath } from './audited-requests.ts';
+import { isWithinTimeWindow, type RecordedCeremony, summariseRecordForAudit } from './recorded-requests.ts';
 import {
   type AuditCorrelation,
   type AuditLogCoverage,
   type UnrelatedQuorumOperation,
   correlateWithAuditLogs,
-} from './tie.ts';
-import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hashes.ts';
+} from './correlate.ts';
+import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hmacs.ts';
 
 export interface AuditVerificationOptions {
   readonly lines: readonly RecordLine[];

@@ -2,8 +2,8 @@ import { unlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { rethrowUnexpected } from '../../../core/errors.ts';
 import type { KvMailbox } from '../mailbox.ts';
-import { listSharedFiles, readSharedFile, writeSharedFile } from '../handover-folder.ts';
-import { parseStatusMessage } from '../status.ts';
+import { listSharedFiles, readSharedFile, writeSharedFile } from '../shared-folder.ts';
+import { parseStatusMessage } from '../status-message.ts';
 import { InvitationInbox, type SignedInvitation } from './inbox.ts';
 
 /** A custodian's end of the channels to the administrator: a folder, and the cluster's mailbox. */

@@ -1,4 +1,4 @@
-import type { LoadedScript } from '../../load.ts';
+import type { LoadedScript } from '../../engine/load-script.ts';
 import type { Roster, RosterEntry } from '../../roster/schema.ts';
 import type { Invitation } from '../invitation.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../receipt.ts';

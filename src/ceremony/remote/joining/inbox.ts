@@ -1,7 +1,7 @@
 import { isQuorateError } from '../../../core/errors.ts';
 import { type Invitation, parseInvitation, hashInvitationSession } from '../invitation.ts';
 import type { SessionSignature } from '../session-key.ts';
-import { isFinalStatusMessage, parseStatusMessage, type CeremonyStatusMessage } from '../status.ts';
+import { isFinalStatusMessage, parseStatusMessage, type CeremonyStatusMessage } from '../status-message.ts';
 
 export type SignedInvitation = Invitation & { readonly session: SessionSignature };
 

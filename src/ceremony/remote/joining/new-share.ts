@@ -2,7 +2,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { readCustodianShareStore } from '../../custodian/share-store.ts';
 import { identifyShare } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { matchesShareFingerprint, type Share } from '../../share.ts';
+import { matchesShareFingerprint, type Share } from '../../shares/share.ts';
 
 /**
  * Refuses a "new" share that the custodian already holds. Records contain the encrypted shares, so an invitation could

@@ -3,9 +3,9 @@ import { QuorateError } from '../../../core/errors.ts';
 import { readSecretFile, replaceFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
 import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
-import type { Peer } from '../../../vault/peer.ts';
-import { getResponseData } from '../../../vault/responses.ts';
-import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from '../armour.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { getResponseData } from '../../../vault/responses/parse.ts';
+import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from '../line-encoding.ts';
 import { buildTicketRoleName, type WrappedTicket } from '../tickets.ts';
 
 /** A ticket's file: as it was handed over, and after its opening with the token itself. Mode 0600 in both. */

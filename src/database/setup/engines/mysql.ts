@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type DatabaseSession, DEFAULT_DATABASE_PORTS, createIdentifierQuoter } from '../../drivers/database.ts';
 import { DEFINER_SCHEMA_COLUMNS, CURRENT_GRANTEE_SQL, readMysqlGrants } from '../../mysql-accounts.ts';
 import {

@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type DatabaseSession, DEFAULT_DATABASE_PORTS } from '../../drivers/database.ts';
 import { isQuorateError } from '../../../core/errors.ts';
 import {

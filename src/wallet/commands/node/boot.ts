@@ -11,9 +11,9 @@ import {
   findNodeProgram,
   serialiseShareHandover,
   assertFolderOnTmpfs,
-} from '../../shares/hand-over.ts';
+} from '../../shares/exec-with-shares.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import {
   type ResolvedWallet,
   resolveNodeName,
@@ -24,11 +24,11 @@ import {
   openNodeStore,
   getShareLocation,
   walletOptions,
-} from '../shares/wallet.ts';
-import type { MpcNode } from '../../shares/ports.ts';
+} from '../../cli/load-wallet.ts';
+import type { MpcNode } from '../../shares/node-interfaces.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
 import { retry } from '../../../core/retry.ts';
-import { inlineWalletOptions, resolveNodeWallet } from '../shares/given-wallet.ts';
+import { inlineWalletOptions, resolveNodeWallet } from '../shares/inline-wallet-options.ts';
 
 const DEFAULT_WAIT_SECONDS = 300;
 

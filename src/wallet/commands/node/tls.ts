@@ -2,11 +2,11 @@ import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { formatTable } from '../../../core/layout.ts';
+import { formatTable } from '../../../core/text-layout.ts';
 import { Secret } from '../../../core/secret.ts';
-import { isFolderOnTmpfs } from '../../shares/hand-over.ts';
+import { isFolderOnTmpfs } from '../../shares/exec-with-shares.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
-import { resolveNodeWallet } from '../shares/given-wallet.ts';
+import { resolveNodeWallet } from '../shares/inline-wallet-options.ts';
 import {
   type ResolvedWallet,
   resolveNodeName,
@@ -15,7 +15,7 @@ import {
   openNodeKeys,
   getShareLocation,
   walletOptions,
-} from '../shares/wallet.ts';
+} from '../../cli/load-wallet.ts';
 
 /** `quorate node tls WALLET`: certificates with which the nodes of a wallet trust each other, and nobody above them. */
 export const command = defineCommand({
@@ -103,8 +103,8 @@ export async function prepareTlsIssuer(
   folder: string,
 ): Promise<(signer: NodeSigner) => Promise<Date | Secret>> {
   const [{ loadNodeTrustRoots }, { issueNodeTlsJson, writeNodeTlsFiles }] = await Promise.all([
-    import('../../tls/root.ts'),
-    import('../../tls/identity.ts'),
+    import('../../tls/root-certificate.ts'),
+    import('../../tls/node-certificate.ts'),
   ]);
   const trust = await loadNodeTrustRoots(known.wallet, known.tlsRoots, node);
   return async (signer) => {
@@ -123,7 +123,7 @@ async function createRoot(
   values: NodeOptionValues,
   names: readonly string[],
 ): Promise<undefined> {
-  const { isHostName, createNodeRootCertificate } = await import('../../tls/root.ts');
+  const { isHostName, createNodeRootCertificate } = await import('../../tls/root-certificate.ts');
   if (!names.every(isHostName)) throw new QuorateError('usage', '--name takes a host name in lower case');
   const node = resolveNodeName(context, values.node);
   getShareLocation(known, node);
@@ -178,7 +178,7 @@ async function checkAll(
 
 async function checkTlsRoot(wallet: string, node: string, key: string, text: string | undefined): Promise<TlsFinding> {
   if (text === undefined) return { node, fault: 'has no tls-root in quorate.yaml' };
-  const { verifyNodeRootCertificate } = await import('../../tls/root.ts');
+  const { verifyNodeRootCertificate } = await import('../../tls/root-certificate.ts');
   try {
     const { names, expires } = await verifyNodeRootCertificate(wallet, node, key, text);
     const known = { node, names, expires: expires.toISOString() };
@@ -197,7 +197,7 @@ async function checkTlsFiles(
   values: NodeOptionValues,
   output: string | undefined,
 ): Promise<readonly TlsFinding[]> {
-  const { loadNodeTrustRoots } = await import('../../tls/root.ts');
+  const { loadNodeTrustRoots } = await import('../../tls/root-certificate.ts');
   const [any = ''] = known.wallet.nodes.keys();
   const node = output === undefined ? any : resolveNodeName(context, values.node);
   const trust = await loadNodeTrustRoots(known.wallet, known.tlsRoots, node).catch((error: unknown) => {
@@ -206,7 +206,7 @@ async function checkTlsFiles(
   });
   if (trust instanceof QuorateError) return [{ node: 'all', fault: trust.message }];
   if (output === undefined) return [];
-  const { checkNodeTlsFiles } = await import('../../tls/identity.ts');
+  const { checkNodeTlsFiles } = await import('../../tls/node-certificate.ts');
   const key = known.wallet.nodes.get(node) ?? '';
   const { faults, expires } = await checkNodeTlsFiles(resolve(context.cwd, output), key, trust);
   if (faults.length > 0) return faults.map((fault) => ({ node, fault }));

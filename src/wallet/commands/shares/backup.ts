@@ -3,18 +3,18 @@ import * as v from 'valibot';
 import { defineCommand } from '../../../cli/command.ts';
 import { regionNameSchema } from '../../../config/wallet-backup.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { formatCount } from '../../../core/layout.ts';
+import { formatCount } from '../../../core/text-layout.ts';
 import { ensureBackupCopies } from '../../backup/copies.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
-import { publishBackupReport } from '../../shares/retire.ts';
+import { publishBackupReport } from '../../shares/confirm-and-retire.ts';
 import {
   loadBackupPlan,
   nodeCommandOptions,
   openMpcNode,
   walletArgument,
   warnIfBackupOnSameDisk,
-} from './open-node.ts';
-import { loadConfiguredWallet, resolveNodeName } from './wallet.ts';
+} from '../../cli/open-node.ts';
+import { loadConfiguredWallet, resolveNodeName } from '../../cli/load-wallet.ts';
 
 /** `quorate shares backup WALLET`: writes the backup of this node's share where it is missing, and reads every copy back. */
 export const command = defineCommand({

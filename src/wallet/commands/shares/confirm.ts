@@ -2,17 +2,22 @@ import * as v from 'valibot';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { wrapLines } from '../../../core/layout.ts';
-import { mayContainSecret } from '../../../core/secret-shapes.ts';
+import { wrapLines } from '../../../core/text-layout.ts';
+import { mayContainSecret } from '../../../core/secret-detection.ts';
 import { manualConfirmationSchema, type Wallet } from '../../shares/epochs.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
-import type { MpcNode } from '../../shares/ports.ts';
-import { confirmEpoch, type SubmittedEvidence } from '../../shares/retire.ts';
+import type { MpcNode } from '../../shares/node-interfaces.ts';
+import { confirmEpoch, type SubmittedEvidence } from '../../shares/confirm-and-retire.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
-import { parseWaitDeadline, runRefreshUntilSettled, reportRefreshProgress, waitForEpochOption } from './node-steps.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from './open-node.ts';
-import { parseEpoch } from './staged.ts';
-import { resolveNodeWallet } from './given-wallet.ts';
+import {
+  parseWaitDeadline,
+  runRefreshUntilSettled,
+  reportRefreshProgress,
+  waitForEpochOption,
+} from './refresh-loop.ts';
+import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { parseEpoch } from './staging-output.ts';
+import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 const options = {
   ...nodeCommandOptions,

@@ -3,7 +3,7 @@ import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { announceGpgPrompt, withSigningPrompts } from '../../../cli/terminal/key-prompts.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { formatRelativePath, formatTable } from '../../../core/layout.ts';
+import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
 import { readBackupDrills, recordBackupDrill } from '../../backup/drill.ts';
 import {
   findCorruptBackupFiles,
@@ -13,8 +13,8 @@ import {
   type SignedBackupManifest,
   verifyBackupManifest,
 } from '../../backup/manifest.ts';
-import { findBackupCustodian, identifyBackupPiece } from '../../backup/pieces.ts';
-import { buildWalletFromConfig } from '../../shares/pinned-wallet.ts';
+import { findBackupCustodian, identifyBackupPiece } from '../../backup/passphrase-pieces.ts';
+import { buildWalletFromConfig } from '../../shares/wallet-from-config.ts';
 
 const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
 

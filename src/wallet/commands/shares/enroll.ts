@@ -2,14 +2,19 @@ import { readdir } from 'node:fs/promises';
 import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
-import { ensureFileSigningKey, openNodeStateFile } from '../../shares/home.ts';
+import { ensureFileSigningKey, openNodeStateFile } from '../../shares/node-key-files.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/statement.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { hsmTokenOptions } from '../../../hsm/commands/opening.ts';
-import { pinOptions, type PinOptionValues } from '../../../hsm/commands/pin-options.ts';
-import { openNodeHsmSession, saveNodeHsmToken, readNodeHsmToken, type HsmTokenOptionValues } from './token.ts';
-import { resolveNodeHome, nodeOptions } from './wallet.ts';
+import { hsmTokenOptions } from '../../../hsm/cli/open-session.ts';
+import { pinOptions, type PinOptionValues } from '../../../hsm/cli/pin-options.ts';
+import {
+  openNodeHsmSession,
+  saveNodeHsmToken,
+  readNodeHsmToken,
+  type HsmTokenOptionValues,
+} from '../../cli/hsm-token.ts';
+import { resolveNodeHome, nodeOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares enroll WALLET`: the node's signing key, in a file or a token, and what to pin. */
 export const command = defineCommand({
@@ -67,7 +72,7 @@ async function enroll(
   const chosen = named || before === undefined ? values : { module: before.module, serial: before.serial };
   const { session, token, close } = await openNodeHsmSession(context, chosen, values);
   try {
-    const { ensureHsmSigningKey, hasHsmEpochKeys } = await import('../../shares/token-keys.ts');
+    const { ensureHsmSigningKey, hasHsmEpochKeys } = await import('../../shares/hsm-keys.ts');
     const enrolled = await ensureHsmSigningKey(session);
     await saveNodeHsmToken(home, token);
     return { ...enrolled, where: `token "${token.label}"`, used: await hasHsmEpochKeys(session, wallet) };

@@ -1,17 +1,17 @@
-import { omitUndefined } from '../../../core/defined.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { formatTable } from '../../../core/layout.ts';
+import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { collectStatements, findStoreAnomalies } from '../../shares/relay.ts';
+import { collectStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
 import { type WalletAdvice, computeWalletStatus } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { exitStatusForStoreErrors, openNodeStores, createOperatorSessionCache } from './stores.ts';
+import { exitStatusForStoreErrors, openNodeStores, createOperatorSessionCache } from './operator-sessions.ts';
 import {
   loadConfiguredWallet,
   type SharedClusterGroups,
   formatSharedClusterWarnings,
   walletOptions,
-} from './wallet.ts';
+} from '../../cli/load-wallet.ts';
 
 /** How many wallets are read together: so that no server is flooded. */
 const MAX_CONCURRENT_WALLETS = 16;

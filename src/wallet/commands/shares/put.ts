@@ -2,10 +2,10 @@ import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
-import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readFileWithLimit, readSecretDescriptor } from '../../../core/files/files.ts';
-import { decodeText } from '../../../core/text.ts';
+import { decodeText } from '../../../core/text-encoding.ts';
 import { assertShareSize, MAX_MPC_SHARE_BYTES } from '../../shares/envelope.ts';
 import {
   MAX_SHARE_DOCUMENT_BYTES,
@@ -17,10 +17,10 @@ import {
   type ShareDocument,
 } from '../../shares/share-input.ts';
 import { type ShareToStage, stageShare } from '../../shares/stage.ts';
-import { epochOption, parseEpoch, reportStagedEpoch } from './staged.ts';
-import { parseWaitDeadline, waitForEpochOption } from './node-steps.ts';
-import { nodeCommandOptions, prepareMpcNode, walletArgument } from './open-node.ts';
-import { resolveNodeWallet } from './given-wallet.ts';
+import { epochOption, parseEpoch, reportStagedEpoch } from './staging-output.ts';
+import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
+import { nodeCommandOptions, prepareMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 const options = {
   ...nodeCommandOptions,

@@ -1,13 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
-import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { abandonEpochOrLostShare } from '../../shares/abandon.ts';
+import { abandonEpochOrLostShare } from '../../shares/abandon-epoch.ts';
 import { isVerifiableScheme } from '../../shares/commitment.ts';
 import { isEpochUncommittable, type PublishedStatement, computeWalletState, type Wallet } from '../../shares/epochs.ts';
 import { republishCommitRecord } from '../../shares/node-state.ts';
-import { relayStatements } from '../../shares/relay.ts';
+import { relayStatements } from '../../shares/relay-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
 import {
   parseWaitDeadline,
@@ -16,13 +16,13 @@ import {
   nextPollInterval,
   sleepUnlessCancelled,
   reportRefreshProgress,
-} from './node-steps.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from './open-node.ts';
+} from './refresh-loop.ts';
+import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, openNodeStores } from './stores.ts';
-import { runCommitmentVerifier } from './verifier.ts';
-import { type ConfiguredWallet, loadConfiguredWallet } from './wallet.ts';
-import { resolveNodeWallet } from './given-wallet.ts';
+import { exitStatusForStoreErrors, openNodeStores } from './operator-sessions.ts';
+import { runCommitmentVerifier } from '../../cli/verifier-program.ts';
+import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
+import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 /** `quorate shares refresh WALLET`: brings the nodes to the next epoch; run by operators and, with --node, on each node. */
 export const command = defineCommand({

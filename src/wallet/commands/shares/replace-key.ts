@@ -1,19 +1,19 @@
-import { requireConfirmation } from '../../../cli/changes.ts';
+import { requireConfirmation } from '../../../cli/setup-changes.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
-import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import type { Config } from '../../../config/config.ts';
-import { appendYaml, hasYamlEntry, replaceYamlString } from '../../../core/documents/append.ts';
-import { diffLines } from '../../../core/documents/difference.ts';
+import { appendYaml, hasYamlEntry, replaceYamlString } from '../../../core/documents/edit-yaml.ts';
+import { diffLines } from '../../../core/documents/diff.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
-import { wrapWithHangingIndent } from '../../../core/layout.ts';
+import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { getVerifiedStatementEpoch } from '../../shares/epochs.ts';
-import { collectStatements, findStoreAnomalies } from '../../shares/relay.ts';
+import { collectStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
-import { walletArgument } from './open-node.ts';
-import { openNodeStores } from './stores.ts';
-import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from './wallet.ts';
+import { walletArgument } from '../../cli/open-node.ts';
+import { openNodeStores } from './operator-sessions.ts';
+import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares replace-key WALLET`: pins a node's new signing key, and keeps the old one for the epochs that it signed. */
 export const command = defineCommand({

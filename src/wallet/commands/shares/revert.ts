@@ -1,11 +1,11 @@
 import { defineCommand } from '../../../cli/command.ts';
-import { parseIntegerOption } from '../../../cli/whole-number.ts';
+import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { stageRevertToEpoch } from '../../shares/stage.ts';
-import { parseWaitDeadline, waitForEpochOption } from './node-steps.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from './open-node.ts';
-import { epochOption, parseEpoch, reportStagedEpoch } from './staged.ts';
-import { resolveNodeWallet } from './given-wallet.ts';
+import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
+import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { epochOption, parseEpoch, reportStagedEpoch } from './staging-output.ts';
+import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */
 export const command = defineCommand({

@@ -4,10 +4,10 @@ import type { CommandContext } from '../../../cli/context.ts';
 import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../../cli/run-setup.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/changes.ts';
-import { readAuthMounts } from '../../../vault/setup/leftovers.ts';
+import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/diff.ts';
+import { readAuthMounts } from '../../../vault/setup/stale-resources.ts';
 import { createPlainResource } from '../../../vault/setup/resource.ts';
-import { recordPlannedSetupChanges } from '../../../watch/commands/announce.ts';
+import { recordPlannedSetupChanges } from '../../../cli/record-setup-changes.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
 import { buildNodeResources } from '../../setup/resources.ts';
 import {
@@ -15,18 +15,18 @@ import {
   groupNodesByNamespace,
   type ObsoleteNodeResources,
   type NodeAdminSession,
-} from '../../setup/leftovers.ts';
+} from '../../setup/obsolete-resources.ts';
 import { getNodePolicyName, getAclPolicyPath, renderLegacyNodePolicy } from '../../setup/policies.ts';
 import { issueSecretId, planSecretIdFiles, type SecretIdFile } from '../../setup/secret-ids.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { createOperatorSessionCache } from './stores.ts';
+import { createOperatorSessionCache } from './operator-sessions.ts';
 import {
   type ConfiguredWallet,
   loadConfiguredWallet,
   getShareLocation,
   formatSharedClusterWarnings,
   walletOptions,
-} from './wallet.ts';
+} from '../../cli/load-wallet.ts';
 
 /** `quorate shares setup WALLET`: creates the nodes' mounts, policies and roles, or reports how the servers differ. */
 export const command = defineCommand({

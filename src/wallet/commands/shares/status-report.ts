@@ -1,15 +1,15 @@
 import type { CommandContext } from '../../../cli/context.ts';
-import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/layout.ts';
+import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { type CollectedStatements, findStoreAnomalies } from '../../shares/relay.ts';
+import { type CollectedStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
 import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
-import { assessLossTolerance, getNoRedundancyWarning, type LossTolerance } from '../../shares/survival.ts';
+import { assessLossTolerance, getNoRedundancyWarning, type LossTolerance } from '../../shares/loss-tolerance.ts';
 import {
   type ConfiguredWallet,
   type ResolvedWallet,
   type SharedClusterGroups,
   formatSharedClusterWarnings,
-} from './wallet.ts';
+} from '../../cli/load-wallet.ts';
 
 /** Prints a wallet's status as the command's result. @param extra more keys for the JSON. */
 export function reportWalletStatus(

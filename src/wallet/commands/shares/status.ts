@@ -1,10 +1,10 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { collectStatements } from '../../shares/relay.ts';
+import { collectStatements } from '../../shares/relay-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, openNodeStores } from './stores.ts';
-import { loadConfiguredWallet, walletOptions } from './wallet.ts';
+import { exitStatusForStoreErrors, openNodeStores } from './operator-sessions.ts';
+import { loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */
 export const command = defineCommand({

@@ -4,12 +4,12 @@ import { findBackups, isOnSeparateFileSystem } from '../../backup/copies.ts';
 import { listNodesWithoutBackup } from '../../shares/confirmation.ts';
 import type { EpochState, Wallet } from '../../shares/epochs.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
-import { readVerifiedShareHeader } from '../../shares/own-share.ts';
-import type { MpcNode } from '../../shares/ports.ts';
-import { verifyStoredShare } from '../../shares/retire.ts';
+import { readVerifiedShareHeader } from '../../shares/stored-share.ts';
+import type { MpcNode } from '../../shares/node-interfaces.ts';
+import { verifyStoredShare } from '../../shares/confirm-and-retire.ts';
 import type { WalletFinding } from '../../shares/verify.ts';
-import { loadBackupPlan } from './open-node.ts';
-import type { ResolvedWallet, NodeOptionValues } from './wallet.ts';
+import { loadBackupPlan } from '../../cli/open-node.ts';
+import type { ResolvedWallet, NodeOptionValues } from '../../cli/load-wallet.ts';
 
 /** Decrypts the shares that this node holds, and reads its backups. Changes nothing. */
 export async function verifyNodeShares(

@@ -1,27 +1,27 @@
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { wrapWithHangingIndent } from '../../../core/layout.ts';
+import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { verifyPublicCommitment } from '../../shares/commitment.ts';
 import type { Wallet } from '../../shares/epochs.ts';
-import type { NodeStoreConnection } from '../../shares/relay.ts';
+import type { NodeStoreConnection } from '../../shares/relay-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,
   type NodeStoreContents,
   verifyWallet,
 } from '../../shares/verify.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from './open-node.ts';
+import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { exitStatusForStoreErrors, openNodeStores } from './stores.ts';
-import { runShareVerifier } from './verifier.ts';
+import { exitStatusForStoreErrors, openNodeStores } from './operator-sessions.ts';
+import { runShareVerifier } from '../../cli/verifier-program.ts';
 import {
   type ResolvedWallet,
   loadConfiguredWallet,
   type SharedClusterGroups,
   formatSharedClusterWarnings,
-} from './wallet.ts';
-import { resolveNodeWallet } from './given-wallet.ts';
+} from '../../cli/load-wallet.ts';
+import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 /** `quorate shares verify WALLET`: checks all stores without decrypting, or decrypts the share of the node that it runs on. */
 export const command = defineCommand({

@@ -9,10 +9,10 @@ import {
   renderInvitation,
 } from '../../../../src/ceremony/remote/invitation.ts';
 import { createSessionSigningKey } from '../../../../src/ceremony/remote/session-key.ts';
-import { renderYaml } from '../../../../src/core/documents/document.ts';
-import { restartAsAsked } from '../../../support/apart-rotation.ts';
+import { renderYaml } from '../../../../src/core/documents/yaml.ts';
+import { restartAsAsked } from '../../../support/remote-rotation.ts';
 import { callPeer, freshCluster, leaderIndex, reseal } from '../../../support/cluster.ts';
-import { expectNothingOf } from '../../../support/apart.ts';
+import { expectNothingOf } from '../../../support/remote-custodians.ts';
 import { lastRecord } from '../../../support/desk.ts';
 import { at } from '../../../support/http.ts';
 import {

@@ -3,10 +3,10 @@ import { chmod, copyFile, mkdir, mkdtemp, readFile, rm, stat, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { parseDecryptionProof } from '../../../../src/ceremony/proof.ts';
+import { parseDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
 import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
-import { fingerprintShare, matchesShareFingerprint } from '../../../../src/ceremony/share.ts';
-import { omitUndefined } from '../../../../src/core/defined.ts';
+import { fingerprintShare, matchesShareFingerprint } from '../../../../src/ceremony/shares/share.ts';
+import { omitUndefined } from '../../../../src/core/omit-undefined.ts';
 import { type GnupgHome, gnupgHome } from '../../../support/gnupg.ts';
 import { sealTo } from '../../../support/pgp.ts';
 import { type Ended, errorCode, quorate } from '../../../support/quorate.ts';

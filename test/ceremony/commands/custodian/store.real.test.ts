@@ -2,7 +2,7 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { parseDecryptionProof } from '../../../../src/ceremony/proof.ts';
+import { parseDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
 import { createNextRosterGeneration } from '../../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../../src/ceremony/roster/schema.ts';
 import { createLaptop, issueTo, type Laptop } from '../../../support/custodian-laptop.ts';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { buildAppRoleSettings } from '../../../../src/ceremony/approle.ts';
+import { buildAppRoleSettings } from '../../../../src/ceremony/kinds/init/approle.ts';
 import { filterRecordLines } from '../../../../src/ceremony/record/events.ts';
 import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
 import { examples } from '../../../structure/manual.ts';

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadRoster, renderRoster } from '../../../../src/ceremony/roster/roster.ts';
-import type { ThrowawayCluster } from '../../../../src/rehearsal/cluster.ts';
+import type { ThrowawayCluster } from '../../../../src/local-cluster/cluster.ts';
 import { transitSeal } from '../../../support/auto-seal.ts';
 import { autoUnsealed } from '../../../support/auto-unseal.ts';
 import { callPeer, freshCluster, initialisedCluster, type LiveCluster, startAll } from '../../../support/cluster.ts';

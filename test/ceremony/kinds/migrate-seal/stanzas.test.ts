@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { formatSealStanzas } from '../../../../src/ceremony/kinds/migrate-seal/bring-over.ts';
+import { formatSealStanzas } from '../../../../src/ceremony/kinds/migrate-seal/migrate-peer.ts';
 import type { MigrateSealScript } from '../../../../src/ceremony/kinds/migrate-seal/script.ts';
 import { parseServerConfig } from '../../../../src/hsm/server-config.ts';
 import { renderPluginStanza } from '../../../../src/hsm/kms/install.ts';

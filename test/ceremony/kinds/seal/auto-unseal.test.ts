@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { assertAutoUnsealWorks } from '../../../../src/ceremony/kinds/seal/auto-unseal.ts';
-import type { PeerStatus } from '../../../../src/ceremony/survey.ts';
-import type { PeerSession } from '../../../../src/vault/peer.ts';
+import type { PeerStatus } from '../../../../src/ceremony/cluster/peer-status.ts';
+import type { PeerSession } from '../../../../src/vault/cluster/peer.ts';
 import { fakeRun } from '../../quorum/fakes.ts';
 
 const failing = {

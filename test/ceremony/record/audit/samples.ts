@@ -1,4 +1,4 @@
-import { omitUndefined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/omit-undefined.ts';
 import type { RecordEvent, RecordLine } from '../../../../src/ceremony/record/events.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 

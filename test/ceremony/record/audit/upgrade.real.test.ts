@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { VerificationJson } from '../../../../src/ceremony/record/verify.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
-import { renderYaml } from '../../../../src/core/documents/document.ts';
+import { renderYaml } from '../../../../src/core/documents/yaml.ts';
 import { callPeer, initialisedCluster, reseal, temporaryFolder, unsealAll } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { type Ended, quorate } from '../../../support/quorate.ts';

@@ -1,12 +1,12 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { parseAuditedRequest } from '../../../../src/ceremony/record/audit/logged.ts';
+import { parseAuditedRequest } from '../../../../src/ceremony/record/audit/audited-requests.ts';
 import { verifyAgainstAuditLogs } from '../../../../src/ceremony/record/audit/verify.ts';
 import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { RecordEvent } from '../../../../src/ceremony/record/events.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
-import { createWatchRules } from '../../../../src/watch/rules.ts';
+import { createWatchRules } from '../../../../src/watch/create-rules.ts';
 import { type WatcherState, AuditLogWatcher } from '../../../../src/watch/watcher.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { call, hmac, idle, recordOf, text } from './samples.ts';

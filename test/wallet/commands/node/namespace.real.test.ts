@@ -2,7 +2,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { omitUndefined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/omit-undefined.ts';
 import { callPeer } from '../../../support/cluster.ts';
 import { at, type HttpReply } from '../../../support/http.ts';
 import { callSeal, type LiveNamespace, makeNamespace, unsealNamespace } from '../../../support/namespaces.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { createOperatorSessionCache } from '../../../../src/wallet/commands/shares/stores.ts';
-import type { ResolvedWallet } from '../../../../src/wallet/commands/shares/wallet.ts';
+import { createOperatorSessionCache } from '../../../../src/wallet/commands/shares/operator-sessions.ts';
+import type { ResolvedWallet } from '../../../../src/wallet/cli/load-wallet.ts';
 import type { CommandContext } from '../../../../src/cli/context.ts';
 
 /** A wallet whose nodes keep their shares on these clusters. */

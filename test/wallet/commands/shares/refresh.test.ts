@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { runRefreshSteps, watchStoreChanges } from '../../../../src/wallet/commands/shares/node-steps.ts';
-import { makeWorld } from '../../shares/world.ts';
+import { runRefreshSteps, watchStoreChanges } from '../../../../src/wallet/commands/shares/refresh-loop.ts';
+import { makeWorld } from '../../shares/simulated-wallet.ts';
 
 describe('the steps that a node can take', () => {
   const setUp = async () => {

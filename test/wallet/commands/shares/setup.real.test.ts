@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { omitUndefined } from '../../../../src/core/defined.ts';
+import { omitUndefined } from '../../../../src/core/omit-undefined.ts';
 import { callPeer, initialisedCluster } from '../../../support/cluster.ts';
 import { at, type HttpReply } from '../../../support/http.ts';
 import { itOn } from '../../../support/only-on.ts';

@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { printIndented } from '../../../../cli/terminal/say-indented.ts';
+import { printIndented } from '../../../../cli/terminal/print-indented.ts';
 import { findCustodianShare } from '../../../custodian/share-store.ts';
 import type { CustodianChannels } from '../../../remote/joining/channels.ts';
 import { describeShareUse, findOldShareToTest, isOldShareTest } from '../../../remote/joining/consent.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../../../remote/receipt.ts';
 import type { Roster } from '../../../roster/schema.ts';
-import type { JoinContext } from './step.ts';
+import type { JoinContext } from './answer-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** Input is dropped for this long after a question was withdrawn, so that its answer cannot go to the next question. */

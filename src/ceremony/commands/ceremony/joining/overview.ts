@@ -3,15 +3,15 @@ import type { CommandContext } from '../../../../cli/context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile, replaceFile } from '../../../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
-import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/layout.ts';
-import { listScriptCustodians } from '../../../load.ts';
+import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
+import { listScriptCustodians } from '../../../engine/load-script.ts';
 import { type Invitation, deriveVerificationWords, hashInvitationSession } from '../../../remote/invitation.ts';
 import { findRosterEntryByHolder, formatNameList } from '../../../remote/joining/consent.ts';
-import { listSharedFiles, readSharedFile } from '../../../remote/handover-folder.ts';
+import { listSharedFiles, readSharedFile } from '../../../remote/shared-folder.ts';
 import type { Roster } from '../../../roster/schema.ts';
-import { resolveReceiptFolder } from './participant.ts';
-import { showScript } from './screen.ts';
-import type { JoinContext } from './step.ts';
+import { resolveReceiptFolder } from './identify-custodian.ts';
+import { showScript } from './show-invitation.ts';
+import type { JoinContext } from './answer-invitation.ts';
 
 const ANSWERS = ['yes', 'no', 'script'];
 

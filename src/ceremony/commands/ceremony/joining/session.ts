@@ -1,9 +1,9 @@
 import { join, resolve } from 'node:path';
-import { printIndented } from '../../../../cli/terminal/say-indented.ts';
+import { printIndented } from '../../../../cli/terminal/print-indented.ts';
 import { findTypedPath } from '../../../../cli/terminal/shell-path.ts';
 import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
 import { readTextFile, replaceFile } from '../../../../core/files/files.ts';
-import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/layout.ts';
+import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
 import {
   findCustodianShare,
   saveLastCeremonyRoster,
@@ -12,19 +12,19 @@ import {
 import type { CustodianChannels } from '../../../remote/joining/channels.ts';
 import { isCustodianInvited } from '../../../remote/joining/consent.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
-import { StaleInvitationError } from '../../../remote/joining/surroundings.ts';
+import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
 import { buildFarewellMessage, KvMailbox } from '../../../remote/mailbox.ts';
 import { formatReceiptResponses } from '../../../remote/receipt.ts';
-import { isFinalStatusMessage, type CeremonyStatusMessage } from '../../../remote/status.ts';
-import { ROSTER_FILE } from '../../../roster/keep.ts';
+import { isFinalStatusMessage, type CeremonyStatusMessage } from '../../../remote/status-message.ts';
+import { ROSTER_FILE } from '../../../roster/save.ts';
 import { renderRoster } from '../../../roster/roster.ts';
 import type { Roster } from '../../../roster/schema.ts';
-import type { ShareSource } from '../../share-sources.ts';
+import type { ShareSource } from '../../../cli/share-sources.ts';
 import { ShareConsentPrompt } from './consent.ts';
-import { ReceiptDelivery } from './delivery.ts';
-import { CustodianShareReader } from './own-share.ts';
-import { openReceiptJournal } from './participant.ts';
-import { answerInvitation, type JoinContext } from './step.ts';
+import { ReceiptDelivery } from './receipt-delivery.ts';
+import { CustodianShareReader } from './read-share.ts';
+import { openReceiptJournal } from './identify-custodian.ts';
+import { answerInvitation, type JoinContext } from './answer-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;

@@ -3,20 +3,20 @@ import { dirname } from 'node:path';
 import type { CommandContext } from '../../../../cli/context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { readTextFile } from '../../../../core/files/files.ts';
-import { formatRelativePath } from '../../../../core/layout.ts';
-import { loadCeremonyScript } from '../../../load.ts';
+import { formatRelativePath } from '../../../../core/text-layout.ts';
+import { loadCeremonyScript } from '../../../engine/load-script.ts';
 import { type Invitation, parseInvitation } from '../../../remote/invitation.ts';
 import { CustodianChannels } from '../../../remote/joining/channels.ts';
 import { isSignedInvitation, type SignedInvitation } from '../../../remote/joining/inbox.ts';
-import { type CustodianKeys, openCustodianKeys } from '../../custodian/keys.ts';
-import { revokeCeremonyToken } from '../conduct.ts';
-import { loadRosters, formatTargetName } from '../place.ts';
-import { CustodianAuthenticator } from './login.ts';
-import { answerSingleInvitation, type SingleStepJoinOptions } from './once.ts';
+import { type CustodianKeys, openCustodianKeys } from '../../../cli/custodian-keys.ts';
+import { revokeCeremonyToken } from '../runner.ts';
+import { loadRosters, formatTargetName } from '../target.ts';
+import { CustodianAuthenticator } from './custodian-auth.ts';
+import { answerSingleInvitation, type SingleStepJoinOptions } from './single-step.ts';
 import { confirmCeremonySession } from './overview.ts';
-import { identifyCustodian, listInvitedCustodians } from './participant.ts';
+import { identifyCustodian, listInvitedCustodians } from './identify-custodian.ts';
 import { JoinSession } from './session.ts';
-import type { JoinContext } from './step.ts';
+import type { JoinContext } from './answer-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
@@ -70,7 +70,7 @@ async function joinOneStep(
   }
   const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
   const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
-  return (await import('./restore.ts')).joinShareRestore(
+  return (await import('./backup-piece.ts')).joinShareRestore(
     context,
     { ...options, invitation, participant },
     loaded,

@@ -1,0 +1,77 @@
+import { QuorateError } from '../core/errors.ts';
+import type { ServerProduct } from '../vault/cluster/server-product.ts';
+import type { PeerSession } from '../vault/cluster/peer.ts';
+import { applyResourceChanges } from '../vault/setup/apply.ts';
+import { type ResourceChange, diffResource, diffResources } from '../vault/setup/diff.ts';
+import type { VaultResource } from '../vault/setup/resource.ts';
+import { readDefaultIssuer } from './engines/issuers.ts';
+import { buildCertAuthResources, type IssuedCertAuthRole, listIssuedCertRoles } from './resources.ts';
+import type { AccessSetup } from './schema.ts';
+
+interface Options {
+  readonly flavour: ServerProduct;
+  /** Whether the authorities of the file can sign once its engines are set up; otherwise people have to do something first. */
+  readonly ready: boolean;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * What the roles need whose keys are certificates. Where their authority is made by the same file, it is not there yet: the
+ * login is told of it once it is.
+ * @throws QuorateError `preflight-failed` for an engine without an authority; as `diffResources`.
+ */
+export async function planCertAuthRoles(
+  session: PeerSession,
+  setup: AccessSetup,
+  { flavour, ready, signal }: Options,
+): Promise<{ readonly changes: readonly ResourceChange[]; readonly waiting: readonly string[] }> {
+  const changes: ResourceChange[] = [];
+  const waiting: string[] = [];
+  for (const role of listIssuedCertRoles(setup)) {
+    const { authority, name } = role;
+    const resources = async (): Promise<readonly VaultResource[] | undefined> => {
+      const certificate = await readRoleCaCertificate(session, role, signal);
+      return certificate === undefined ? undefined : buildCertAuthResources(setup, role, certificate, flavour);
+    };
+    const found = await resources();
+    if (found !== undefined) {
+      changes.push(...(await diffResources(session, found, signal)));
+    } else if (!setup.certificates.some(({ mount }) => mount === authority)) {
+      throw new QuorateError(
+        'preflight-failed',
+        `the PKI engine ${authority} has no CA to issue certificates for role ${name}`,
+        {
+          hint: 'Add the engine under certificates in the setup file, or name an existing engine.',
+        },
+      );
+    } else if (ready) {
+      const planned = buildCertAuthResources(setup, role, `the CA certificate of ${authority}`, flavour);
+      const later = await diffResources(session, planned, signal);
+      changes.push(...later.map((change) => ({ ...change, make: deferChange(session, change, resources) })));
+    } else {
+      waiting.push(`role ${name} needs the CA of ${authority}: run this command again once the CA exists`);
+    }
+  }
+  return { changes, waiting };
+}
+
+/** The certificate of whoever signs a role's keys, PEM. */
+export const readRoleCaCertificate = async (
+  session: PeerSession,
+  { authority }: IssuedCertAuthRole,
+  signal: AbortSignal,
+): Promise<string | undefined> => (await readDefaultIssuer(session, authority, signal))?.certificate.toString();
+
+const deferChange =
+  (
+    session: PeerSession,
+    { resource: { path } }: ResourceChange,
+    resources: () => Promise<readonly VaultResource[] | undefined>,
+  ): NonNullable<ResourceChange['make']> =>
+  async (signal) => {
+    const resource = (await resources())?.find((one) => one.path === path);
+    if (resource === undefined)
+      throw new QuorateError('server-response', `no CA certificate found for ${path} to trust`);
+    const change = await diffResource(session, resource, signal);
+    await applyResourceChanges(session, [change], { signal, onDone: () => undefined });
+  };

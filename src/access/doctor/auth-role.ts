@@ -1,0 +1,187 @@
+import { randomBytes } from 'node:crypto';
+import { QuorateError } from '../../core/errors.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { apiCall, endpointPath } from '../../vault/api/commands.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseSection } from '../../vault/responses/parse.ts';
+import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
+import { readRoleCaCertificate } from '../cert-auth-roles.ts';
+import { openCertificateKeys } from '../certificate-keys.ts';
+import type { IssuedAccessKey } from '../secret-ids.ts';
+import { openSecretIdKeys } from '../open-role-keys.ts';
+import type { RoleKeyManager } from '../role-keys.ts';
+import type { ClusterSession } from '../../vault/cluster/peer.ts';
+import { testRoleLogin, createKeyLoginMethod } from './login.ts';
+import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
+import { buildCertAuthResources, listIssuedCertRoles, rolePolicyName, buildAccessResources } from '../resources.ts';
+import type { AccessRole } from '../schema.ts';
+import {
+  runAccessCheck,
+  compareWithSetupFile,
+  type AccessDoctorRequest,
+  TEST_CREDENTIAL_TTL_SECONDS,
+} from './check-helpers.ts';
+import { compareCapabilities } from './capabilities.ts';
+import { TestTokenTracker } from './token-tracker.ts';
+
+/** Who has the keys that a doctor makes. */
+const HOLDER = 'quorate access doctor';
+
+/** A role for jobs: a key is issued, a login is tried, its rights are compared, and all is ended and looked up again. */
+export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRole): Promise<readonly Finding[]> {
+  const { session, loaded, flavour, signal } = request;
+  const isOver = (): boolean => signal.aborted;
+  const paths = new Set([
+    getAuthRolePath(role),
+    endpointPath('readAclPolicy', { name: rolePolicyName(loaded.setup, role.name) }),
+  ]);
+  const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: flavour === 'openbao' };
+  const own = buildAccessResources(loaded, abilities).filter(({ path }) => paths.has(path));
+  const setup = await runAccessCheck('setup', async () => {
+    const certificates = listIssuedCertRoles(loaded.setup).filter(({ name }) => name === role.name);
+    for (const one of certificates) {
+      const authority = (await readRoleCaCertificate(session, one, signal)) ?? '';
+      own.push(...buildCertAuthResources(loaded.setup, one, authority, flavour));
+    }
+    return compareWithSetupFile(request, own);
+  });
+  if (isOver()) return setup;
+  const findings = [...setup];
+
+  let keys: RoleKeyManager | undefined;
+  let key: IssuedAccessKey | undefined;
+  let way = request.given.get(role.name);
+  if (way === undefined && (role.method === 'approle' || (role.method === 'cert' && role.authority !== undefined))) {
+    findings.push(
+      ...(await runAccessCheck('issue', async () => {
+        keys = await openRole(session, role);
+        const { keyTtl } = keys.role;
+        const wanted = {
+          holder: HOLDER,
+          ttl: Math.min(TEST_CREDENTIAL_TTL_SECONDS, keyTtl === 0 ? TEST_CREDENTIAL_TTL_SECONDS : keyTtl),
+          networks: [],
+        };
+        key = await keys.issue(() => Promise.resolve(wanted), {});
+        way = createKeyLoginMethod(keys, key.secret);
+        return [okFinding('issue', `the server issued key ${key.accessor}`)];
+      })),
+    );
+    if (key === undefined) return findings;
+  } else if (way === undefined) {
+    const what = role.method === 'cert' ? 'a client certificate' : 'a JWT from your CI system';
+    findings.push(warningFinding('login', `not tested: logging in requires ${what}`, 'Provide one with --try.'));
+  }
+  const tokens = new TestTokenTracker(session, key?.id ?? randomBytes(8).toString('hex'));
+  try {
+    let accessor: string | undefined;
+    if (way !== undefined && !isOver()) {
+      const own = way;
+      findings.push(
+        ...(await runAccessCheck('login', async () => {
+          // What servers say of a wrong network they say of a missing method, too.
+          if (keys === undefined && (await session.read(getAuthRolePath(role))) === null) {
+            throw new QuorateError('lease-unknown', `${getAuthRolePath(role)} is not on the server`);
+          }
+          const login = await testRoleLogin(session.peer, tokens, own);
+          accessor = login.accessor;
+          return [login.finding];
+        })),
+      );
+    }
+    if (!isOver()) {
+      findings.push(
+        ...(await runAccessCheck('rights', async () => {
+          accessor ??= await createTestToken(request, role, tokens);
+          const missed = await findInvalidKvPolicyPaths(session, loaded.setup, [role], signal);
+          return [
+            ...(await compareCapabilities(session, accessor, role.allow)),
+            ...missed.map(({ text, values }) =>
+              errorFinding(
+                'rights',
+                `the role grants access to ${text}`,
+                `Allow ${values} in the setup file, then run quorate access setup.`,
+              ),
+            ),
+          ];
+        })),
+      );
+    }
+  } finally {
+    key?.secret.wipe();
+    findings.push(...(await revokeTestCredentials(keys, key, tokens)));
+  }
+  if (keys !== undefined && !isOver()) {
+    const own = keys;
+    findings.push(...(await runAccessCheck('leftovers', () => findLeftovers(own))));
+  }
+  return findings;
+}
+
+async function openRole(session: ClusterSession, { method, mount, name }: AccessRole): Promise<RoleKeyManager> {
+  const at = { mount, role: name };
+  const keys = method === 'approle' ? await openSecretIdKeys(session, at) : await openCertificateKeys(session, at);
+  if (keys !== undefined) return keys;
+  throw new QuorateError('lease-unknown', `quorate cannot issue keys for role ${name}`, {
+    hint: 'Run quorate access setup to create the role from the setup file.',
+  });
+}
+
+/** A token with the policies of the role, for one that nobody here can log in by. @returns its accessor. */
+async function createTestToken(
+  { session, loaded }: AccessDoctorRequest,
+  { name }: AccessRole,
+  tokens: TestTokenTracker,
+): Promise<string> {
+  const [method, path] = apiCall('tokenCreate');
+  const body = {
+    policies: [rolePolicyName(loaded.setup, name)],
+    no_default_policy: true,
+    renewable: false,
+    ttl: `${TEST_CREDENTIAL_TTL_SECONDS}s`,
+    display_name: 'quorate-access-doctor',
+    meta: { key: tokens.mark },
+  };
+  const reply = await session.request(method, path, body, tokens.options);
+  const { accessor } = getResponseSection(reply, 'auth');
+  if (reply.status === 200 && typeof accessor === 'string') {
+    tokens.add(accessor);
+    return accessor;
+  }
+  tokens.refused();
+  throw toResponseError('the server', `POST ${path}`, reply, 'Log in as an administrator to compare capabilities.');
+}
+
+/** The key goes first: a login that is still under way then fails. */
+async function revokeTestCredentials(
+  keys: RoleKeyManager | undefined,
+  key: IssuedAccessKey | undefined,
+  tokens: TestTokenTracker,
+): Promise<readonly Finding[]> {
+  const ofKey = await runAccessCheck('end', async () => {
+    if (key !== undefined) await keys?.end(key.accessor);
+    return [];
+  });
+  const ofTokens = await runAccessCheck('end', async () => {
+    await tokens.end();
+    return [];
+  });
+  const left = [...ofKey, ...ofTokens];
+  return left.length > 0 ? left : [okFinding('end', 'all test credentials are revoked, as confirmed by the server')];
+}
+
+/** Keys of a doctor that was killed, and those that never end. */
+async function findLeftovers(role: RoleKeyManager): Promise<readonly Finding[]> {
+  const { at } = role;
+  const keys = await role.list();
+  const findings = keys.flatMap(({ accessor, holder, expires }) => {
+    const fix = `quorate access key revoke ${at.role} ${accessor}`;
+    if (expires === undefined)
+      return [errorFinding('key', `key ${accessor} of ${holder ?? 'an unknown holder'} never expires`, fix)];
+    if (holder !== HOLDER) return [];
+    const text = `key ${accessor} is from another run of this command and is valid until ${new Date(expires).toISOString()}`;
+    return [warningFinding('key', text, `If no other run is in progress: ${fix}`)];
+  });
+  return findings.length > 0
+    ? findings
+    : [okFinding('leftovers', `no leftover test keys among the role's ${keys.length} keys`)];
+}

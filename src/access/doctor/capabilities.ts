@@ -1,0 +1,87 @@
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import { apiCall } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import type { AccessRole } from '../schema.ts';
+
+type Rules = AccessRole['allow'];
+
+/** Stands for whatever a wildcard does. */
+const WILDCARD_SAMPLE = 'quorate-doctor';
+
+/** A path that a rule is for. */
+const buildSamplePath = (pattern: string): string =>
+  pattern
+    .replace(/\*$/, WILDCARD_SAMPLE)
+    .split('/')
+    .map((segment) => (segment === '+' ? WILDCARD_SAMPLE : segment))
+    .join('/');
+
+const hasPlus = (pattern: string): boolean => pattern.split('/').includes('+');
+
+/** Whether a rule is for a path: `+` is one segment, and `*` at the end is any rest. */
+function matchesPolicyPath(pattern: string, path: string): boolean {
+  const segments = pattern.replace(/\*$/, '').split('/');
+  const there = path.split('/');
+  const last = segments.length - 1;
+  return (
+    (pattern.endsWith('*') ? there.length >= segments.length : there.length === segments.length) &&
+    segments.every((segment, index) => {
+      if (segment === '+') return true;
+      const found = there[index] ?? '';
+      return index === last && pattern.endsWith('*') ? found.startsWith(segment) : found === segment;
+    })
+  );
+}
+
+/** By path to ask for, the capabilities that a file gives there; undefined where that takes more than the file to tell. */
+export function computeExpectedCapabilities(rules: Rules): ReadonlyMap<string, readonly string[] | undefined> {
+  const patterns = Object.keys(rules);
+  return new Map(
+    Object.entries(rules).map(([pattern, capabilities]) => {
+      const path = buildSamplePath(pattern);
+      const others = patterns.filter((one) => one !== pattern && matchesPolicyPath(one, path));
+      // A path without wildcards goes first, and of those that end with `*` the longest one, which is this.
+      const isClear = path === pattern || others.length === 0 || ![pattern, ...others].some(hasPlus);
+      const rights = capabilities.includes('deny') ? ['deny'] : [...new Set(capabilities)].toSorted();
+      return [path, isClear && !pattern.includes('{{') ? rights : undefined];
+    }),
+  );
+}
+
+/** What the server lets a token do, and what the file says. @throws QuorateError `denied`, `server-error`. */
+export async function compareCapabilities(
+  session: PeerSession,
+  accessor: string,
+  rules: Rules,
+): Promise<readonly Finding[]> {
+  const expected = computeExpectedCapabilities(rules);
+  const [method, path] = apiCall('capabilitiesAccessor');
+  const paths = [...expected.keys()];
+  const reply = await session.request(method, path, { accessor, paths }, { repeatable: true });
+  if (reply.status !== 200) throw toResponseError('the server', `POST ${path}`, reply);
+  const live = getResponseData(reply);
+  const findings: Finding[] = [];
+  const unclear: string[] = [];
+  for (const [one, wanted] of expected) {
+    const found = live[one];
+    const has = Array.isArray(found) ? found.map(String).toSorted() : [];
+    if (wanted === undefined) unclear.push(one);
+    else if (has.join() !== wanted.join()) {
+      const text = `the capabilities on ${one} are ${has.join(', ') || 'empty'}, but the setup file specifies ${wanted.join(', ')}`;
+      findings.push(
+        errorFinding('rights', text, 'Check whether the token gets other policies from its entity or groups.'),
+      );
+    }
+  }
+  const clear = expected.size - unclear.length;
+  if (findings.length === 0 && clear > 0)
+    findings.push(okFinding('rights', `capabilities match the setup file on ${formatCount(clear, 'path', 'paths')}`));
+  if (unclear.length > 0) {
+    const text = `paths with templates or overlapping rules were not compared: ${unclear.join(', ')}`;
+    findings.push(warningFinding('rights', text));
+  }
+  return findings;
+}

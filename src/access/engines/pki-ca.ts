@@ -1,0 +1,202 @@
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { extractCertificates } from '../../core/certificates.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { createFileAtomically, readFileWithLimit } from '../../core/files/files.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { ResourceChange } from '../../vault/setup/diff.ts';
+import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
+import { markUnchanged, postAndVerify, QUORATE_ISSUER_NAME, createCustomChange } from './custom-change.ts';
+import { readDefaultIssuer, findIssuerByCertificate, findQuoratePkiKey, type PkiIssuer } from './issuers.ts';
+import type { PkiEngineConfig } from './schema.ts';
+
+export interface PkiCaPlan {
+  readonly changes: readonly ResourceChange[];
+  /** What people have to do before the engine can issue certificates. */
+  readonly waiting?: string;
+}
+
+interface PkiCaContext {
+  readonly session: PeerSession;
+  readonly mount: string;
+  readonly name: string;
+}
+
+const KEY = { key_name: QUORATE_ISSUER_NAME, key_type: 'ec', key_bits: 256 } as const;
+
+/**
+ * The authority of a PKI engine. One that is there is never replaced by one with another key.
+ * @param setupFile paths in it start from its folder.
+ * @throws QuorateError `preflight-failed`, `file-exists`, `file-invalid`; `denied`, `server-error`.
+ */
+export async function planPkiCa(
+  session: PeerSession,
+  { mount, authority }: PkiEngineConfig,
+  setupFile: string,
+  signal: AbortSignal,
+): Promise<PkiCaPlan> {
+  const { name, request = '', certificate = '', 'self-signed': lifetime } = authority;
+  const place = { session, mount, name };
+  const current = await readDefaultIssuer(session, mount, signal);
+  if (lifetime !== undefined) return { changes: [planRootCa(place, lifetime, current)] };
+
+  const [requestFile, certificateFile] = [request, certificate].map((file) => resolve(dirname(setupFile), file));
+  const signed = await readSignedCertificates(certificateFile ?? '');
+  const key = await findQuoratePkiKey(session, mount, signal);
+  const isCurrent = signed.some((one) => one.fingerprint256 === current?.certificate.fingerprint256);
+  if (current !== undefined && !isCurrent && current.keyId !== key?.id) throw differentCaError(mount, current);
+  if (isCurrent || (current !== undefined && signed.length === 0)) {
+    return { changes: [markUnchanged(`${mount}/issuers/import/cert`)] };
+  }
+  if (signed.length > 0) {
+    const own = signed.find((one) => one.ca && key?.isOf(one));
+    if (own !== undefined && own.validToDate.getTime() > Date.now()) {
+      return { changes: planCaImport(place, own, signed, current) };
+    }
+    const what = own === undefined ? `no CA certificate for the key in ${mount}` : 'an expired CA certificate';
+    throw new QuorateError('preflight-failed', `${certificate} contains ${what}`, {
+      hint: `Have your root CA sign ${request} as an intermediate CA. If both files belong to another server, move them away and run this command again to generate a new CSR.`,
+    });
+  }
+  const file = { path: requestFile ?? '', shown: request };
+  return {
+    changes: planIntermediateCsr(place, file, key !== undefined),
+    waiting: `${mount} needs ${certificate}: have your root CA sign ${request}, then run this command again`,
+  };
+}
+
+function planRootCa(
+  { session, mount, name }: PkiCaContext,
+  lifetime: number,
+  current: PkiIssuer | undefined,
+): ResourceChange {
+  const path = `${mount}/root/generate/internal`;
+  if (current !== undefined) {
+    if (current.certificate.toLegacyObject().subject.CN === name) return markUnchanged(path);
+    throw differentCaError(mount, current);
+  }
+  const body = { common_name: name, issuer_name: QUORATE_ISSUER_NAME, ...KEY, ttl: lifetime };
+  return createCustomChange({
+    path,
+    lines: [`+ a root CA whose private key is on this server: ${name}`],
+    make: (signal) =>
+      postAndVerify(
+        session,
+        { path, body, look: async () => (await readDefaultIssuer(session, mount, signal)) !== undefined },
+        signal,
+      ),
+  });
+}
+
+/** The key, then the request for it. Where a request is lost, there is another for the same key. */
+function planIntermediateCsr(
+  { session, mount, name }: PkiCaContext,
+  { path: file, shown }: { readonly path: string; readonly shown: string },
+  hasKey: boolean,
+): readonly ResourceChange[] {
+  const making = `${mount}/intermediate/generate/internal`;
+  const asking = `${mount}/intermediate/generate/existing`;
+  const isWritten = existsSync(file);
+  if (!hasKey && isWritten) {
+    throw new QuorateError('file-exists', `${shown} already exists, but ${mount} has no private key for that CSR`, {
+      hint: 'Move the file away, or set request to another file name.',
+    });
+  }
+  const key = createCustomChange({
+    path: making,
+    lines: [`+ an intermediate CA key that stays on this server: ${name}`],
+    make: (signal) =>
+      postAndVerify(
+        session,
+        {
+          path: making,
+          body: { common_name: name, ...KEY },
+          look: async () => (await findQuoratePkiKey(session, mount, signal)) !== undefined,
+        },
+        signal,
+      ),
+  });
+  const request = createCustomChange({
+    path: asking,
+    lines: [`+ a CSR for your root CA to sign, in ${shown}`],
+    async make(signal) {
+      const made = await session.write(
+        asking,
+        { common_name: name, key_ref: QUORATE_ISSUER_NAME },
+        { signal, repeatable: true },
+      );
+      const { csr } = (made ?? {}) as { readonly csr?: unknown };
+      if (typeof csr !== 'string')
+        throw new QuorateError('server-response', `the response from ${asking} contains no CSR`);
+      await createFileAtomically(file, `${csr.trim()}\n`);
+    },
+  });
+  return [hasKey ? markUnchanged(making) : key, isWritten ? markUnchanged(asking) : request];
+}
+
+/** The signed certificate with those above it, and that it is the one to sign with. */
+function planCaImport(
+  { session, mount }: PkiCaContext,
+  own: X509Certificate,
+  signed: readonly X509Certificate[],
+  current: PkiIssuer | undefined,
+): readonly ResourceChange[] {
+  const importing = `${mount}/issuers/import/cert`;
+  const choosing = `${mount}/config/issuers`;
+  const state = current === undefined ? 'new' : 'changed';
+  return [
+    createCustomChange({
+      path: importing,
+      state,
+      lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(own)}`],
+      make: (signal) =>
+        postAndVerify(
+          session,
+          {
+            path: importing,
+            body: { pem_bundle: signed.map(String).join('') },
+            look: async () => (await findIssuerByCertificate(session, mount, own, signal)) !== undefined,
+          },
+          signal,
+        ),
+    }),
+    createCustomChange({
+      path: choosing,
+      state,
+      lines: ['+ set this certificate as the default issuer'],
+      async make(signal) {
+        const issuer = await findIssuerByCertificate(session, mount, own, signal);
+        const options = { signal, repeatable: true };
+        await session.write(choosing, { default: issuer?.id }, options);
+        const look = (): Promise<PkiIssuer | undefined> => readDefaultIssuer(session, mount, signal);
+        await waitUntilChangeVisible(choosing, look, (now) => now?.id !== issuer?.id, { signal });
+      },
+    }),
+  ];
+}
+
+const shown = ({ subject, validToDate }: X509Certificate): string =>
+  `${subject.replaceAll('\n', ', ')}, expires ${validToDate.toISOString().slice(0, 10)}`;
+
+/** The certificates of a file; none where there is no such file. @throws QuorateError `file-invalid`. */
+export async function readSignedCertificates(file: string): Promise<readonly X509Certificate[]> {
+  let found: readonly string[];
+  try {
+    found = extractCertificates(await readFileWithLimit(file));
+  } catch (error) {
+    if (isQuorateError(error, 'file-missing')) return [];
+    throw error;
+  }
+  try {
+    if (found.length > 0) return found.map((pem) => new X509Certificate(pem));
+  } catch {
+    // Said below.
+  }
+  throw new QuorateError('file-invalid', `${file} contains no certificate, or a malformed one`);
+}
+
+const differentCaError = (mount: string, { certificate }: PkiIssuer): QuorateError =>
+  new QuorateError('preflight-failed', `${mount} already has a different CA: ${shown(certificate)}`, {
+    hint: "That CA was not changed. Use another mount in the setup file, or copy that CA's certificate into the file named by certificate.",
+  });

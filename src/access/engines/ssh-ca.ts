@@ -1,0 +1,52 @@
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import type { ResourceChange } from '../../vault/setup/diff.ts';
+import { markUnchanged, postAndVerify, QUORATE_ISSUER_NAME, createCustomChange } from './custom-change.ts';
+
+interface SshAuthority {
+  readonly mount: string;
+  readonly flavour: ServerProduct;
+  /** Is given its public key, once it is made. */
+  readonly tell: (publicKey: string) => void;
+}
+
+/** The key that signs SSH certificates. One that is there stays. @throws QuorateError `denied`, `server-error`. */
+export async function planSshCa(
+  session: PeerSession,
+  { mount, flavour, tell }: SshAuthority,
+  signal: AbortSignal,
+): Promise<ResourceChange> {
+  const look = (): Promise<string | undefined> => readSshCaPublicKey(session, mount, signal);
+  // OpenBao 2.7.2 makes another authority, and signs with that, each time it is asked by config/ca.
+  const path = flavour === 'openbao' ? `${mount}/issuers/import/${QUORATE_ISSUER_NAME}` : `${mount}/config/ca`;
+  if ((await look()) !== undefined) return markUnchanged(path);
+  return createCustomChange({
+    path,
+    lines: ['+ an SSH CA whose private key stays on this server: ed25519'],
+    async make(ending) {
+      const body = {
+        generate_signing_key: true,
+        key_type: 'ed25519',
+        ...(flavour === 'openbao' && { set_default: true }),
+      };
+      await postAndVerify(session, { path, body, look: async () => (await look()) !== undefined }, ending);
+      tell((await look()) ?? '');
+    },
+  });
+}
+
+/** Of the authority; undefined where there is none. @throws QuorateError `denied`, `server-error`. */
+export async function readSshCaPublicKey(
+  session: PeerSession,
+  mount: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const path = `${mount}/config/ca`;
+  const reply = await session.request('GET', path, undefined, { signal });
+  if (reply.status === 200) return String(getResponseData(reply)['public_key']).trim();
+  const isNone = reply.errors.some((line) => /haven't been configured|no default issuer/.test(line));
+  if (reply.status === 404 || (reply.status === 400 && isNone)) return undefined;
+  throw toResponseError(session.peer.name, `GET ${path}`, reply);
+}

@@ -1,0 +1,65 @@
+import { isQuorateError } from '../core/errors.ts';
+import { type KvMount, listKvMounts } from '../vault/kv/mounts.ts';
+import type { VaultRequester } from '../vault/kv/check-and-set.ts';
+import type { AccessRole, AccessSetup } from './schema.ts';
+
+/** What the API of a KV store of version 2 has below its mount. */
+const KV2_PATH_SEGMENTS = [
+  'data',
+  'metadata',
+  'detailed-metadata',
+  'delete',
+  'undelete',
+  'destroy',
+  'subkeys',
+  'config',
+];
+
+interface InvalidKvPath {
+  readonly path: string;
+  /** Where the values are. */
+  readonly values: string;
+}
+
+/**
+ * What roles are allowed in vain, by the stores that the login may see and those that the file makes. `text` says what is
+ * wrong, after `allowed`.
+ * @throws QuorateError `server-error`, `sealed`.
+ */
+export async function findInvalidKvPolicyPaths(
+  asker: VaultRequester,
+  setup: AccessSetup,
+  roles: readonly AccessRole[],
+  signal: AbortSignal,
+): Promise<readonly (InvalidKvPath & { readonly role: string; readonly text: string })[]> {
+  const stores = await listKvMounts(asker, { signal }).catch((error: unknown) => {
+    if (!isQuorateError(error, 'denied')) throw error;
+    return [];
+  });
+  const made = setup['check-and-set'].stores.map((mount) => ({ mount, isVersioned: true }));
+  return roles.flatMap(({ name, allow }) =>
+    filterInvalidKvPaths(Object.keys(allow), [...stores, ...made]).map((missed) => ({
+      ...missed,
+      role: name,
+      text: `${missed.path}, which is not a KV version 2 API path: the secrets are at ${missed.values}`,
+    })),
+  );
+}
+
+/**
+ * Of the paths in `allow`, those that are nothing in their KV store, because it is of version 2: policies take the paths of
+ * the API, and not those of `bao kv get`. One that is allowed in both forms is meant for either version.
+ */
+export function filterInvalidKvPaths(paths: readonly string[], stores: readonly KvMount[]): readonly InvalidKvPath[] {
+  return paths.flatMap((path) => {
+    const store = stores.find(({ mount, isVersioned }) => isVersioned && path.startsWith(`${mount}/`));
+    if (store === undefined) return [];
+    const rest = path.slice(store.mount.length + 1);
+    const [part = ''] = rest.split('/');
+    const isThere = part.endsWith('*')
+      ? KV2_PATH_SEGMENTS.some((one) => one.startsWith(part.slice(0, -1)))
+      : part === '' || part === '+' || KV2_PATH_SEGMENTS.includes(part);
+    const values = `${store.mount}/data/${rest}`;
+    return isThere || paths.includes(values) ? [] : [{ path, values }];
+  });
+}

@@ -1,0 +1,62 @@
+import { formatCount } from '../core/text-layout.ts';
+import { isLoginRequest, isRefusedRequest } from '../vault/audit/entry.ts';
+import {
+  describeAuditLogGaps,
+  hasAuditEntries,
+  type AuditLogInput,
+  type AuditLogSummary,
+  readAuditLogs,
+} from '../vault/audit/read.ts';
+import type { AccessKey } from './secret-ids.ts';
+
+export interface AccessKeyUse {
+  /** Milliseconds since 1970. */
+  readonly at: number;
+  /** The client's address, as the server saw it. */
+  readonly from: string | undefined;
+}
+
+/** The logins with API keys in a set of audit logs. */
+export interface AccessKeyUsage {
+  /** The last login by each key's id, which audit logs have in plaintext. */
+  readonly lastUses: ReadonlyMap<string, AccessKeyUse>;
+  readonly logs: readonly AuditLogSummary[];
+  /** The reasons why a login may have been missed. */
+  readonly gaps: readonly string[];
+}
+
+const KEY_METHODS = new Set(['approle', 'cert']);
+
+/** @throws QuorateError as `readAuditLogs`. */
+export async function readAccessKeyUsage(
+  inputs: readonly AuditLogInput[],
+  signal?: AbortSignal,
+): Promise<AccessKeyUsage> {
+  const lastUses = new Map<string, AccessKeyUse>();
+  // Only the response to a login names the key.
+  const unanswered = new Set<string>();
+  const logs = await readAuditLogs(
+    inputs,
+    ({ entry, at }) => {
+      if (!isLoginRequest(entry)) return;
+      const { id: request = '', mount_type: method = '' } = entry.request;
+      if (entry.type === 'response') unanswered.delete(request);
+      else if (KEY_METHODS.has(method) && !isRefusedRequest(entry)) unanswered.add(request);
+      if (entry.type !== 'response' || isRefusedRequest(entry)) return;
+      // A client certificate's id is its serial number.
+      const id = entry.auth?.metadata?.['key'] ?? entry.auth?.metadata?.['serial_number'];
+      if (typeof id !== 'string' || at <= (lastUses.get(id)?.at ?? 0)) return;
+      lastUses.set(id, { at, from: entry.request.remote_address });
+    },
+    signal,
+  );
+  const gaps = logs.flatMap(describeAuditLogGaps);
+  if (logs.length > 0 && !logs.some(hasAuditEntries)) gaps.push('the logs have no audit entry');
+  if (unanswered.size > 0)
+    gaps.push(`${formatCount(unanswered.size, 'login has', 'logins have')} no response in the logs`);
+  return { lastUses, logs, gaps };
+}
+
+/** Whether the logs show that a key was not used in their time. A key that another tool issued has no id to search for. */
+export const isKeyAbsentFromLogs = ({ id }: AccessKey, { lastUses, logs, gaps }: AccessKeyUsage): boolean =>
+  id !== undefined && logs.length > 0 && gaps.length === 0 && !lastUses.has(id);

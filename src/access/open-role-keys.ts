@@ -1,0 +1,80 @@
+import { isQuorateError } from '../core/errors.ts';
+import { listPath } from '../vault/api/commands.ts';
+import type { ClusterSession } from '../vault/cluster/peer.ts';
+import { getVaultCliName } from '../vault/cluster/cli-name.ts';
+import { openCertificateKeys } from './certificate-keys.ts';
+import { NEW_KEY_FLAGS, issueSecretIdIdempotently } from './idempotent-key.ts';
+import {
+  revokeSecretId,
+  issueSecretIdKey,
+  listSecretIds,
+  readAppRole,
+  type AuthRoleRef,
+  awaitSecretIdReplication,
+} from './secret-ids.ts';
+import type { RoleKeyManager } from './role-keys.ts';
+
+/**
+ * The keys of a role, whichever kind they are.
+ * @param mount of its method; by default AppRole's, and then that of certificates.
+ * @throws QuorateError `denied`, `server-error`.
+ */
+export async function openRoleKeys(session: ClusterSession, role: string, mount?: string): Promise<RoleKeyManager> {
+  try {
+    return await openSecretIdKeys(session, { mount: mount ?? 'approle', role });
+  } catch (error) {
+    if (!isQuorateError(error, 'denied') && !isQuorateError(error, 'server-error')) throw error;
+    const certificates = await openCertificateKeys(session, { mount: mount ?? 'cert', role });
+    if (certificates !== undefined) return certificates;
+    throw error;
+  }
+}
+
+/**
+ * Those of all roles of a method, or of both by their usual names.
+ * @param warn is told what this login may not see.
+ * @throws QuorateError `denied`, `server-error`.
+ */
+export async function openAllRoleKeys(
+  session: ClusterSession,
+  mount: string | undefined,
+  warn: (text: string) => void,
+): Promise<readonly RoleKeyManager[]> {
+  const found: RoleKeyManager[] = [];
+  const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
+  for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
+    found.push(await openSecretIdKeys(session, { mount: approle, role }));
+  }
+  const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
+    if (!isQuorateError(error, 'denied')) throw error;
+    warn(`skipped client certificate keys: ${error.message}`);
+    return [];
+  });
+  for (const role of await certificates) {
+    const keys = await openCertificateKeys(session, { mount: cert, role });
+    if (keys !== undefined) found.push(keys);
+  }
+  return found;
+}
+
+/** @throws QuorateError `denied`, `server-error`. */
+export async function openSecretIdKeys(session: ClusterSession, at: AuthRoleRef): Promise<RoleKeyManager> {
+  const role = await readAppRole(session, at);
+  return {
+    at,
+    role,
+    list: () => listSecretIds(session, at),
+    issue: async (ask, { wrap, once }) =>
+      once === undefined
+        ? { ...(await issueSecretIdKey(session, at, await ask(), { wrap })), ...NEW_KEY_FLAGS }
+        : issueSecretIdIdempotently(session, at, ask, once),
+    waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
+    end: (accessor) => revokeSecretId(session, at, accessor),
+    login(file, wrapped) {
+      const mount = at.mount === 'approle' ? '' : `mount=${at.mount},`;
+      return `approle,${mount}role-id=${role.roleId ?? ''},${wrapped ? 'wrapped-secret-id-file' : 'secret-id-file'}=${file}`;
+    },
+    limit: (wanted) =>
+      `that is the maximum TTL of auth/${at.mount}. To raise it: ${getVaultCliName()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
+  };
+}

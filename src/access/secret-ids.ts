@@ -1,0 +1,336 @@
+import { randomBytes } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { mapConcurrent } from '../core/map-concurrent.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import { isQuorateError, isNoResponseError, QuorateError } from '../core/errors.ts';
+import { Secret } from '../core/secret.ts';
+import { apiCall, listPath } from '../vault/api/commands.ts';
+import type { ClusterSession, VaultResponse } from '../vault/cluster/peer.ts';
+import { toResponseError } from '../vault/responses/errors.ts';
+import { type ResponseFields, getResponseSection, getResponseData } from '../vault/responses/parse.ts';
+
+/** A role whose secret ids are the keys. */
+export interface AuthRoleRef {
+  /** Of the AppRole method. */
+  readonly mount: string;
+  readonly role: string;
+}
+
+/** What the server says of a key. Times are milliseconds since 1970. */
+export interface AccessKey {
+  /** By which it is looked up and revoked; it opens nothing. */
+  readonly accessor: string;
+  /** Undefined where something else than quorate made it. */
+  readonly holder: string | undefined;
+  /** In the metadata, and so in the audit log at each login. */
+  readonly id: string | undefined;
+  /** Of the idempotency key by which it was asked for, and of no other key that is in use. */
+  readonly claim?: string | undefined;
+  readonly created: number;
+  /** Undefined for one that never ends. */
+  readonly expires: number | undefined;
+  /** Seconds that it was made for; 0 for ever. */
+  readonly ttl: number;
+  readonly networks: readonly string[];
+  /** The accessor of the key that this one was made to replace, and until when both work. */
+  readonly replaces: string | undefined;
+  readonly overlapEnds: number | undefined;
+  /** When it was last used, where the server counts the uses of a key. */
+  readonly used: number | undefined;
+}
+
+export interface AccessKeyRequest {
+  readonly holder: string;
+  /** Seconds; the role's own time where undefined. */
+  readonly ttl?: number | undefined;
+  /** Within those of the role, which are meant where there are none. */
+  readonly networks: readonly string[];
+  readonly replaces?: { readonly accessor: string; readonly until: number } | undefined;
+}
+
+/** A new key with its secret, which the caller wipes. */
+export interface IssuedAccessKey extends AccessKey {
+  readonly secret: Secret;
+}
+
+type Call = Pick<ClusterSession, 'request'>;
+
+const toPathParameters = ({ mount, role }: AuthRoleRef): Record<'mount_point' | 'role_name', string> => ({
+  mount_point: mount,
+  role_name: role,
+});
+const HINT =
+  'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
+
+const refused = (path: string, reply: VaultResponse): QuorateError =>
+  toResponseError('the server', `POST ${path}`, reply, HINT);
+
+export interface AuthRoleSettings {
+  /** Of an AppRole; no secret. */
+  readonly roleId: string | undefined;
+  /** Seconds that keys, and logins by them, last at most; 0 where the server's defaults count. */
+  readonly keyTtl: number;
+  readonly loginTtl: number;
+  /** Where its keys work; empty for everywhere. */
+  readonly networks: readonly string[];
+}
+
+/** @throws QuorateError `denied`, `server-error`. */
+export async function readAppRole(session: Call, at: AuthRoleRef): Promise<AuthRoleSettings> {
+  const [method, path] = apiCall('getApproleRole', toPathParameters(at));
+  const role = await session.request(method, path);
+  const id = await session.request(...apiCall('getApproleRoleId', toPathParameters(at)));
+  for (const reply of [role, id])
+    if (reply.status !== 200) throw toResponseError('the server', `GET ${path}`, reply, HINT);
+  const { secret_id_ttl: keyTtl, token_max_ttl: loginTtl, secret_id_bound_cidrs: networks } = getResponseData(role);
+  return {
+    roleId: String(getResponseData(id)['role_id']),
+    keyTtl: Number(keyTtl),
+    loginTtl: Number(loginTtl),
+    networks: Array.isArray(networks) ? networks.map(String) : [],
+  };
+}
+
+/** All keys of a role, oldest first. @throws QuorateError `denied`, `server-error`. */
+export async function listSecretIds(session: ClusterSession, at: AuthRoleRef): Promise<readonly AccessKey[]> {
+  const accessors = await session.list(listPath('approleSecretAccessors', toPathParameters(at)));
+  const keys = await mapConcurrent(accessors, 8, (accessor) => lookUpSecretIdAccessor(session, at, accessor));
+  return keys.filter((key) => key !== undefined).sort((one, other) => one.created - other.created);
+}
+
+/** Undefined for one that has ended. @throws QuorateError `denied`, `server-error`. */
+export async function lookUpSecretIdAccessor(
+  session: Call,
+  at: AuthRoleRef,
+  accessor: string,
+): Promise<AccessKey | undefined> {
+  const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
+  const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
+  // A role that is gone answers 404 too, but not with this.
+  if (reply.status === 404 && String(getResponseData(reply)['error']).includes('failed to find accessor'))
+    return undefined;
+  if (reply.status !== 200) throw refused(path, reply);
+  return readKey(getResponseData(reply));
+}
+
+export async function lookUpSecretId(session: Call, at: AuthRoleRef, secret: Secret): Promise<AccessKey | undefined> {
+  const [method, path] = apiCall('approleSecretLookup', toPathParameters(at));
+  const reply = await session.request(method, path, { secret_id: secret }, { repeatable: true });
+  if (reply.status === 204) return undefined;
+  if (reply.status !== 200) throw refused(path, reply);
+  return readKey(getResponseData(reply));
+}
+
+function readKey(data: ResponseFields): AccessKey {
+  const { metadata, cidr_list: networks } = data;
+  const about = (metadata ?? {}) as ResponseFields;
+  // Whoever issues keys may write anything there.
+  const text = (name: string): string | undefined =>
+    typeof about[name] === 'string' ? about[name].replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined;
+  const time = (value: unknown): number | undefined => {
+    const at = Date.parse(String(value));
+    // Go's zero time stands for never.
+    return at > 0 ? at : undefined;
+  };
+  const created = time(data['creation_time']) ?? 0;
+  const used = time(data['last_updated_time']);
+  return {
+    accessor: String(data['secret_id_accessor']),
+    holder: text('holder'),
+    id: text('key'),
+    claim: text('claim'),
+    created,
+    expires: time(data['expiration_time']),
+    ttl: Number(data['secret_id_ttl']),
+    networks: Array.isArray(networks) ? networks.map(String) : [],
+    replaces: text('replaces'),
+    overlapEnds: time(text('overlap-ends')),
+    used: used !== undefined && used > created ? used : undefined,
+  };
+}
+
+/** What a key tells of itself, to whoever may look it up and in audit logs. */
+function metadataOf({ holder, replaces }: AccessKeyRequest, id: string, claim: string | undefined): string {
+  return JSON.stringify({
+    holder,
+    key: id,
+    ...omitUndefined({ claim }),
+    ...(replaces === undefined
+      ? {}
+      : { 'replaces': replaces.accessor, 'overlap-ends': new Date(replaces.until).toISOString() }),
+  });
+}
+
+const bodyOf = (request: AccessKeyRequest, id: string, claim: string | undefined): ResponseFields => ({
+  metadata: metadataOf(request, id, claim),
+  ...(request.ttl === undefined ? {} : { ttl: request.ttl }),
+  ...(request.networks.length === 0 ? {} : { cidr_list: request.networks, token_bound_cidrs: request.networks }),
+});
+
+/** So often a key is asked for whose reply was lost. */
+const MAX_ISSUE_ATTEMPTS = 3;
+
+export interface SecretIdIssueOptions {
+  /** Has the server wrap the key, for so many seconds: the secret is then the wrapping token. */
+  readonly wrap?: number | undefined;
+  /** Stays in the metadata, so that whoever goes on for somebody who died finds what that one made. */
+  readonly claim?: string | undefined;
+}
+
+/**
+ * A new key. Its secret is sent in one request and never again, so that nothing can bring back a key that was revoked
+ * meanwhile. One whose reply was lost is found by its metadata and revoked, and another is asked for.
+ * @throws QuorateError `denied`, `server-error`; `outcome-unknown` when nobody can say whether one was made.
+ */
+export async function issueSecretIdKey(
+  session: ClusterSession,
+  at: AuthRoleRef,
+  request: AccessKeyRequest,
+  { wrap, claim }: SecretIdIssueOptions = {},
+): Promise<IssuedAccessKey> {
+  // The server chooses what it wraps, and nobody else sees it.
+  const command = wrap === undefined ? 'createApproleCustomSecret' : 'getApproleRoleSecret';
+  const [method, path] = apiCall(command, toPathParameters(at));
+  const ids = new Set<string>();
+  let failure: QuorateError | undefined;
+  for (let tries = 1; tries <= MAX_ISSUE_ATTEMPTS; tries += 1) {
+    const id = randomBytes(8).toString('hex');
+    ids.add(id);
+    const chosen = wrap === undefined ? Secret.fromText(randomBytes(32).toString('base64url')) : undefined;
+    try {
+      const body = { ...bodyOf(request, id, claim), ...omitUndefined({ secret_id: chosen }) };
+      const reply = await session.request(method, path, body, omitUndefined({ wrapTtl: wrap }));
+      if (reply.status === 200) {
+        const { accessor, secret } = parseIssuedSecretId(path, reply, wrap !== undefined);
+        const key = await lookUpSecretIdAccessor(session, at, accessor);
+        if (key === undefined)
+          throw new QuorateError('server-response', `cannot read back the key that ${path} issued`);
+        // A request that was given up may have been served late.
+        await revokeLostSecretIds(session, at, ids, id);
+        return { ...key, secret: Secret.fromText(secret) };
+      }
+      failure = refused(path, reply);
+      // It may have been made although the audit device failed.
+      if (reply.status < 500) throw failure;
+    } catch (error) {
+      if (!isNoResponseError(error)) throw error;
+      failure = new QuorateError('outcome-unknown', `no response to POST ${path} after several attempts`, {
+        hint: 'No key was issued. Check whether a proxy is closing connections.',
+      });
+    } finally {
+      chosen?.wipe();
+    }
+    await revokeLostSecretIds(session, at, ids);
+  }
+  throw failure ?? new QuorateError('bug', 'no key request was sent');
+}
+
+function parseIssuedSecretId(
+  path: string,
+  reply: VaultResponse,
+  wrapped: boolean,
+): { readonly accessor: string; readonly secret: string } {
+  const { token, wrapped_accessor: inside } = getResponseSection(reply, 'wrap_info');
+  const { secret_id: plain, secret_id_accessor: outside } = getResponseData(reply);
+  const [secret, accessor] = wrapped ? [token, inside] : [plain, outside];
+  if (typeof secret === 'string' && typeof accessor === 'string') return { accessor, secret };
+  throw new QuorateError(
+    'server-response',
+    `the response from ${path} contains no ${wrapped ? 'wrapping token' : 'secret ID'}`,
+  );
+}
+
+/**
+ * Revokes the keys with these ids, which nobody has, but for `wanted`.
+ * @throws QuorateError `outcome-unknown` when they may be there.
+ */
+async function revokeLostSecretIds(
+  session: ClusterSession,
+  at: AuthRoleRef,
+  ids: ReadonlySet<string>,
+  wanted?: string,
+): Promise<void> {
+  const lost = [...ids].filter((id) => id !== wanted);
+  if (lost.length === 0) return;
+  try {
+    await revokeMatchingSecretIds(session, at, ({ id }) => id !== undefined && lost.includes(id));
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    throw new QuorateError('outcome-unknown', `no response to the key request for role ${at.role}`, {
+      hint: `Run quorate access key list. If it shows a key with the id ${[...ids].join(' or ')}, revoke that key. Then try again.`,
+    });
+  }
+}
+
+/** Revokes all keys of a role that are meant. @throws QuorateError as `listSecretIds` and `revokeSecretId`. */
+export async function revokeMatchingSecretIds(
+  session: ClusterSession,
+  at: AuthRoleRef,
+  isMeant: (key: AccessKey) => boolean,
+): Promise<void> {
+  for (const key of await listSecretIds(session, at)) if (isMeant(key)) await revokeSecretId(session, at, key.accessor);
+}
+
+/**
+ * Revokes a key, and sees that the server knows it no more.
+ * @returns whether there was one. @throws QuorateError `denied`, `server-error`, `lease-unrevoked` when it lives on.
+ */
+export async function revokeSecretId(session: Call, at: AuthRoleRef, accessor: string): Promise<boolean> {
+  if ((await lookUpSecretIdAccessor(session, at, accessor)) === undefined) return false;
+  const [method, path] = apiCall('approleSecretAccessorDestroy', toPathParameters(at));
+  const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
+  if ((await lookUpSecretIdAccessor(session, at, accessor)) === undefined) return true;
+  if (reply.status >= 300) throw refused(path, reply);
+  throw new QuorateError('lease-unrevoked', `key ${accessor} was revoked but still exists on the server`, {
+    hint: 'Run the command again. Until then, the key can still log in from its allowed networks.',
+  });
+}
+
+/**
+ * Seconds that a new key lasts in fact, where that is less than was asked for: servers cut it, without a word, to the
+ * longest TTL of the auth mount, which is 32 days unless somebody tuned it (OpenBao 2.7.2, Vault 1.14.0).
+ */
+export function getCappedTtlSeconds({ created, expires }: AccessKey, wanted: number): number | undefined {
+  if (expires === undefined || wanted === 0) return undefined;
+  const seconds = (expires - created) / 1000;
+  return seconds < wanted - 1 ? seconds : undefined;
+}
+
+/** The keys that end within so many days: for warnings, here and by whoever watches. */
+export function filterExpiringKeys(keys: readonly AccessKey[], days: number, now = Date.now()): readonly AccessKey[] {
+  return keys.filter(({ expires }) => expires !== undefined && expires - now < days * 86_400_000);
+}
+
+/** The keys that were replaced, and whose time beside their successors is over. */
+export function filterKeysPastOverlap(keys: readonly AccessKey[], now = Date.now()): readonly AccessKey[] {
+  const over = new Set(
+    keys.filter(({ overlapEnds }) => overlapEnds !== undefined && overlapEnds <= now).map(({ replaces }) => replaces),
+  );
+  return keys.filter(({ accessor }) => over.has(accessor));
+}
+
+/** How long a standby may take to follow the leader, and how soon it is asked again, in milliseconds. */
+const REPLICATION_TIMEOUT_MS = 10_000;
+const REPLICATION_POLL_INTERVAL_MS = 50;
+
+/**
+ * Waits until a new key works at each peer that answers. A standby refuses it until it has followed the leader, a tenth of a
+ * second later (OpenBao 2.7.2).
+ * @returns the peers that do not know it yet after ten seconds.
+ */
+export async function awaitSecretIdReplication(
+  session: ClusterSession,
+  at: AuthRoleRef,
+  { accessor }: AccessKey,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
+  const end = Date.now() + REPLICATION_TIMEOUT_MS;
+  for (;;) {
+    const options = { repeatable: true, timeout: REPLICATION_TIMEOUT_MS / 5, signal };
+    const asked = await session.atOthers(method, path, { secret_id_accessor: accessor }, options);
+    const late = asked.filter(({ reply }) => reply !== undefined && reply.status !== 200 && reply.status !== 503);
+    if (late.length === 0 || signal.aborted || Date.now() > end) return late.map(({ peer }) => peer.name);
+    await pause(REPLICATION_POLL_INTERVAL_MS);
+  }
+}

@@ -1,0 +1,40 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import type { AuthSettings } from '../../config/auth-methods.ts';
+import type { ClusterConfig } from '../../config/config.ts';
+import { renderYaml } from '../../core/documents/yaml.ts';
+import { appendYaml, hasYamlEntry } from '../../core/documents/edit-yaml.ts';
+import type { LocatedPeer } from './locate-peers.ts';
+import { addSchemaComment } from '../../core/documents/schema-comment.ts';
+
+/** A cluster as quorate.yaml is to describe it. Files are relative to quorate.yaml. */
+export interface ClusterConfigEntry {
+  readonly name: string;
+  /** Where the file describes the cluster already: only those that it lacks. */
+  readonly peers: readonly LocatedPeer[];
+  readonly connection: Pick<ClusterConfig, 'kubernetes' | 'ca' | 'client-certificate' | 'client-key'>;
+  readonly clusterId: string;
+  readonly roster: string;
+  readonly auth?: AuthSettings;
+}
+
+const CONFIG_HEADER_COMMENT = `The clusters that quorate manages. This file has no secrets: keep it with your configuration.
+quorate status      shows every peer`;
+
+/**
+ * The text of quorate.yaml with this cluster in it. What is there stays as it was written: only peers and settings that
+ * are missing are added.
+ * @param text undefined where there is no file yet.
+ */
+export function addClusterToConfig(text: string | undefined, description: ClusterConfigEntry): string {
+  const { name, peers, connection, clusterId, roster, auth } = description;
+  const listed = peers.map((peer) => omitUndefined(peer));
+  const settings = omitUndefined({ 'cluster-id': clusterId, roster, auth });
+  const located = connection.kubernetes === undefined ? { peers: listed } : {};
+  const whole = { [name]: { ...located, ...omitUndefined(connection), ...settings } };
+  if (text === undefined)
+    return addSchemaComment(renderYaml({ clusters: whole }, { comment: CONFIG_HEADER_COMMENT }), 'quorate');
+  if (!hasYamlEntry(text, ['clusters', name])) return appendYaml(text, ['clusters'], whole);
+  const more = listed.length === 0 ? text : appendYaml(text, ['clusters', name, 'peers'], listed);
+  const missing = Object.entries(settings).filter(([key]) => !hasYamlEntry(text, ['clusters', name, key]));
+  return missing.length === 0 ? more : appendYaml(more, ['clusters', name], Object.fromEntries(missing));
+}

@@ -1,0 +1,76 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { rethrowUnexpected, isQuorateError } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { extractHostAndPort } from './cluster-members.ts';
+
+/** What was learnt by asking at one address. */
+export type PeerProbeResult =
+  | {
+      readonly usable: true;
+      readonly sealed: boolean;
+      readonly leads: boolean;
+      /** Which server it is, where it says so itself: a standby of HashiCorp Vault and a sealed server do not. */
+      readonly clusterAddress?: string;
+      readonly certificate?: string;
+    }
+  | { readonly usable: false; readonly why: string; readonly wrongName: boolean };
+
+/** So many connections show several servers behind one address. */
+const LOAD_BALANCER_PROBE_COUNT = 4;
+
+/**
+ * Whether one server of the cluster answers at the peer's address, and which. The token of `session` goes there only
+ * once the server has named the cluster's id.
+ * @throws QuorateError `cancelled`.
+ */
+export async function probePeerAddress(
+  peer: Peer,
+  session: PeerSession,
+  clusterId: string,
+  signal: AbortSignal,
+): Promise<PeerProbeResult> {
+  const no = (why: string, wrongName = false): PeerProbeResult => ({ usable: false, why, wrongName });
+  try {
+    const seal = await peer.sealStatus({ signal });
+    if (!seal.initialised) return no('the server at this address has not joined a cluster yet');
+    const certificate = omitUndefined({ certificate: peer.certificate });
+    if (seal.sealed) return { usable: true, sealed: true, leads: false, ...certificate };
+    if (seal.clusterId !== clusterId) return no('the server at this address belongs to another cluster');
+    const leads = new Set<boolean>();
+    for (let index = 0; index < LOAD_BALANCER_PROBE_COUNT; index += 1) {
+      peer.reconnect();
+      leads.add((await peer.leader({ signal })).isSelf);
+    }
+    if (leads.size > 1) return no('several servers respond at this address, so it is a load balancer');
+    const clusterAddress = await fetchClusterAddress(peer, session, signal);
+    return {
+      usable: true,
+      sealed: false,
+      leads: leads.has(true),
+      ...certificate,
+      ...omitUndefined({ clusterAddress }),
+    };
+  } catch (error) {
+    rethrowUnexpected(error);
+    return no(error.message, error.code === 'server-identity');
+  }
+}
+
+/** Every server answers this for itself, but HashiCorp Vault's standbys send to the leader (OpenBao 2.7.2, Vault 1.14.0). */
+async function fetchClusterAddress(peer: Peer, session: PeerSession, signal: AbortSignal): Promise<string | undefined> {
+  const there = session.at(peer);
+  try {
+    const reply = await there.inNamespace('').request(...apiCall('readServerConfig'), undefined, { signal });
+    const { cluster_addr: address } = getResponseData(reply);
+    return reply.status === 200 && typeof address === 'string' && address !== ''
+      ? extractHostAndPort(address)
+      : undefined;
+  } catch (error) {
+    if (isQuorateError(error, 'server-redirect')) return undefined;
+    throw error;
+  } finally {
+    there.close();
+  }
+}

@@ -1,0 +1,81 @@
+import { resolve } from 'node:path';
+import type { CeremonyEnvironment } from '../engine/engine.ts';
+import type { CeremonyDependencies } from '../engine/dependencies.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { readFileWithLimit } from '../../core/files/files.ts';
+
+/** The adapters that ceremonies use, from the context. */
+export async function createCeremonyTools(context: CommandContext): Promise<CeremonyDependencies> {
+  const openpgp = await context.openpgp();
+  return {
+    now: () => new Date(),
+    checkPublicKey: (bytes, options) => openpgp.checkPublicKey(bytes, options),
+    discardedKey: () => openpgp.discardedKey(),
+    encryptToKey: (plaintext, key) => openpgp.encryptToKey(plaintext, key),
+  };
+}
+
+/** What records say of the program that wrote them. */
+export async function readQuorateBuildInfo(): Promise<CeremonyEnvironment['quorate']> {
+  const { version, readBuildHash } = await import('../../core/build.ts');
+  const build = readBuildHash();
+  return { version, build: build === 'source' ? build : `sha256:${build}` };
+}
+
+export const acceptFailedCheckOptions = {
+  'accept': { value: 'CODE', repeat: true, description: 'continue even if this check fails; requires --reason' },
+  'reason': { value: 'TEXT', description: 'the reason for --accept, saved in the record' },
+  'longest-wait': {
+    value: 'MINUTES',
+    description:
+      'stop, and cancel the operation in progress, after this long without input (default: from quorate.yaml)',
+  },
+} as const;
+
+/** Where invitations and receipts lie, when custodians are not in the room. */
+export const remoteFolderOption = {
+  remote: {
+    value: 'DIR',
+    formerly: 'apart',
+    description: 'for custodians on their own machines: the folder for invitations and receipts',
+  },
+} as const;
+
+/** The findings that may fail. @throws QuorateError `usage` when no reason is given for them. */
+export function parseAcceptedFindings(values: {
+  readonly accept?: readonly string[];
+  readonly reason?: string;
+}): ReadonlyMap<string, string> {
+  const { accept = [], reason } = values;
+  if (accept.length > 0 && (reason ?? '').trim() === '') {
+    throw new QuorateError(
+      'usage',
+      '--accept needs --reason, which the record keeps as the reason for accepting a failed check',
+    );
+  }
+  return new Map(accept.map((code) => [code, reason ?? '']));
+}
+
+interface Person {
+  readonly name: string;
+  readonly pgp?: { readonly file: string; readonly fingerprint: string };
+}
+
+/** Somebody who is named by a flag, as a script names them. @throws QuorateError `usage`, `key-unusable`. */
+export async function parsePersonOption(
+  context: CommandContext,
+  flag: string,
+  { keyless = false } = {},
+): Promise<Person> {
+  if (keyless && !flag.includes('=')) return { name: flag };
+  const [, name, file] = /^([^=]+)=(.+)$/.exec(flag) ?? [];
+  if (name === undefined || file === undefined) {
+    throw new QuorateError('usage', 'specify each person as NAME=KEYFILE, such as "Alice Example=keys/alice.asc"');
+  }
+  const path = resolve(context.cwd, file);
+  const openpgp = await context.openpgp();
+  const options = { now: new Date(), minimumValidityDays: 0 };
+  const { fingerprint } = await openpgp.checkPublicKey(await readFileWithLimit(path), options);
+  return { name, pgp: { file: path, fingerprint } };
+}

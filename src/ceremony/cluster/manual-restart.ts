@@ -1,0 +1,143 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isNoResponseError, QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { performManualStep, recordAndShowNote } from '../engine/manual-steps.ts';
+import type { OperatorTask } from '../people/interaction.ts';
+import type { Peer } from '../../vault/cluster/peer.ts';
+
+const MAX_PROMPTS = 5;
+const MANUAL_STEP_TIMEOUT_MS = 60_000;
+/** After this long without a change nobody has done it, and asking again is better than waiting. */
+const NO_CHANGE_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 500;
+
+interface VerifiedManualStep {
+  readonly say: string;
+  readonly task?: OperatorTask;
+  /** What is still not as it should be; undefined when all is. */
+  readonly why: () => Promise<string | undefined>;
+}
+
+/**
+ * Has people do something to a server, and sees for itself that it was done; asks again when it was not.
+ * @throws QuorateError `not-ready` after five times.
+ */
+export async function promptUntilDone(run: CeremonyContext, { say, task, why }: VerifiedManualStep): Promise<void> {
+  let left: string | undefined;
+  for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
+    const before = left;
+    await performManualStep(run, say, { task });
+    left = await wait(run, why, before);
+    if (left === undefined) return;
+    run.people.say(`  ${left}.`);
+  }
+  throw new QuorateError('not-ready', left ?? 'the manual step was not completed', {
+    hint: 'Complete the manual step, then resume the ceremony.',
+  });
+}
+
+async function wait(
+  run: CeremonyContext,
+  why: VerifiedManualStep['why'],
+  before: string | undefined,
+): Promise<string | undefined> {
+  const start = Date.now();
+  let left = before;
+  let changed = start;
+  for (;;) {
+    const now = await why();
+    if (now === undefined) return undefined;
+    if (now !== left) changed = Date.now();
+    left = now;
+    if (Date.now() - start > MANUAL_STEP_TIMEOUT_MS || Date.now() - changed > NO_CHANGE_TIMEOUT_MS) return left;
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
+  }
+}
+
+/** Often enough to see a server that is away for some tenths of a second. */
+const RESTART_POLL_INTERVAL_MS = 100;
+const STATUS_TIMEOUT_MS = 2000;
+/** A service manager may take its time; a server is away for some tenths of a second at least. */
+const MANUAL_RESTART_TIMEOUT_MS = 8000;
+/** A command may return before the server stops, as when a pod has a preStop hook. */
+const COMMAND_RESTART_TIMEOUT_MS = 30_000;
+
+interface RestartOptions {
+  /**
+   * For a peer that is sealed already, so that only its absence tells, which may be too short to be seen: whether it
+   * reports itself that it was restarted.
+   */
+  readonly isBack?: () => Promise<boolean>;
+  readonly task?: OperatorTask;
+  /** The script's restart command, which is run once in place of asking an operator. */
+  readonly command?: string | undefined;
+}
+
+/**
+ * Has a server restarted, and sees for itself that it went away or was sealed: one that unseals itself is as it was some
+ * seconds later.
+ * @throws QuorateError `not-ready` when it never went; `program-failed`.
+ */
+export async function requestPeerRestart(
+  run: CeremonyContext,
+  peer: Peer,
+  say: string,
+  { isBack, task = { action: 'restart', peer: peer.name }, command }: RestartOptions = {},
+): Promise<void> {
+  for (let asked = 0; asked < (command === undefined ? MAX_PROMPTS : 1); asked += 1) {
+    const watch = new RestartDetector(peer, isBack !== undefined);
+    try {
+      await (command === undefined ? performManualStep(run, say, { task }) : runCommand(run, peer, say, command));
+      const deadline = Date.now() + (command === undefined ? MANUAL_RESTART_TIMEOUT_MS : COMMAND_RESTART_TIMEOUT_MS);
+      while (!watch.gone && Date.now() < deadline) {
+        if ((await isBack?.()) === true) return;
+        await sleep(RESTART_POLL_INTERVAL_MS, undefined, { signal: run.signal });
+      }
+    } finally {
+      await watch.end();
+    }
+    if (watch.gone) return;
+    run.people.say(`  ${peer.name} was not restarted: no interruption was detected.`);
+  }
+  throw new QuorateError('not-ready', `${peer.name} was not restarted`, {
+    hint:
+      command === undefined
+        ? 'Resume the ceremony, and restart the server when prompted.'
+        : 'Check quorate status: the command may have restarted another server. It must restart $QUORATE_PEER and wait for it.',
+  });
+}
+
+async function runCommand(run: CeremonyContext, { name, address }: Peer, say: string, line: string): Promise<void> {
+  await recordAndShowNote(run, `running the restart command for ${name}`);
+  const host = URL.parse(address)?.hostname.replace(/^\[|\]$/g, '') ?? '';
+  const command = { line, host, folder: run.scriptFolder };
+  await run.people.act({ say, fields: [], task: { action: 'restart', peer: name, command } });
+}
+
+/** Looks at a peer again and again, while people are at it. */
+class RestartDetector {
+  gone = false;
+  #ended = false;
+  readonly #looking: Promise<void>;
+
+  constructor(peer: Peer, sealed: boolean) {
+    this.#looking = this.#look(peer, sealed);
+  }
+
+  async end(): Promise<void> {
+    this.#ended = true;
+    await this.#looking;
+  }
+
+  async #look(peer: Peer, sealed: boolean): Promise<void> {
+    while (!this.#ended && !this.gone) {
+      try {
+        // Not repeated: the second try could meet a server that is back already.
+        this.gone = (await peer.sealStatus({ timeout: STATUS_TIMEOUT_MS, repeatable: false })).sealed && !sealed;
+      } catch (error) {
+        this.gone = isNoResponseError(error);
+      }
+      await sleep(RESTART_POLL_INTERVAL_MS);
+    }
+  }
+}

@@ -1,0 +1,157 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { rethrowUnexpected, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
+import type { LeaderStatus, Peer } from '../../vault/cluster/peer.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { promptUntilDone } from './manual-restart.ts';
+import { failedCheck, toErrorDetails, type PreflightFinding, isFindingAccepted } from '../preflight/findings.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { requireActivePeer, withLeaderTracking, withActivePeerSession } from './active-node.ts';
+import { VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/raft-voters.ts';
+import { isErrorFinding } from '../../core/finding.ts';
+import { pollUntil } from '../../core/retry.ts';
+
+/* The gates of every ceremony that takes the peers of a serving cluster down one at a time. */
+
+/** The time in which a restarted peer has to catch up, on a busy machine too. */
+export const CATCH_UP_TIMEOUT_MS = 60_000;
+/** Autopilot reports a stopped or sealed peer as healthy for this long (OpenBao 2.7.2, Vault 2.0.1). */
+const AUTOPILOT_LAG_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 250;
+
+/** A server that has stepped down stays out of elections for 10 s, and may then be elected again (OpenBao 2.7.2). */
+export const STEP_DOWN_TIMEOUT_MS = 25_000;
+
+/**
+ * Reads `sys/leader`, which a peer answers in the middle of a seal migration too.
+ * @returns undefined if the peer is sealed or unreachable.
+ */
+export async function readLeaderStatus(
+  { signal }: Pick<CeremonyContext, 'signal'>,
+  peer: Peer,
+): Promise<LeaderStatus | undefined> {
+  try {
+    return await peer.leader({ signal, timeout: REQUEST_TIMEOUT_MS });
+  } catch (error) {
+    rethrowUnexpected(error);
+    return undefined;
+  }
+}
+
+interface Replication {
+  /** The active node's committed Raft index; undefined where it reports none. */
+  readonly index: number | undefined;
+  /** The peers that are sealed or unreachable, or have not applied that index. */
+  readonly behind: readonly Peer[];
+}
+
+/**
+ * Waits until `peers` have applied all entries that the active node has committed by now. A peer is unsealed, and its
+ * own two indexes agree, up to 10 s before that.
+ * @param tolerated how many of them may stay behind.
+ */
+export async function waitForReplication(
+  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
+  peers: readonly Peer[],
+  { timeoutMs = CATCH_UP_TIMEOUT_MS, tolerated = 0 } = {},
+): Promise<Replication> {
+  const index = (await (await findActive(run)).leader({ signal: run.signal })).committedIndex;
+  const findBehind = async (): Promise<readonly Peer[]> => {
+    const leaders = await Promise.all(peers.map((peer) => readLeaderStatus(run, peer)));
+    return peers.filter((_, at) => {
+      const own = leaders[at];
+      return own === undefined || (index !== undefined && (own.appliedIndex ?? 0) < index);
+    });
+  };
+  const polling = { timeoutMs, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+  return { index, behind: await pollUntil(findBehind, ({ length }) => length <= tolerated, polling) };
+}
+
+async function findActive(run: Pick<CeremonyContext, 'cluster' | 'signal'>): Promise<Peer> {
+  const leaders = await Promise.all(run.cluster.peers.map((peer) => readLeaderStatus(run, peer)));
+  return run.cluster.peers.find((_, at) => leaders[at]?.isSelf === true) ?? requireActivePeer(run);
+}
+
+/**
+ * Requires that the cluster keeps its quorum without `peer`: every other peer is unsealed and has caught up, and
+ * autopilot agrees. Does nothing if `peer` is down already, or if the `voters` check was accepted.
+ * @throws QuorateError `preflight-failed`.
+ */
+export async function assertPeerSafeToStop(run: CeremonyContext, peer: Peer): Promise<void> {
+  if (isFindingAccepted(run, VOTERS_CHECK_CODE) || (await readLeaderStatus(run, peer)) === undefined) return;
+  const others = run.cluster.peers.filter((one) => one !== peer);
+  const { index, behind } = await waitForReplication(run, others);
+  if (behind.length > 0) throw unsafeToStopError(peer, behind.map(describeLag));
+  const failures = await withActivePeerSession(run, async (session) => {
+    const isBlind = index === undefined && others.length > 0;
+    if (isBlind && (await session.peer.sealStatus({ signal: run.signal })).storageType === 'raft') {
+      await sleep(AUTOPILOT_LAG_MS, undefined, { signal: run.signal });
+    }
+    return (await checkRaftVoters(run, session, CATCH_UP_TIMEOUT_MS, index)).filter(isErrorFinding);
+  });
+  if (failures.length > 0) throw unsafeToStopError(peer, failures);
+}
+
+/**
+ * Requires that a majority of the peers is unsealed and has caught up, not counting `peer`. A cluster of one or two
+ * peers has no such majority, and passes.
+ * @throws QuorateError `preflight-failed`.
+ */
+export async function assertQuorumWithoutPeer(run: CeremonyContext, peer: Peer): Promise<void> {
+  const others = run.cluster.peers.filter((one) => one !== peer);
+  const tolerated = others.length - (Math.floor(run.cluster.peers.length / 2) + 1);
+  if (tolerated < 0) return;
+  const { behind } = await waitForReplication(run, others, { tolerated });
+  if (behind.length > tolerated) throw unsafeToStopError(peer, behind.map(describeLag));
+}
+
+const describeLag = ({ name }: Peer): PreflightFinding =>
+  failedCheck(
+    VOTERS_CHECK_CODE,
+    `${name} is sealed, unreachable or behind the active node`,
+    'Start it if it is down, and run quorate unseal if it is sealed.',
+  );
+
+function unsafeToStopError(peer: Peer, failures: readonly PreflightFinding[]): QuorateError {
+  const message = `cannot safely take ${peer.name} out of service now: ${failures[0]?.message ?? ''}`.slice(0, 390);
+  return new QuorateError('preflight-failed', message, {
+    faults: toErrorDetails(failures),
+    hint: 'Fix these problems, then resume the ceremony.',
+  });
+}
+
+/**
+ * Has the active node step down, once another peer can take over. Where the token may not, an operator is asked to.
+ * @param isDone whether the step-down has had the effect that the caller waits for.
+ * @param only the peer that is meant. A standby would forward the request, and depose another peer.
+ */
+export async function stepDownActiveNode(
+  run: CeremonyContext,
+  isDone: () => Promise<boolean>,
+  only?: Peer,
+): Promise<void> {
+  const refusing = await withLeaderTracking(run, async ({ peer, session }) => {
+    if (only !== undefined && peer !== only) return undefined;
+    await assertPeerSafeToStop(run, peer);
+    if ((await readLeaderStatus(run, peer))?.isSelf !== true) return undefined;
+    const reply = await session.request(...apiCall('stepDownLeader'), {}).catch((error: unknown) => {
+      // The caller checks which peer is active afterwards.
+      rethrowBug(error);
+      return undefined;
+    });
+    await run.record({
+      event: 'request',
+      peer: peer.name,
+      request: 'POST sys/step-down',
+      expected: { status: 204 },
+      actual: { status: reply?.status ?? 0 },
+    });
+    return reply?.status === 403 ? peer.name : undefined;
+  });
+  if (refusing === undefined) return;
+  await promptUntilDone(run, {
+    say: `The token is not permitted to make ${refusing} step down. With a token that is, run on that peer: ${getVaultCliName()} operator step-down.`,
+    why: async () => ((await isDone()) ? undefined : `${refusing} is still the active node`),
+  });
+}

@@ -1,0 +1,184 @@
+import {
+  buildFileAuditDevice,
+  renderAuditStanza,
+  buildAdoptPolicyRules,
+  type CeremonyPrerequisites,
+  PEER_DISCOVERY_POLICY_RULES,
+} from '../../adopt/prerequisites.ts';
+import { missingRules } from '../../../vault/auth/capabilities.ts';
+import { ensureSecretIdFile } from '../../kinds/init/approle.ts';
+import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { readPath } from '../../../vault/api/commands.ts';
+import { applyResourceChanges } from '../../../vault/setup/apply.ts';
+import { type ResourceChange, diffResources } from '../../../vault/setup/diff.ts';
+import { renderPolicyHcl, type VaultResource } from '../../../vault/setup/resource.ts';
+import type { PeerSession } from '../../../vault/cluster/peer.ts';
+import { getVaultCliName } from '../../../vault/cluster/cli-name.ts';
+import type { RejectedAppRole } from './rejected-approle.ts';
+import type { AdministratorSession } from './target-cluster.ts';
+import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
+
+/** Where servers write their audit log if nobody says otherwise. */
+const DEFAULT_AUDIT_LOG_PATHS = { openbao: '/var/log/openbao/audit.log', vault: '/var/log/vault/audit.log' } as const;
+
+export interface ClusterSetupPlan {
+  /** The administrator's session at the peer that leads. */
+  readonly session: PeerSession;
+  readonly needs: CeremonyPrerequisites;
+  readonly changes: readonly ResourceChange[];
+  /** What people have to put into the servers' configuration; empty where an audit device is there. */
+  readonly stanza: readonly string[];
+}
+
+interface ClusterSetupOptions {
+  readonly needs: CeremonyPrerequisites;
+  /** A login for ceremonies is to be made. */
+  readonly makesLogin: boolean;
+  readonly check: boolean;
+  readonly auditFile: string | undefined;
+}
+
+/** The login of ceremonies may not look at itself; that it works is shown by using it. */
+const listRequiredResources = (
+  needs: CeremonyPrerequisites,
+  makesLogin: boolean,
+  limited: boolean,
+): readonly VaultResource[] => [...needs.common, ...(makesLogin && !limited ? needs.login : [])];
+
+/** @throws QuorateError `denied` after the policy was shown that the login lacks. */
+export async function assertAdoptCapabilities(
+  { output, signal }: CommandContext,
+  { session, seal, limited }: AdministratorSession,
+  { needs, makesLogin, check, auditFile }: ClusterSetupOptions,
+): Promise<void> {
+  const device = seal.flavour === 'vault' && auditFile !== undefined ? [buildFileAuditDevice(auditFile)] : [];
+  const wanted = [...listRequiredResources(needs, makesLogin, limited), ...device];
+  const rules = buildAdoptPolicyRules(wanted, makesLogin ? needs.role : undefined);
+  const missing = await missingRules(session.inNamespace(''), rules, { reading: check || limited, signal });
+  if (missing.length === 0) return;
+  output.say('Your token lacks these capabilities:');
+  for (const [path, ...lacks] of missing) output.say(`  ${lacks.join(', ')} on ${path}`);
+  output.say();
+  output.say('Ask an administrator to run this command, or to grant you this policy:');
+  output.say();
+  for (const line of renderPolicyHcl([...rules, ...PEER_DISCOVERY_POLICY_RULES])
+    .trimEnd()
+    .split('\n'))
+    output.say(line);
+  output.say();
+  throw new QuorateError(
+    'denied',
+    'your token is not allowed to set up the cluster for ceremonies; nothing was changed',
+    {
+      hint: `Save the policy above to a file, and create it with: ${getVaultCliName()} policy write quorate-adopt FILE.`,
+    },
+  );
+}
+
+/**
+ * What ceremonies need on the cluster, against what is there.
+ * @throws QuorateError `preflight-failed` where something else is in a place that is needed; `not-ready` without a leader.
+ */
+export async function planClusterSetup(
+  context: CommandContext,
+  cluster: ConnectedCluster,
+  { session: found, seal, limited }: AdministratorSession,
+  { needs, makesLogin, check, auditFile }: ClusterSetupOptions,
+): Promise<ClusterSetupPlan> {
+  const { signal } = context;
+  const session = found.at(await findSingleActivePeer(cluster, signal)).inNamespace('');
+  const wanted = listRequiredResources(needs, makesLogin, limited);
+  const devices = await session.read(readPath('audits'), { signal });
+  const audited = typeof devices === 'object' && devices !== null && Object.keys(devices).length > 0;
+  const file = audited ? undefined : (auditFile ?? (await askAuditFile(context, seal.flavour, check)));
+  const device = seal.flavour === 'vault' && file !== undefined ? [buildFileAuditDevice(file)] : [];
+  return {
+    session,
+    needs,
+    changes: await findSetupChanges(session, [...wanted, ...device], signal),
+    stanza: audited || seal.flavour === 'vault' ? [] : renderAuditStanza(file ?? DEFAULT_AUDIT_LOG_PATHS.openbao),
+  };
+}
+
+async function findSingleActivePeer({ peers }: ConnectedCluster, signal: AbortSignal): Promise<PeerSession['peer']> {
+  const surveys = await fetchPeerStatuses(peers, { signal });
+  const active = surveys.filter(({ state }) => state === 'active');
+  const [only] = active;
+  if (only !== undefined && active.length === 1) return only.peer;
+  throw new QuorateError(
+    'not-ready',
+    active.length === 0 ? 'the cluster has no active node' : 'several peers report that they are the active node',
+    {
+      hint: 'Check that no address is a load balancer. If a leader election is in progress, run the command again.',
+    },
+  );
+}
+
+/** HashiCorp Vault takes audit devices by its API, so that one can be made here. */
+async function askAuditFile(
+  context: CommandContext,
+  flavour: 'openbao' | 'vault',
+  check: boolean,
+): Promise<string | undefined> {
+  if (flavour === 'openbao' || check) return undefined;
+  if (!context.prompts.interactive) {
+    // No path is guessed: a server that cannot write its only audit device refuses every request.
+    context.output.warn(
+      'no audit device will be enabled: give --audit-file with a path that every server can write, or stdout',
+    );
+    return undefined;
+  }
+  context.output.say('The cluster has no audit device. A server that cannot write the log file cannot become active.');
+  const file = await context.prompts.text('Path of the audit log on the servers (- for none)', {
+    initial: DEFAULT_AUDIT_LOG_PATHS.vault,
+    check: (text) =>
+      text === '-' || text === 'stdout' || text.startsWith('/') || 'Enter an absolute path, stdout, or -',
+  });
+  return file === '-' ? undefined : file;
+}
+
+async function findSetupChanges(
+  session: PeerSession,
+  resources: readonly VaultResource[],
+  signal: AbortSignal,
+): Promise<readonly ResourceChange[]> {
+  try {
+    return await diffResources(session, resources, signal);
+  } catch (error) {
+    if (!isQuorateError(error, 'preflight-failed')) throw error;
+    throw new QuorateError('preflight-failed', error.message, {
+      hint: `Ceremonies need that path. Upgrade a KV version 1 mount with \`${getVaultCliName()} kv enable-versioning quorate\`; move any other mount with ${getVaultCliName()} secrets move or ${getVaultCliName()} auth move.`,
+    });
+  }
+}
+
+/**
+ * Makes the changes, and leaves a secret id of the ceremony login in `secretIdFile` where there is none.
+ * @returns the id of the login's role, where one was to be made.
+ */
+export async function applyClusterSetup(
+  { output, signal }: CommandContext,
+  { session, changes, needs }: ClusterSetupPlan,
+  secretIdFile: string | undefined,
+  refused: RejectedAppRole | undefined,
+): Promise<string | undefined> {
+  const remade = changes.find(({ resource, state }) => resource.path === needs.role.path && state === 'new');
+  await applyResourceChanges(session, changes, {
+    signal,
+    also: (resource) =>
+      refused !== undefined && resource === remade?.resource
+        ? { data: { role_id: refused.roleId }, again: false }
+        : undefined,
+    onDone: ({ resource }) => {
+      output.say(`written  ${resource.path}`);
+    },
+  });
+  if (secretIdFile === undefined) return undefined;
+  return ensureSecretIdFile(session, needs.role.path, secretIdFile, {
+    signal,
+    onlyOne: false,
+    renew: refused !== undefined,
+  });
+}

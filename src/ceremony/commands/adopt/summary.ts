@@ -1,0 +1,102 @@
+import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
+import type { TextColours } from '../../../cli/terminal/terminal.ts';
+import type { SealStatus } from '../../../vault/cluster/peer.ts';
+import type { PreflightFinding } from '../../preflight/findings.ts';
+
+export interface AdoptOutcome {
+  readonly cluster: string;
+  readonly peers: readonly { readonly name: string; readonly address: string }[];
+  readonly file: { readonly path: string; readonly state: 'same' | 'new' | 'changed' };
+  readonly changes: readonly { readonly path: string; readonly state: string; readonly lines: readonly string[] }[];
+  /** Whether what differed was changed, and read back. */
+  readonly applied: boolean;
+  /** What a drill would find wrong now. */
+  readonly left: readonly PreflightFinding[];
+  /** For the configuration of every peer. */
+  readonly stanza: readonly string[];
+  readonly next: readonly string[];
+}
+
+/** How custodians of a cluster that lives get onto its roster, and how that is made: one command a line. */
+export function buildEnrollCommands(
+  cluster: string,
+  { clusterId = '', shares, threshold, type }: SealStatus,
+  roster: string,
+): readonly [custodian: string, administrator: string] {
+  const recovery = type === 'shamir' ? '' : ' --recovery';
+  return [
+    `quorate custodian enroll --cluster ${cluster} --cluster-id ${clusterId} --holder "NAME" --output NAME.claim.yaml`,
+    `quorate custodian enroll --merge ${roster} *.claim.yaml --shares ${shares} --threshold ${threshold}${recovery} --output ${roster}`,
+  ];
+}
+
+export const DRILL_COMMAND = 'quorate drill';
+const ADOPT_COMMAND = 'quorate adopt';
+
+/** What people read at the end: what is so, and what they have to do. */
+export function formatAdoptSummary(outcome: AdoptOutcome, seal: SealStatus, paint: TextColours): string[] {
+  const { cluster, peers, left, stanza, next, changes, file, applied } = outcome;
+  const differing = changes.filter(({ state }) => state !== 'same').length + (file.state === 'same' ? 0 : 1);
+  const summary =
+    differing === 0
+      ? paint.good('Nothing to change: quorate.yaml and the cluster are set up for ceremonies.')
+      : applied
+        ? paint.good(`Applied and verified ${formatCount(differing, 'change', 'changes')}.`)
+        : paint.bad(`${formatCount(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
+  const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares unseal it' : 'recovery key shares authorise key operations'}`;
+  const drill = next.at(-1) ?? DRILL_COMMAND;
+  const again = `Then run ${drill.replace(DRILL_COMMAND, ADOPT_COMMAND)} again. It repeats these checks and offers the first drill.`;
+  return [
+    '',
+    `${paint.strong(cluster)}: ${formatCount(peers.length, 'peer', 'peers')}; ${holders}.`,
+    summary,
+    ...(left.length === 0 ? [] : ['', 'Before the first drill']),
+    ...left.flatMap((one) => formatRemainingProblem(one, { stanza, next }, seal)),
+    ...(left.length > 0 && applied ? ['', ...wrapLines(again, 80, '')] : []),
+    ...(left.length === 0 && applied ? ['', 'Next, run a drill, which changes nothing:', `  ${drill}`] : []),
+  ];
+}
+
+function formatRemainingProblem(
+  { code, message: finding, fix: mend, needsEnrollment }: PreflightFinding,
+  { stanza, next }: Pick<AdoptOutcome, 'stanza' | 'next'>,
+  seal: SealStatus,
+): string[] {
+  const head = wrapWithHangingIndent(`  ${code.padEnd(10)}`, `${finding}.`);
+  const indent = ' '.repeat(12);
+  if (code === 'audit' && stanza.length > 0) {
+    const how =
+      'Add this stanza, unchanged, to the configuration of every peer, and reload each one: systemctl reload openbao, or kill -HUP. No restart is needed.';
+    return [...head, ...wrapLines(how, 80, indent), ...stanza.map((line) => `${indent}  ${line}`)];
+  }
+  // A roster that contradicts the servers is not mended by more claims.
+  if (needsEnrollment === true && next.length > 1) {
+    const [custodian = '', administrator = ''] = next;
+    const share = seal.type === 'shamir' ? 'share' : 'recovery share';
+    return [
+      ...head,
+      ...wrapLines(
+        `Each custodian runs this once on their own machine, and enters their ${share} at a hidden prompt:`,
+        80,
+        indent,
+      ),
+      ...formatCopyableCommand(custodian, indent),
+      ...wrapLines('Then merge the claim files that they send you:', 80, indent),
+      ...formatCopyableCommand(administrator, indent),
+    ];
+  }
+  return [...head, ...(mend === undefined ? [] : wrapLines(mend, 80, indent))];
+}
+
+/** A command that can be copied, over several lines where it is long. */
+function formatCopyableCommand(command: string, indent: string): string[] {
+  const parts = command.split(/ (?=--)/);
+  const lines: string[] = [];
+  for (const part of parts) {
+    const last = lines.at(-1);
+    if (last !== undefined && indent.length + last.length + part.length < 74)
+      lines[lines.length - 1] = `${last} ${part}`;
+    else lines.push(lines.length === 0 ? `  ${part}` : `    ${part}`);
+  }
+  return lines.map((line, index) => `${indent}${line}${index < lines.length - 1 ? ' \\' : ''}`);
+}

@@ -1,0 +1,111 @@
+import type { ConnectedCluster } from '../../../../cli/connect-cluster.ts';
+import type { CeremonyLogin, CommandContext } from '../../../../cli/context.ts';
+import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
+import type { Secret } from '../../../../core/secret.ts';
+import type { LoginResult } from '../../../../vault/auth/login-request.ts';
+import type { Peer } from '../../../../vault/cluster/peer.ts';
+import { allowsUnauthenticatedAccess } from '../../../../vault/auth/unauthenticated-access.ts';
+import type { Invitation } from '../../../remote/invitation.ts';
+import { unwrapTicketFile, parseUnwrappedTicket } from '../../../remote/joining/ticket.ts';
+import { getTaskPurpose } from '../../../remote/custodian-task.ts';
+import type { JoiningCustodian } from './identify-custodian.ts';
+
+/** The reviewed quorate.yaml usually names the administrator's credential, which custodians do not have. */
+const MISSING_CREDENTIAL_CODES = new Set<string>(['token-missing', 'file-missing']);
+
+/**
+ * Authenticates a custodian's machine when a server first wants a token: with the ticket file, else with the ticket in
+ * the invitation, else as their quorate.yaml says. Each ticket is opened once.
+ */
+export class CustodianAuthenticator {
+  readonly #context: CommandContext;
+  readonly #participant: JoiningCustodian;
+  readonly #ticketFile: string | undefined;
+  readonly #own: CeremonyLogin;
+  /** By ticket file or ciphertext. */
+  readonly #tokens = new Map<string, Promise<Secret>>();
+
+  constructor(context: CommandContext, cluster: ConnectedCluster, participant: JoiningCustodian, ticketFile?: string) {
+    this.#context = context;
+    this.#participant = participant;
+    this.#ticketFile = ticketFile;
+    this.#own = context.heldLogin(cluster);
+  }
+
+  async login(peer: Peer, invitation: Invitation): Promise<LoginResult> {
+    const withToken = (token?: Secret): LoginResult => ({
+      accessor: undefined,
+      policies: [],
+      own: false,
+      session: peer.session(token),
+    });
+    const purpose = getTaskPurpose(invitation.task);
+    if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, this.#context.signal)))
+      return withToken();
+    const file = this.#ticketFile;
+    if (file !== undefined) {
+      const whose = { ceremony: invitation.ceremony, custodian: this.#participant.name };
+      return withToken(await this.#openOnce(file, () => unwrapTicketFile(peer, file, whose)));
+    }
+    let ticketError: QuorateError | undefined;
+    try {
+      const token = await this.openEnclosedTicket(invitation);
+      if (token !== undefined) return withToken(token);
+    } catch (error) {
+      rethrowUnexpected(error);
+      if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
+      ticketError = error;
+    }
+    return this.#ownLogin(peer, ticketError);
+  }
+
+  hasEnclosedTicket(invitation: Invitation): boolean {
+    return this.#findCiphertext(invitation) !== undefined;
+  }
+
+  /** Returns the token of the custodian's ticket in the invitation, if it has one. `end` wipes it. */
+  async openEnclosedTicket(invitation: Invitation): Promise<Secret | undefined> {
+    const { name, keys } = this.#participant;
+    const ciphertext = this.#findCiphertext(invitation);
+    if (ciphertext === undefined) return undefined;
+    return this.#openOnce(ciphertext, async () =>
+      parseUnwrappedTicket(await keys.decrypt(Buffer.from(ciphertext)), invitation.ceremony, name),
+    );
+  }
+
+  /** Revokes the custodian's own token. @returns the accessors of tokens that may live on. */
+  async end(): Promise<readonly string[]> {
+    for (const opened of await Promise.allSettled(this.#tokens.values())) {
+      if (opened.status === 'fulfilled') opened.value.wipe();
+    }
+    return this.#own.end();
+  }
+
+  #findCiphertext({ tickets }: Invitation): string | undefined {
+    return tickets?.find(({ holder }) => holder === this.#participant.name)?.ciphertext;
+  }
+
+  #openOnce(id: string, open: () => Promise<Secret>): Promise<Secret> {
+    const opening = this.#tokens.get(id) ?? open();
+    this.#tokens.set(id, opening);
+    // A failure, such as an unreachable server, is not remembered.
+    opening.catch(() => this.#tokens.delete(id));
+    return opening;
+  }
+
+  async #ownLogin(peer: Peer, ticketError: QuorateError | undefined): Promise<LoginResult> {
+    try {
+      return await this.#own.login(peer);
+    } catch (error) {
+      rethrowUnexpected(error);
+      if (!MISSING_CREDENTIAL_CODES.has(error.code)) throw error;
+      if (ticketError !== undefined) {
+        const message = `your ticket in the invitation cannot be decrypted: ${ticketError.message}`;
+        throw new QuorateError(ticketError.code, message, { hint: ticketError.hint });
+      }
+      throw new QuorateError('token-missing', 'the server requires a token, and the invitation has no ticket for you', {
+        hint: 'Ask the administrator for a ticket and pass it with --ticket, or configure your own auth method under auth in quorate.yaml.',
+      });
+    }
+  }
+}

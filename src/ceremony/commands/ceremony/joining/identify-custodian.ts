@@ -1,0 +1,128 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { CommandContext } from '../../../../cli/context.ts';
+import { withSigningPrompts } from '../../../../cli/terminal/key-prompts.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
+import type { GpgCli } from '../../../../core/programs/gpg.ts';
+import { resolveCustodianHome } from '../../../custodian/home.ts';
+import { listScriptCustodians, type LoadedScript } from '../../../engine/load-script.ts';
+import type { Invitation } from '../../../remote/invitation.ts';
+import { type ReceiptJournal, createReceiptJournal, buildReceiptFileName } from '../../../remote/joining/journal.ts';
+import { RECEIPT_SIGNATURE_NAMESPACE } from '../../../remote/receipt.ts';
+import type { CustodianKeys } from '../../../cli/custodian-keys.ts';
+
+/** An SSH key that signs receipts. */
+export interface ReceiptSigningKey {
+  /** For messages. */
+  readonly label: string;
+  readonly fingerprint: string;
+  sign(bytes: Uint8Array): Promise<Uint8Array>;
+}
+
+/** The custodian who runs `ceremony join`. */
+export interface JoiningCustodian {
+  readonly name: string;
+  /** The folder with the custodian's keys and shares. */
+  readonly home: string;
+  readonly keys: CustodianKeys;
+  /** Decrypts with the key from `custodian init`, or else with gpg. */
+  readonly gpg: GpgCli;
+  /** Two if a rotation moves the custodian from an SSH key of their own to the key from `custodian init`. */
+  readonly signingKeys: readonly ReceiptSigningKey[];
+}
+
+interface Identification {
+  readonly as?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+/** Finds the custodian's name: the option, else the name that the ceremony has for their key. @throws QuorateError `usage`. */
+export async function identifyCustodian(
+  context: CommandContext,
+  keys: CustodianKeys,
+  { as, key }: Identification,
+  { invitation, loaded }: { readonly invitation: Invitation; readonly loaded: LoadedScript },
+): Promise<JoiningCustodian> {
+  const { gpg } = await context.programs();
+  const { identity } = keys;
+  const signingKeys: ReceiptSigningKey[] = key === undefined ? [] : [await loadSshSigningKey(context, key)];
+  if (identity !== undefined) {
+    const sign = (bytes: Uint8Array): Promise<Uint8Array> => keys.sign(RECEIPT_SIGNATURE_NAMESPACE, bytes);
+    signingKeys.push({ label: 'your custodian key', fingerprint: identity.ssh, sign });
+  }
+  const listed = listInvitedCustodians(invitation, loaded).find(({ ssh }) =>
+    signingKeys.some((one) => one.fingerprint === ssh),
+  );
+  const name = as ?? listed?.name ?? identity?.name;
+  if (name === undefined) {
+    throw new QuorateError('usage', 'no custodian of this ceremony has this SSH key', {
+      hint: 'Give your name with --as, as it appears in the roster.',
+    });
+  }
+  const home = resolveCustodianHome(context.env);
+  return { name, home, keys, signingKeys, gpg: { ...gpg, decrypt: (message) => keys.decrypt(message) } };
+}
+
+async function loadSshSigningKey(context: CommandContext, key: string): Promise<ReceiptSigningKey> {
+  const sshKeygen = withSigningPrompts(context, (await context.programs()).sshKeygen, { object: 'your receipt' });
+  const { signal, prompts } = context;
+  return {
+    label: key,
+    fingerprint: await sshKeygen.fingerprint(key, signal),
+    sign(bytes) {
+      // ssh-keygen may ask for the key's passphrase.
+      prompts.quiet(false);
+      return sshKeygen.sign({ key, namespace: RECEIPT_SIGNATURE_NAMESPACE, bytes, signal });
+    },
+  };
+}
+
+/** Lists the holders of the wanted shares, and then the script's custodians, with their SSH fingerprints. */
+export function listInvitedCustodians(
+  { roster }: Invitation,
+  { script }: LoadedScript,
+): readonly { readonly name: string; readonly ssh: string | undefined }[] {
+  return [
+    ...(roster?.shares ?? []).map(({ holder, ssh }) => ({ name: holder, ssh })),
+    ...listScriptCustodians(script).map(({ name, ssh }) => ({ name, ssh: ssh?.fingerprint })),
+  ];
+}
+
+/** To be called before a share is given, because a receipt by another key is refused. @throws QuorateError `key-unusable`. */
+export function chooseReceiptSigningKey(
+  { name, signingKeys }: JoiningCustodian,
+  listed: string | undefined,
+): ReceiptSigningKey {
+  const match = signingKeys.find(({ fingerprint }) => fingerprint === listed);
+  if (match !== undefined) return match;
+  const [own] = signingKeys;
+  throw new QuorateError('key-unusable', `${own?.label ?? 'this'} is not the SSH key registered for ${name}`, {
+    hint:
+      listed === undefined
+        ? 'No SSH key is registered. Add yours to the roster with custodian enroll --ssh-key.'
+        : `Pass the registered key with --key. Its fingerprint is ${listed}; this key's is ${own?.fingerprint ?? 'different'}.`,
+  });
+}
+
+/** Returns the folder in which an open `join` keeps the receipts of one ceremony. */
+export const resolveReceiptFolder = ({ home }: JoiningCustodian, { ceremony }: Invitation): string =>
+  join(home, 'ceremonies', ceremony);
+
+/**
+ * Opens the journal of one invitation. A journal that either form of `join` has begun is continued by the other,
+ * because a server counts a new share twice if it is given twice.
+ */
+export async function openReceiptJournal(
+  { cwd }: Pick<CommandContext, 'cwd'>,
+  participant: JoiningCustodian,
+  invitation: Invitation,
+  preferred: 'here' | 'home',
+): Promise<ReceiptJournal> {
+  const name = buildReceiptFileName(invitation, participant.name);
+  const files = { here: join(cwd, name), home: join(resolveReceiptFolder(participant, invitation), name) };
+  const begun = Object.values(files).find((file) => existsSync(file) || existsSync(`${file}.pending`));
+  if (begun === undefined && preferred === 'home')
+    await ensurePrivateFolder(resolveReceiptFolder(participant, invitation));
+  return createReceiptJournal(begun ?? files[preferred], invitation);
+}

@@ -1,0 +1,118 @@
+import type { CommandContext } from '../../../../cli/context.ts';
+import { showRecoverableError } from '../../../../cli/terminal/key-prompts.ts';
+import { rethrowUnexpected } from '../../../../core/errors.ts';
+import { readFileWithLimit } from '../../../../core/files/files.ts';
+import type { Secret } from '../../../../core/secret.ts';
+import { findCustodianShare } from '../../../custodian/share-store.ts';
+import { findRosterEntryByHolder } from '../../../remote/joining/consent.ts';
+import { validateShareAgainstRoster } from '../../../roster/validate-share.ts';
+import { type Roster, countShares } from '../../../roster/schema.ts';
+import { parseShare, type Share } from '../../../shares/share.ts';
+import { readShareFromTypedPath, readShareSource, type ShareSource } from '../../../cli/share-sources.ts';
+import type { JoiningCustodian } from './identify-custodian.ts';
+
+/** The errors that asking again does not fix. */
+const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'deadline-passed', 'terminal-needed', 'bug']);
+
+export interface RequestedShare {
+  readonly roster: Roster;
+  readonly otherRosters: readonly Roster[];
+  /** The names of the cluster to which the share would go, from the custodian's own configuration. */
+  readonly clusterNames: readonly string[];
+  /** `the old shares`, as the invitation says. */
+  readonly wanted: string;
+}
+
+/** Finds the custodian's share: in the share store, in the file that they named, or by asking. */
+export class CustodianShareReader {
+  readonly #context: CommandContext;
+  readonly #participant: JoiningCustodian;
+  readonly #source: ShareSource | undefined;
+  /** Shares that were typed or read from a file, by fingerprint. A rotation wants the old share twice. */
+  readonly #entered = new Map<string, Secret>();
+
+  constructor(context: CommandContext, participant: JoiningCustodian, source?: ShareSource) {
+    this.#context = context;
+    this.#participant = participant;
+    this.#source = source;
+  }
+
+  /** Reads the named file or descriptor, and nothing else. @throws as `validateShareAgainstRoster` if it has another share. */
+  async readNamed(source: ShareSource, request: RequestedShare): Promise<Share> {
+    const { signal } = this.#context;
+    return this.#admit(await readShareSource(this.#context, this.#participant.gpg, source, { signal }), request);
+  }
+
+  /** Returns the share that the roster has for the custodian. The caller wipes it. */
+  async read(request: RequestedShare): Promise<Share> {
+    const { home, name, keys } = this.#participant;
+    const entered = this.#entered.get(this.#fingerprint(request));
+    if (entered !== undefined) return this.#admit(entered.clone(), request);
+    const found = await findCustodianShare(home, request.roster, name);
+    // Rosters are public: the administrator of one cluster could list the custodian's share of another.
+    const stored = found !== undefined && request.clusterNames.includes(found.cluster) ? found : undefined;
+    const source = this.#source;
+    let attempt = (): Promise<Share> => this.#ask(request);
+    if (stored !== undefined) {
+      attempt = async () => this.#admit(await keys.decrypt(await readFileWithLimit(stored.file)), request);
+    } else if (source !== undefined) attempt = () => this.readNamed(source, request);
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        rethrowUnexpected(error);
+        const { prompts } = this.#context;
+        if (!prompts.interactive || NON_RETRYABLE_CODES.has(error.code)) throw error;
+        showRecoverableError(this.#context, error);
+        const retriesStored = stored !== undefined && (await prompts.confirm('Try your stored share again?'));
+        if (!retriesStored) attempt = () => this.#ask(request);
+      }
+    }
+  }
+
+  wipe(): void {
+    for (const text of this.#entered.values()) text.wipe();
+    this.#entered.clear();
+  }
+
+  async #ask(request: RequestedShare): Promise<Share> {
+    const { prompts, cwd, signal } = this.#context;
+    const { name, gpg } = this.#participant;
+    prompts.quiet(true);
+    const which = request.wanted.replace(/^the /, '').replace(/shares$/, 'share');
+    let text = await prompts.secret(`${name}, your ${which} (hidden; leave it empty to give a file)`, {
+      instead: '--share-file FILE',
+    });
+    if (text.length === 0) {
+      const file = await prompts.text('File with the share, or your PGP file', { expects: { path: cwd } });
+      text = await readShareFromTypedPath(this.#context, gpg, file, { signal });
+    }
+    const copy = text.clone();
+    try {
+      const share = this.#admit(text, request);
+      this.#entered.set(this.#fingerprint(request), copy.clone());
+      return share;
+    } finally {
+      copy.wipe();
+    }
+  }
+
+  /** Takes over `text`. */
+  #admit(text: Secret, { roster, otherRosters }: RequestedShare): Share {
+    let share: Share | undefined;
+    try {
+      share = parseShare(text, { single: countShares(roster) === 1 });
+      validateShareAgainstRoster(share, { roster, others: otherRosters, expectedHolder: this.#participant.name });
+      return share;
+    } catch (error) {
+      share?.bytes.wipe();
+      throw error;
+    } finally {
+      text.wipe();
+    }
+  }
+
+  #fingerprint({ roster }: RequestedShare): string {
+    return findRosterEntryByHolder(roster, this.#participant.name)?.fingerprint.sha256 ?? '';
+  }
+}

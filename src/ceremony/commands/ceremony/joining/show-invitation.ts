@@ -1,0 +1,73 @@
+import {
+  type Invitation,
+  deriveVerificationWords,
+  matchesVerificationWords,
+  hashInvitationScript,
+} from '../../../remote/invitation.ts';
+import type { InvitationContext } from '../../../remote/joining/verify-cluster.ts';
+import type { CommandContext } from '../../../../cli/context.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { wrapLines } from '../../../../core/text-layout.ts';
+
+/** What the custodian compares before they are asked for anything. */
+export function showInvitation(
+  output: CommandContext['output'],
+  { invitation, loaded, cluster, custodian }: InvitationContext,
+  seen: readonly string[],
+): void {
+  const { paint } = output;
+  const { script, kind } = loaded;
+  const { step, task } = invitation;
+  const row = (label: string, text: string): void => {
+    for (const [index, line] of wrapLines(text, 66).entries()) {
+      output.say(`  ${(index === 0 ? label : '').padEnd(13)}${line}`);
+    }
+  };
+  output.say();
+  output.say(
+    paint.strong(`${script.title}   ${kind.name} on ${cluster.name}${invitation.rehearsal ? '   REHEARSAL' : ''}`),
+  );
+  output.say();
+  row('ceremony', invitation.ceremony);
+  row('invited', `${custodian}${invitation.administrator === undefined ? '' : `, by ${invitation.administrator}`}`);
+  row('cluster', `${invitation.clusterId ?? 'ID unknown while sealed'}, ${cluster.peers.length} peers`);
+  row('script', hashInvitationScript(invitation));
+  showScript(output, invitation.script);
+  for (const [index, { id, title }] of kind.steps(script, new Map()).entries()) {
+    row(id === step.id ? 'now      ->' : index === 0 ? 'steps' : '', `${index + 1} ${id}: ${title}`);
+  }
+  row('nonce', task.nonce);
+  for (const [index, line] of seen.entries()) row(index === 0 ? 'the servers' : '', line);
+  for (const [index, line] of wrapLines(deriveVerificationWords(invitation).join(' '), 66).entries()) {
+    output.say(paint.strong(`  ${(index === 0 ? 'words' : '').padEnd(13)}${line}`));
+  }
+  output.say();
+}
+
+/** Shows the comments too: a line that looks like a comment can be part of what a plan writes. */
+export function showScript(output: CommandContext['output'], script: string): void {
+  for (const line of script.split(/\r?\n/).filter((one) => one.trim() !== '')) {
+    // A control character could hide the line that matters.
+    output.say(output.paint.dim(`  | ${line.replaceAll(/(?!\t)\p{Cc}/gu, '?')}`));
+  }
+}
+
+/**
+ * Whether the administrator sees the same, told by the words.
+ * @throws QuorateError `cancelled`; `invitation-invalid` when `words` are others; `terminal-needed`.
+ */
+export async function confirmVerificationWords(
+  { prompts }: CommandContext,
+  invitation: Invitation,
+  words: string | undefined,
+): Promise<void> {
+  if (words !== undefined) {
+    if (matchesVerificationWords(words, invitation)) return;
+    throw new QuorateError('invitation-invalid', 'the verification words do not match this invitation', {
+      hint: 'Do not send your share. The invitation was modified in transit, or is out of date.',
+    });
+  }
+  const question = 'Does the administrator read the same words to you?';
+  if (await prompts.confirm(question, { instead: '--words "WORDS"' })) return;
+  throw new QuorateError('cancelled', 'the verification words were not confirmed; no share was sent');
+}

@@ -1,0 +1,76 @@
+import { existsSync } from 'node:fs';
+import { copyFile, constants } from 'node:fs/promises';
+import { join, relative, resolve } from 'node:path';
+import type { AuthSettings } from '../../../config/auth-methods.ts';
+import type { InitScript } from '../../kinds/init/script.ts';
+import type { LoadedScript } from '../../engine/load-script.ts';
+import { ROSTER_FILE } from '../../roster/save.ts';
+import type { CommandContext } from '../../../cli/context.ts';
+import { readTextFile } from '../../../core/files/files.ts';
+import { formatRelativePath } from '../../../core/text-layout.ts';
+import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
+import { findConfiguredRosterFile } from './target.ts';
+import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
+
+/** What an init leaves for the time after it. */
+export interface PostInitResult {
+  /** The roster, where quorate.yaml looks for it. */
+  readonly roster?: string;
+  /** How to log in from now on. Its files are relative to quorate.yaml. */
+  readonly auth?: AuthSettings;
+  /** The same login, ready to paste into the user's quorate.yaml. */
+  readonly snippet?: YamlSnippet;
+}
+
+/**
+ * Puts the roster of a new cluster or namespace where quorate.yaml looks for it, unless something is there. Nothing where
+ * the ceremony was no init.
+ * @param folder the ceremony's.
+ * @param scriptFolder what the script's files are relative to.
+ */
+export async function runPostInitSetup(
+  context: CommandContext,
+  cluster: ConnectedCluster,
+  { kind, script }: LoadedScript,
+  { folder, scriptFolder }: { readonly folder: string; readonly scriptFolder: string },
+): Promise<PostInitResult> {
+  if (kind.name !== 'init') return {};
+  const place = findConfiguredRosterFile(cluster, script.namespace);
+  const free = place !== undefined && !existsSync(place);
+  const made = join(folder, ROSTER_FILE);
+  if (free) await copyFile(made, place, constants.COPYFILE_EXCL);
+  else if (place !== undefined && !(await listsSameShares(place, made))) {
+    const [kept, fresh] = [formatRelativePath(context.cwd, place), formatRelativePath(context.cwd, made)];
+    context.output.warn(
+      `${kept} was not replaced. It lists different shares and rejects the new ones: replace it with ${fresh}`,
+    );
+  }
+
+  const login = (script as InitScript)['ceremony-login'];
+  if (login === undefined) return free ? { roster: place } : {};
+  const { buildCeremonyAuthSettings } = await import('../../kinds/init/auth-schema.ts');
+  const config = await context.config();
+  const home = config?.folder ?? context.cwd;
+  const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
+  const auth = await buildCeremonyAuthSettings(login, folder, relative(home, secretIdFile));
+  const { buildAuthSnippet, buildConfigSnippet } = await import('./auth-snippet.ts');
+  // An existing quorate.yaml describes other clusters, and must not be overwritten.
+  const newFile = config === undefined ? 'quorate.yaml' : `${join(home, 'server.yaml')}, for --config`;
+  const snippet =
+    config?.clusters[cluster.name] === undefined
+      ? buildConfigSnippet(
+          newFile,
+          cluster.name,
+          cluster.peers.map(({ address }) => address),
+          auth,
+        )
+      : buildAuthSnippet(formatRelativePath(context.cwd, config.file), config.text, cluster.name, auth);
+  return { auth, snippet, ...(free ? { roster: place } : {}) };
+}
+
+/** Whether a roster has the shares of another one, in an earlier generation at least. */
+async function listsSameShares(roster: string, other: string): Promise<boolean> {
+  const { loadRoster } = await import('../../roster/roster.ts');
+  const [text, { shares }] = await Promise.all([readTextFile(roster), loadRoster(other)]);
+  return shares.every(({ fingerprint }) => text.includes(fingerprint.sha256));
+}

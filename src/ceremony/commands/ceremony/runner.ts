@@ -1,0 +1,213 @@
+import { resolve } from 'node:path';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import type { CeremonyOutcome, CeremonyEnvironment } from '../../engine/engine.ts';
+import type { LoadedScript } from '../../engine/load-script.ts';
+import type { CeremonyLogin, CommandContext } from '../../../cli/context.ts';
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import type { ExternalPrograms } from '../../../core/programs/programs.ts';
+import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
+import { parseAcceptedFindings, createCeremonyTools, readQuorateBuildInfo } from '../../cli/common-options.ts';
+import { createTerminalParticipants } from '../../cli/terminal-participants.ts';
+import { resolveCeremonyTarget, assertScriptNamespaceMatches, assertNamespaceSealReadable } from './target.ts';
+import type { RemoteCustodianExchange } from './remote-exchange.ts';
+import { installNewRoster } from './install-roster.ts';
+import { type ShareSource, parseShareSources } from '../../cli/share-sources.ts';
+import { createLazyTemporaryServers } from './temporary-servers.ts';
+import { createWalletNodeOpener } from './wallet-node.ts';
+import type { OptionValues } from '../../../cli/command.ts';
+import type { pinOptions } from '../../../hsm/cli/pin-options.ts';
+import { warnIfSwapEnabled } from '../swap-warning.ts';
+import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
+
+/** What the options of a command say of how its ceremony is run. */
+interface CeremonyRunFlags extends OptionValues<typeof pinOptions> {
+  readonly 'share-file'?: readonly string[];
+  readonly 'share-fd'?: readonly string[];
+  readonly 'reset'?: boolean;
+  readonly 'accept'?: readonly string[];
+  readonly 'reason'?: string;
+  readonly 'longest-wait'?: string;
+  readonly 'records'?: string;
+  readonly 'remote'?: string;
+}
+
+export interface CeremonyRunOptions {
+  readonly loaded: LoadedScript;
+  /** The script's file for the record, and the folder its files are relative to. */
+  readonly scriptFile: string;
+  readonly scriptFolder: string;
+  readonly cluster: ConnectedCluster;
+  readonly values: CeremonyRunFlags;
+  /** Resumes the ceremony in this folder. */
+  readonly resume?: string;
+  /** Told the ceremony's folder as soon as there is one. */
+  readonly onFolder?: (folder: string) => void;
+}
+
+/** Where records go: what the option says, else the config, else `records` here. */
+export async function resolveRecordsFolder(context: CommandContext, named?: string): Promise<string> {
+  if (named !== undefined) return resolve(context.cwd, named);
+  return (await context.config())?.records ?? resolve(context.cwd, 'records');
+}
+
+/**
+ * Runs or resumes a ceremony with the people at this terminal, and says where its record is, whatever happens.
+ * @throws as `startCeremony` and `resumeCeremony`.
+ */
+export async function runOrResumeCeremony(
+  context: CommandContext,
+  options: CeremonyRunOptions,
+): Promise<CeremonyOutcome> {
+  const [{ startCeremony, resumeCeremony }, { removeRecordIfNoEffect, findUnfinishedKeyChange }, programs] =
+    await Promise.all([
+      import('../../engine/engine.ts'),
+      import('../../engine/ceremony-history.ts'),
+      context.programs(),
+    ]);
+  assertTerminalForManualSteps(context, options);
+  await warnIfSwapEnabled(context);
+  const { cluster, values } = options;
+  // What is wrong with the options is said before anything is sent.
+  const sources = parseShareSources(values);
+  const wait = values['longest-wait'];
+  const longestWaitMs = (wait === undefined ? cluster.policy['longest-wait-minutes'] : parseWaitMinutes(wait)) * 60_000;
+  context.prompts.patience(longestWaitMs);
+  const held = context.heldLogin(cluster);
+  const local = await buildCeremonyEnvironment(context, programs, { ...options, sources }, held);
+  const remote = await openExchange(context, programs, local, values, longestWaitMs);
+  const setting = { ...local, ...omitUndefined({ remote }) };
+  let complete: CeremonyOutcome | undefined;
+  const finish = async (outcome: CeremonyOutcome): Promise<CeremonyOutcome> => {
+    complete = outcome;
+    // First, because telling the custodians takes seconds, and an interruption must not leave the old roster.
+    try {
+      await installNewRoster(context, cluster, options.loaded, outcome.folder);
+    } finally {
+      await remote?.close(outcome.folder, 'complete');
+    }
+    return outcome;
+  };
+  let folder = options.resume;
+  try {
+    if (folder !== undefined) {
+      return await finish(await resumeCeremony(options.loaded, setting, folder));
+    }
+    const records = await resolveRecordsFolder(context, values.records);
+    const waiting = await findUnfinishedKeyChange(records, options.loaded.script);
+    if (waiting !== undefined) {
+      const place = formatRelativePath(context.cwd, waiting.folder);
+      const what = `the ceremony in ${place} is unfinished, and may be the only record of which shares are valid`;
+      context.output.warn(`${what}. Consider resuming it instead: quorate ceremony resume ${place}`);
+    }
+    const outcome = await startCeremony(options.loaded, setting, {
+      records,
+      scriptFile: options.scriptFile,
+      rehearsal: context.env['QUORATE_REHEARSAL'] === '1',
+      onFolder: (made) => {
+        folder = made;
+        options.onFolder?.(made);
+      },
+    });
+    return await finish(outcome);
+  } catch (error) {
+    if (folder !== undefined && complete === undefined) await remote?.close(folder, 'stopped');
+    if (folder !== undefined && options.resume === undefined && (await removeRecordIfNoEffect(folder))) {
+      context.output.say();
+      context.output.say('Nothing was changed on any server, and no record is kept of this attempt.');
+    } else if (folder !== undefined && !isQuorateError(error, 'usage')) {
+      context.output.say();
+      const place = formatRelativePath(context.cwd, folder);
+      context.output.say(`record  ${place}`);
+      context.output.say('        resume with:');
+      const away = values.remote === undefined ? '' : ` --remote ${values.remote}`;
+      context.output.say(`        quorate ceremony resume ${place}${away}`);
+    }
+    throw error;
+  } finally {
+    await revokeCeremonyToken(context, held);
+  }
+}
+
+/** @throws QuorateError `usage` for anything but a number of minutes. */
+function parseWaitMinutes(text: string): number {
+  if (/^\d{1,5}(\.\d{1,3})?$/.test(text)) return Number(text);
+  throw new QuorateError('usage', '--longest-wait takes a number of minutes');
+}
+
+/** @throws QuorateError `terminal-needed` before anything is sent, where the script has people say something. */
+function assertTerminalForManualSteps({ prompts }: CommandContext, { loaded, resume }: CeremonyRunOptions): void {
+  const [act] = loaded.script.people;
+  if (prompts.interactive || act === undefined || resume !== undefined) return;
+  throw new QuorateError(
+    'terminal-needed',
+    `the script has a manual step before the step ${act.before}, which needs a terminal`,
+    {
+      hint: 'Nothing was sent. Run it at a terminal, or remove the "people" entry from the script.',
+    },
+  );
+}
+
+async function openExchange(
+  context: CommandContext,
+  programs: ExternalPrograms,
+  { cluster, login }: CeremonyEnvironment,
+  { remote }: CeremonyRunFlags,
+  longestWaitMs: number,
+): Promise<RemoteCustodianExchange | undefined> {
+  if (remote === undefined) return undefined;
+  const exchange = await import('./remote-exchange.ts');
+  return exchange.RemoteCustodianExchange.open(context, programs, {
+    folder: resolve(context.cwd, remote),
+    longestWaitMs,
+    cluster,
+    login,
+  });
+}
+
+/** Revokes the login of a command, and says what could not be. */
+export async function revokeCeremonyToken(
+  { output }: Pick<CommandContext, 'output'>,
+  held: Pick<CeremonyLogin, 'end'>,
+): Promise<void> {
+  for (const left of await held.end()) {
+    output.say(`The ceremony's token may stay valid until it expires: accessor ${left}`);
+  }
+}
+
+async function buildCeremonyEnvironment(
+  context: CommandContext,
+  programs: ExternalPrograms,
+  options: CeremonyRunOptions & { readonly sources: readonly ShareSource[] },
+  held: CeremonyLogin,
+): Promise<CeremonyEnvironment> {
+  const { output } = context;
+  const { cluster, loaded, values, sources } = options;
+  const { namespace } = loaded.script;
+  if (options.resume === undefined) assertScriptNamespaceMatches(cluster, namespace);
+  const place = await resolveCeremonyTarget(context, cluster, namespace, held.login);
+  await assertNamespaceSealReadable(place, context.signal);
+  return {
+    ...place,
+    policy: cluster.policy,
+    tools: await createCeremonyTools(context),
+    signal: context.signal,
+    scriptFolder: options.scriptFolder,
+    walletNode: createWalletNodeOpener(context, values),
+    temporaryServers: createLazyTemporaryServers(context),
+    quorate: await readQuorateBuildInfo(),
+    accepted: parseAcceptedFindings(values),
+    people: createTerminalParticipants(context, programs, {
+      sources,
+      ...omitUndefined({ roster: place.roster, reset: values.reset }),
+    }),
+    confirm: context.prompts.interactive ? (question) => context.prompts.confirm(question) : undefined,
+    onStep: (number, step, steps) => {
+      output.say();
+      const [first = '', ...rest] = wrapLines(step.title, 80, '     ');
+      for (const line of [`${number}/${steps}  ${first.trimStart()}`, ...rest]) {
+        output.say(output.paint.strong(line));
+      }
+      output.say(output.paint.dim(`     ${step.who}`));
+    },
+  };
+}

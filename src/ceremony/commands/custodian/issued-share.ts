@@ -1,0 +1,56 @@
+import { parseShare, type Share } from '../../shares/share.ts';
+import { isQuorateError } from '../../../core/errors.ts';
+import type { OpenPgp } from '../../../core/openpgp/openpgp.ts';
+import type { Secret } from '../../../core/secret.ts';
+import type { CustodianKeys } from '../../cli/custodian-keys.ts';
+
+/** How a custodian decrypts: with their own keys (the custodian key, or gpg), or with a secret key in a file. */
+export type ShareDecryptionKey =
+  | { readonly kind: 'keys'; readonly keys: CustodianKeys }
+  | {
+      readonly kind: 'file';
+      readonly openpgp: OpenPgp;
+      /** The bytes of the key file. */
+      readonly key: Secret;
+      /** Asked only when the key has one; the result is wiped here. */
+      readonly passphrase: () => Promise<Secret>;
+    };
+
+/** Decrypts a message. The caller wipes the result. @throws QuorateError as `Gpg.decrypt`, `OpenPgp.decryptWithKeyFile`. */
+async function decryptWithChosenKey(message: Uint8Array, opener: ShareDecryptionKey): Promise<Secret> {
+  if (opener.kind === 'keys') return await opener.keys.decrypt(message);
+  const { openpgp, passphrase: ask } = opener;
+  return await opener.key.expose(async (key) => {
+    if (!(await openpgp.isLocked(key))) return await openpgp.decryptWithKeyFile(message, key);
+    const passphrase = await ask();
+    try {
+      return await openpgp.decryptWithKeyFile(message, key, passphrase);
+    } finally {
+      passphrase.wipe();
+    }
+  });
+}
+
+/** Decrypts an issued share, of a cluster with one share or with several. The caller wipes its bytes. */
+export async function decryptIssuedShare(message: Uint8Array, opener: ShareDecryptionKey): Promise<Share> {
+  const text = await decryptWithChosenKey(message, opener);
+  try {
+    return parseIssuedShare(text);
+  } finally {
+    text.wipe();
+  }
+}
+
+/** Parses a share of either length, for text that a server wrote or that a roster checks afterwards. */
+export function parseIssuedShare(text: Secret): Share {
+  try {
+    return parseShare(text);
+  } catch (error) {
+    if (!isQuorateError(error, 'share-invalid')) throw error;
+    try {
+      return parseShare(text, { single: true });
+    } catch {
+      throw error;
+    }
+  }
+}

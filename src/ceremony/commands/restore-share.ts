@@ -1,0 +1,70 @@
+import { resolve } from 'node:path';
+import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
+import { shareInputOptions } from '../cli/share-sources.ts';
+import { ceremonyOptions, runCeremonyCommand } from './ceremony-command.ts';
+import { defineCommand } from '../../cli/command.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { walletArgument } from '../../wallet/cli/open-node.ts';
+import {
+  resolveNodeHome,
+  loadConfiguredWallet,
+  resolveNodeName,
+  nodeOptions,
+  getShareLocation,
+} from '../../wallet/cli/load-wallet.ts';
+
+/** `quorate shares restore WALLET`: the `restore-share` ceremony without a script. */
+export const command = defineCommand({
+  arguments: [walletArgument],
+  options: {
+    ...nodeOptions,
+    'backup': { value: 'DIR', description: 'backup folder to restore from' },
+    'trial': { description: 'decrypt and verify the backup, but store nothing' },
+    'go-back': { description: 'restore an earlier epoch; all nodes must revert to it' },
+    'share-file': {
+      ...shareInputOptions['share-file'],
+      description: "a custodian's file from the backup's pieces folder; repeat for each",
+    },
+    'share-fd': shareInputOptions['share-fd'],
+    ...remoteFolderOption,
+    'as': ceremonyOptions.as,
+    'records': ceremonyOptions.records,
+    ...acceptFailedCheckOptions,
+  },
+  examples: [
+    {
+      command: 'quorate shares restore treasury --node north --backup /mnt/backup/treasury-north-epoch-2-5c1f09aa',
+      text: 'on the node: restore its share, with the backup custodians at the terminal',
+    },
+    {
+      command: 'quorate shares restore treasury --node north --backup "$BACKUP" --trial --remote handover',
+      text: 'test the backup once a year, with remote custodians; nothing is stored',
+    },
+  ],
+  async run(context, values, [wallet = '']) {
+    if (values.backup === undefined) throw new QuorateError('usage', '--backup is missing: specify the backup folder');
+    const node = resolveNodeName(context, values.node);
+    const { cluster } = getShareLocation(
+      await loadConfiguredWallet(context, wallet, { 'accept-shared-root': true }),
+      node,
+    ).choice;
+    const script = {
+      'title': `${values.trial === true ? 'Trial restore' : 'Restore'} of the share of ${node} in ${wallet}`,
+      wallet,
+      node,
+      'home': resolveNodeHome(context, values.home),
+      'backup': resolve(context.cwd, values.backup),
+      'go-back': values['go-back'],
+      'trial': values.trial,
+      // A namespace from the environment is that of the node's store, and not one with a seal.
+      'namespace': undefined,
+    };
+    return runCeremonyCommand(
+      context,
+      'restore-share',
+      { ...values, ...omitUndefined({ cluster }) },
+      { flags: () => script },
+    );
+  },
+});

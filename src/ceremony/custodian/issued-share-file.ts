@@ -1,0 +1,44 @@
+import { basename, dirname, join } from 'node:path';
+import { filterRecordLines, type RecordLine } from '../record/events.ts';
+import { RECORD_FILE } from '../record/folder.ts';
+import { listIssuedShareSets } from '../record/issued-shares.ts';
+import { sha256 } from '../record/line-format.ts';
+import { readRecord } from '../record/read.ts';
+
+/** Facts about an issued share, from the record in whose folder its file is. */
+export interface IssuedShareFileInfo {
+  readonly cluster?: string | undefined;
+  readonly ceremony?: string | undefined;
+  readonly holder?: string | undefined;
+  readonly generation?: number | undefined;
+  /** Set for a void share: which share to use instead. */
+  readonly replacement?: string | undefined;
+}
+
+/** Returns no facts for a file that was copied out of its ceremony's folder. */
+export async function readIssuedShareFileInfo(path: string, message: Uint8Array): Promise<IssuedShareFileInfo> {
+  const folder = dirname(path);
+  const { lines } = await readRecord(join(folder, '..', RECORD_FILE)).catch(() => ({ lines: [] }));
+  const replacement = findReplacement(lines, basename(folder));
+  const [opening] = filterRecordLines(lines, 'ceremony.opened');
+  const issued = filterRecordLines(lines, 'share.issued').find(({ ciphertext }) => ciphertext === sha256(message));
+  if (opening === undefined || issued === undefined) return { replacement };
+  const { cluster, namespace, id, kind } = opening;
+  const proved = filterRecordLines(lines, 'share.proved').find(({ seq }) => seq > issued.seq);
+  return {
+    cluster: namespace === undefined ? cluster : `${cluster}/${namespace}`,
+    ceremony: id,
+    holder: issued.who,
+    generation: kind === 'init' ? 1 : proved?.generation,
+    replacement,
+  };
+}
+
+function findReplacement(lines: readonly RecordLine[], set: string): string | undefined {
+  const sets = listIssuedShareSets(lines);
+  if (sets.find(({ folder }) => folder === set)?.state !== 'void') return undefined;
+  const newest = sets.at(-1);
+  return newest === undefined || newest.state === 'void'
+    ? 'The shares from before that ceremony are still valid.'
+    : `Use the share in ${newest.folder}/, which was issued later.`;
+}

@@ -1,0 +1,148 @@
+import { createHash } from 'node:crypto';
+import { concatBytes } from '../../core/bytes.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { decodeHex, encodeSecretHex, parseHexDigit } from '../../core/hex.ts';
+import { Secret } from '../../core/secret.ts';
+import { stripWhitespaceBytes } from '../shares/extract-shares.ts';
+
+/*
+ * A paper copy is the share in hexadecimal, on four lines such as `2: 0123 4567 89ab cdef (a1b2)`. The checksum in
+ * parentheses is the start of the SHA-256 of all digits up to there. The first one that fails therefore names the
+ * mistyped line, and lines in the wrong order or from another sheet fail too.
+ */
+
+export const PAPER_COPY_LINE_COUNT = 4;
+/** The last line also has the two digits of the x-coordinate. */
+const LINE_DIGITS = 16;
+const GROUP_DIGITS = 4;
+const CHECKSUM_DIGITS = 4;
+const [NEWLINE, RETURN, OPEN, CLOSE, COLON] = [0x0a, 0x0d, 0x28, 0x29, 0x3a];
+
+interface PaperLine {
+  readonly digits: Uint8Array;
+  readonly checksum: Uint8Array;
+}
+
+/** Renders the sheet to print. The caller wipes it. */
+export function renderPaperCopy(
+  share: Secret,
+  facts: { readonly cluster: string; readonly generation: number; readonly holder: string },
+): Secret {
+  const encode = (...lines: readonly string[]): Uint8Array => new TextEncoder().encode(lines.join('\n'));
+  const head = encode(
+    'SECRET. Paper copy of a share, also called an unseal or recovery key.',
+    '',
+    `Cluster     ${facts.cluster}`,
+    `Generation  ${facts.generation}`,
+    `Holder      ${facts.holder}`,
+    '',
+  );
+  const foot = encode(
+    '',
+    '',
+    'The digits are 0-9 and a-f. Each line ends with a checksum in parentheses.',
+    '',
+    'To store the share again, run `quorate custodian add-share` and type the lines.',
+    'At a prompt for a share, type all four lines with their checksums, then Enter.',
+    'For `bao operator unseal` or `vault operator unseal`, type the digits alone,',
+    'without line numbers, spaces and checksums.',
+    '',
+    'A checksum is the start of the SHA-256 of all digits from line 1 up to it.',
+    '',
+  );
+  const text = share.expose((bytes) => encodeSecretHex(bytes));
+  const parts = [head];
+  text.expose((digits) => {
+    for (let line = 1; line <= PAPER_COPY_LINE_COUNT; line += 1) {
+      const end = line === PAPER_COPY_LINE_COUNT ? digits.length : line * LINE_DIGITS;
+      parts.push(encode('', `    ${line}:`));
+      for (let at = (line - 1) * LINE_DIGITS; at < end; at += GROUP_DIGITS) {
+        parts.push(encode(' '), digits.slice(at, at + GROUP_DIGITS));
+      }
+      parts.push(encode('  ('), computeChecksum([digits.subarray(0, end)]), encode(')'));
+    }
+  });
+  const sheet = concatBytes([...parts, foot]);
+  try {
+    return new Secret(sheet);
+  } finally {
+    text.wipe();
+    for (const part of [sheet, ...parts]) part.fill(0);
+  }
+}
+
+/**
+ * Reads a share from a paper copy: the whole sheet, or its lines with or without numbers and line breaks.
+ * @returns the share's bytes, which the caller wipes; undefined when the text is not from a paper copy.
+ * @throws QuorateError `share-invalid` that names the first line that is mistyped or missing.
+ */
+export function parsePaperCopy(text: Uint8Array): Uint8Array | undefined {
+  return withLines(text, (lines) => {
+    if (!lines.some(isPlausible)) return undefined;
+    const correct = countCorrect(lines);
+    if (correct < lines.length) throw mistypedLine(correct + 1);
+    const digits = concatBytes(lines.map((line) => line.digits));
+    const share = correct === PAPER_COPY_LINE_COUNT ? decodeHex(digits, digits.length >> 1) : undefined;
+    digits.fill(0);
+    if (share !== undefined) return share;
+    throw new QuorateError('share-invalid', `line ${correct + 1} of the paper copy is missing, or has no checksum`, {
+      hint: 'Give all four lines, each with its checksum in parentheses. At a prompt, press Enter only after the last.',
+    });
+  });
+}
+
+/** Counts the correct lines at the start of a paper copy; undefined when the text is not from one. */
+export function countValidPaperCopyLines(text: Uint8Array): number | undefined {
+  return withLines(text, (lines) => (lines.some(isPlausible) ? countCorrect(lines) : undefined));
+}
+
+function mistypedLine(number: number): QuorateError {
+  return new QuorateError('share-invalid', `line ${number} of the paper copy does not match its checksum`, {
+    hint: 'Compare that line with the paper. The digits are 0-9 and a-f, and the checksum is in parentheses.',
+  });
+}
+
+function countCorrect(lines: readonly PaperLine[]): number {
+  const wrong = lines.findIndex(({ checksum }, index) => {
+    const expected = computeChecksum(lines.slice(0, index + 1).map(({ digits }) => digits));
+    return Buffer.compare(expected, checksum) !== 0;
+  });
+  return wrong < 0 ? lines.length : wrong;
+}
+
+function computeChecksum(digits: readonly Uint8Array[]): Uint8Array {
+  const hash = createHash('sha256');
+  for (const part of digits) hash.update(part);
+  return new TextEncoder().encode(hash.digest('hex').slice(0, CHECKSUM_DIGITS));
+}
+
+/** Tells a line with a few typing errors from prose with parentheses, which may surround a share in a mail. */
+function isPlausible({ digits, checksum }: PaperLine): boolean {
+  const hexadecimal = digits.reduce((count, character) => count + (parseHexDigit(character) < 0 ? 0 : 1), 0);
+  return hexadecimal >= LINE_DIGITS - 3 && digits.length <= LINE_DIGITS + 5 && checksum.length <= CHECKSUM_DIGITS + 1;
+}
+
+function withLines<T>(text: Uint8Array, use: (lines: readonly PaperLine[]) => T): T {
+  const lines: PaperLine[] = [];
+  let start = 0;
+  let open = -1;
+  for (const [at, character] of text.entries()) {
+    if (character === OPEN) open = at;
+    if (character === CLOSE && open >= start) {
+      lines.push({ digits: normalise(text.subarray(start, open)), checksum: normalise(text.subarray(open + 1, at)) });
+    }
+    if (character === CLOSE || character === COLON || character === NEWLINE || character === RETURN) start = at + 1;
+  }
+  try {
+    return use(lines);
+  } finally {
+    for (const { digits, checksum } of lines) for (const part of [digits, checksum]) part.fill(0);
+  }
+}
+
+/** Returns a copy in lower case, without whitespace. */
+function normalise(text: Uint8Array): Uint8Array {
+  const dense = stripWhitespaceBytes(text);
+  for (const [at, character] of dense.entries()) if (parseHexDigit(character) >= 10) dense[at] = character | 0x20;
+  return dense;
+}

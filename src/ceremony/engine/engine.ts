@@ -1,0 +1,335 @@
+import { randomBytes } from 'node:crypto';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { EXIT, isQuorateError, PromptCancelledError, QuorateError } from '../../core/errors.ts';
+import { syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import { runScriptedManualSteps, findUnrecordedManualSteps } from './manual-steps.ts';
+import {
+  readAcceptedFindings,
+  formatFailedFindings,
+  preflightFailedError,
+  recordFindings,
+  type PreflightFinding,
+} from '../preflight/findings.ts';
+import { warnOfPlaintextPods } from '../preflight/common-checks.ts';
+import type { CeremonyContext, CeremonyStep } from './ceremony-kind.ts';
+import { listScriptCustodians, type LoadedScript, checkScriptKeys, addRosterSshKeys } from './load-script.ts';
+import { hasBlockingFinding, runPreflightAndResolveConflicts } from '../preflight/resolve-conflicts.ts';
+import { findAuditHashInput, recordAuditHashes } from '../record/audit/audit-hmacs.ts';
+import { filterRecordLines, getOpeningEvent, type RecordEvent } from '../record/events.ts';
+import { RECORD_FILE, SCRIPT_FILE } from '../record/folder.ts';
+import { type IssuedShareSet, summariseIssuedShares } from '../record/issued-shares.ts';
+import { sha256 } from '../record/line-format.ts';
+import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from '../record/outputs.ts';
+import { listParticipants } from '../record/participants.ts';
+import { createRecord, type CeremonyRecorder, reopenRecord } from '../record/recorder.ts';
+import { assertSafeToRecord } from '../preflight/record-safety.ts';
+import { isUnauthenticatedCeremony } from '../root-generation/unauthenticated.ts';
+import { withRecordLock } from './record-lock.ts';
+import { findUnrecordedParticipants, buildParticipantEvents, findUnlistedCustodians } from '../people/participants.ts';
+
+/*
+ * From a command to the servers: commands/ turns options into a script (`runCeremonyCommand`) and brings the people, the login and
+ * the record together (`conduct`). Here the script's kind is asked what it finds beforehand, and then for its steps, one after
+ * the other. Steps collect shares by quorum/, unseal by unseal/, rotate by rotation/, and turn to people who are not in the
+ * room by remote/. What a resumed ceremony has to know is in the record, and on the servers.
+ */
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+
+/** Everything a ceremony runs with, beside its script and its record. */
+export interface CeremonyEnvironment extends Omit<CeremonyContext, 'folder' | 'events' | 'record'> {
+  readonly quorate: { readonly version: string; readonly build: string };
+  /** Findings that may fail, with the reason that the record keeps. */
+  readonly accepted: ReadonlyMap<string, string>;
+  /** Asks the administrator a question with the answers yes and no; undefined without a terminal. */
+  readonly confirm?: ((question: string) => Promise<boolean>) | undefined;
+  /** Called before each step, for the printed script. */
+  readonly onStep?: (number: number, step: CeremonyStep, steps: number) => void;
+}
+
+/** What a command prints as JSON. */
+export interface CeremonyOutcome {
+  readonly folder: string;
+  readonly result: 'complete';
+  /** The SHA-256 of the record's last line, which people compare and sign. */
+  readonly head: string;
+  /** Those whom the record names, who can sign it. */
+  readonly signers: readonly string[];
+  readonly issued?: readonly IssuedShareSet[];
+}
+
+interface StartOptions {
+  readonly records: string;
+  readonly scriptFile: string;
+  readonly rehearsal: boolean;
+  readonly onFolder?: (folder: string) => void;
+}
+
+/**
+ * Runs a script from its first step, in a new folder below `records`.
+ * @throws QuorateError `preflight-failed` before anybody acted; whatever a step throws, after it was recorded.
+ *   The ceremony can then be resumed from its folder.
+ */
+export async function startCeremony(
+  loaded: LoadedScript,
+  setting: CeremonyEnvironment,
+  options: StartOptions,
+): Promise<CeremonyOutcome> {
+  const { script, kind } = loaded;
+  const now = setting.tools.now();
+  const id = `${now.toISOString().slice(0, 10)}-${kind.name}-${options.rehearsal ? 'rehearsal-' : ''}${randomBytes(4).toString('hex')}`;
+  const folder = join(options.records, id);
+  assertSafeToRecord(script, setting, folder);
+  await ensurePrivateFolder(options.records);
+  await mkdir(folder, { mode: 0o700 });
+  return withRecordLock(folder, () => begin(loaded, setting, options, { id, folder }));
+}
+
+async function begin(
+  loaded: LoadedScript,
+  setting: CeremonyEnvironment,
+  options: StartOptions,
+  { id, folder }: { readonly id: string; readonly folder: string },
+): Promise<CeremonyOutcome> {
+  const { script, text, kind } = loaded;
+  await writeExclusive(join(folder, SCRIPT_FILE), text);
+  const recorder = await createRecord(join(folder, RECORD_FILE), {
+    now: () => setting.tools.now(),
+    ...(options.rehearsal ? { mode: 'REHEARSAL' as const } : {}),
+  });
+  await syncFolder(options.records);
+  options.onFolder?.(folder);
+  try {
+    await recorder.append({
+      event: 'ceremony.opened',
+      id,
+      kind: kind.name,
+      title: script.title,
+      cluster: script.cluster,
+      namespace: script.namespace,
+      script: sha256(text),
+      scriptFile: options.scriptFile,
+      quorate: setting.quorate,
+      place: script.place,
+      ...readShareCounts(script),
+    });
+    for (const event of listParticipantEvents(script, setting)) await recorder.append(event);
+    return await withErrorRecording(recorder, () => execute(loaded, setting, recorder, folder));
+  } finally {
+    await recorder.close();
+  }
+}
+
+/**
+ * Goes on with an interrupted ceremony: leaves out the steps that were begun before and whose `done`, asked of the
+ * servers, is true. What was interrupted before the first step is checked again from the start; of one that is complete
+ * nothing is done again.
+ * @throws QuorateError `record-invalid`, `ceremony-locked` when it is under way on this machine, and as `startCeremony`.
+ */
+export function resumeCeremony(
+  loaded: LoadedScript,
+  setting: CeremonyEnvironment,
+  folder: string,
+): Promise<CeremonyOutcome> {
+  return withRecordLock(folder, () => resume(loaded, setting, folder));
+}
+
+async function resume(loaded: LoadedScript, setting: CeremonyEnvironment, folder: string): Promise<CeremonyOutcome> {
+  assertSafeToRecord(loaded.script, setting, folder);
+  const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => setting.tools.now() });
+  try {
+    if (getOpeningEvent(recorder.lines).script !== sha256(loaded.text)) {
+      throw new QuorateError(
+        'record-invalid',
+        `${SCRIPT_FILE} differs from the script that this ceremony was started with`,
+        {
+          hint: 'Restore the approved script.',
+        },
+      );
+    }
+    if (recorder.lines.at(-1)?.event === 'ceremony.closed') {
+      // Whoever was interrupted after this learns here that it was enough.
+      if (!(await isRecordFolderFinalised(folder))) await finaliseRecordFolder(folder);
+      return buildOutcome(folder, recorder);
+    }
+    await recorder.append({ event: 'ceremony.resumed', from: recorder.last, quorate: setting.quorate });
+    const expected = listParticipantEvents(loaded.script, setting);
+    for (const event of findUnrecordedParticipants(expected, recorder.lines)) await recorder.append(event);
+    return await withErrorRecording(recorder, () => execute(loaded, setting, recorder, folder));
+  } finally {
+    await recorder.close();
+  }
+}
+
+async function execute(
+  loaded: LoadedScript,
+  setting: CeremonyEnvironment,
+  recorder: CeremonyRecorder,
+  folder: string,
+): Promise<CeremonyOutcome> {
+  const { kind } = loaded;
+  const script = addRosterSshKeys(loaded.script, setting.roster);
+  // Of the sessions before this one.
+  const begun = new Set(filterRecordLines(recorder.lines, 'step.started').map(({ id }) => id));
+  // Once it has begun, keys are judged as on the day that the ceremony was opened.
+  const opened = begun.size === 0 ? undefined : recorder.lines[0];
+  const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
+  const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);
+  const { keys, findings } = await checkScriptKeys(loaded.script, setting.scriptFolder, setting.tools, days);
+  const steps = kind.steps(script, keys);
+  let current: string | undefined;
+  const accepted = new Map([...readAcceptedFindings(recorder.lines), ...setting.accepted]);
+  const run: CeremonyContext & CeremonyEnvironment = {
+    ...setting,
+    accepted,
+    folder,
+    get events() {
+      return recorder.lines;
+    },
+    record: async (event) => {
+      await recorder.append(
+        current === undefined || 'step' in event ? event : ({ step: current, ...event } as RecordEvent),
+      );
+      await hashForAudit(run, event);
+    },
+  };
+  let remoteFindings: readonly PreflightFinding[] | undefined;
+  const look = async (): Promise<readonly PreflightFinding[]> => {
+    const own = [
+      ...findings,
+      ...warnOfPlaintextPods(setting.cluster.peers),
+      ...(await kind.preflight(script, setting, keys)),
+    ];
+    // Once, and before the offers to take over the lock or to cancel an operation.
+    remoteFindings ??= await preflightRemote(run, { kind, script }, own);
+    return [...own, ...remoteFindings];
+  };
+  // Later the cluster is no longer what a preflight wants to see, and what was begun must come to its end.
+  const seen = begun.size === 0 ? await runPreflightAndResolveConflicts(run, accepted, look) : findings;
+  const failed = await recordFindings(recorder, seen, accepted);
+  if (begun.size === 0 && failed.length > 0) throw preflightFailedError(failed);
+  for (const { message, severity } of seen) if (severity === 'note') run.people.say(message);
+  for (const line of formatFailedFindings(failed)) run.people.say(line);
+  for (const [index, step] of steps.entries()) {
+    const number = (index + 1).toString();
+    const acts = script.people.filter(({ before }) => before === step.id);
+    const guarded = step.guard?.bind(step, run) ?? ((work: () => Promise<void>) => work());
+    if (begun.has(step.id) && (await step.done(run))) {
+      // Somebody left in the middle of them.
+      await guarded(() => runScriptedManualSteps(run, script, findUnrecordedManualSteps(acts, recorder.lines)));
+      await recorder.append({
+        event: 'step.skipped',
+        step: number,
+        id: step.id,
+        title: step.title,
+        reason: 'the servers report that this step is already done',
+      });
+      continue;
+    }
+    setting.onStep?.(index + 1, step, steps.length);
+    await recorder.append({ event: 'step.started', step: number, id: step.id, title: step.title, who: step.who });
+    current = number;
+    await guarded(async () => {
+      setting.signal.throwIfAborted();
+      await runScriptedManualSteps(run, script, acts);
+      await step.run(run);
+    });
+    current = undefined;
+    await recorder.append({ event: 'step.done', step: number, id: step.id });
+  }
+  const rosters = [...(setting.roster === undefined ? [] : [setting.roster]), ...(setting.otherRosters ?? [])];
+  for (const event of findUnlistedCustodians(recorder.lines, rosters)) await recorder.append(event);
+  await recorder.append({
+    event: 'ceremony.closed',
+    result: 'complete',
+    outputs: await hashCeremonyOutputs(folder, outputNames(recorder)),
+    next: script.next,
+  });
+  await finaliseRecordFolder(folder);
+  return buildOutcome(folder, recorder);
+}
+
+/** Checks that remote custodians can take part. A resumed ceremony is not checked, because it must be able to finish. */
+async function preflightRemote(
+  run: CeremonyContext & CeremonyEnvironment,
+  { kind, script }: Pick<LoadedScript, 'kind' | 'script'>,
+  findings: readonly PreflightFinding[],
+): Promise<readonly PreflightFinding[]> {
+  if (run.remote === undefined || filterRecordLines(run.events, 'ceremony.resumed').length > 0) return [];
+  const { confirmWithoutTickets, checkRemoteCustodians, TICKETS_FINDING_CODE, downgradeTicketFailures } =
+    await import('../remote/preflight.ts');
+  const { accepted, confirm, people } = run;
+  const found = await checkRemoteCustodians(run, { kind, script, findings });
+  if (accepted.has(TICKETS_FINDING_CODE)) return found;
+  const warned = downgradeTicketFailures(found);
+  if (confirm === undefined || hasBlockingFinding([...findings, ...warned], accepted)) return warned;
+  return confirmWithoutTickets(found, people, confirm);
+}
+
+/** Events of what a server keeps, whatever is cancelled afterwards. */
+const PERSISTENT_EVENTS = new Set<string>(['share.issued', 'share.accepted', 'write', 'token.revoked']);
+
+/** Records what stopped a ceremony, so that the record never just ends. */
+async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    const known = isQuorateError(error) ? error : undefined;
+    const code = known?.code ?? (isAbort(error) ? 'cancelled' : 'bug');
+    await recorder
+      .append({
+        event: 'error',
+        code,
+        message: known?.message.slice(0, 400) ?? code,
+        ...(error instanceof PromptCancelledError ? { asking: true } : {}),
+      })
+      // The text may look like a secret to the record's schema: the code alone is always safe.
+      .catch(() => recorder.append({ event: 'error', code, message: code }))
+      .catch(() => undefined);
+    if (known === undefined && code === 'cancelled') throw new QuorateError('cancelled', 'interrupted');
+    // That status promises that nothing was sent.
+    if (known?.exit === EXIT.usage && recorder.lines.some(({ event }) => PERSISTENT_EVENTS.has(event))) {
+      throw known.endingWith(EXIT.refused);
+    }
+    throw error;
+  }
+}
+
+/** For the operations of this ceremony, as it comes to know their nonces. */
+async function hashForAudit(run: CeremonyContext, event: RecordEvent): Promise<void> {
+  const text = findAuditHashInput(event);
+  // A root-token ceremony without a login records the HMACs with its root token.
+  if (text === undefined || isUnauthenticatedCeremony(run)) return;
+  const last = run.events.findLast((one) => 'peer' in one);
+  const peer = run.cluster.peers.find(({ name }) => last !== undefined && 'peer' in last && name === last.peer);
+  if (peer !== undefined) await recordAuditHashes(run, text, () => run.login(peer));
+}
+
+function listParticipantEvents(
+  script: LoadedScript['script'],
+  { roster }: CeremonyEnvironment,
+): readonly RecordEvent[] {
+  return buildParticipantEvents(script, listScriptCustodians(addRosterSshKeys(script, roster)));
+}
+
+function buildOutcome(folder: string, { last, lines }: CeremonyRecorder): CeremonyOutcome {
+  const signers = listParticipants(lines).map(({ name }) => name);
+  return { folder, result: 'complete', head: last, signers, ...summariseIssuedShares(lines) };
+}
+
+/** The files that the record speaks of. */
+function outputNames(recorder: CeremonyRecorder): readonly string[] {
+  const files = filterRecordLines(recorder.lines, 'share.issued', 'roster', 'receipt').map(({ file }) => file);
+  return [SCRIPT_FILE, ...new Set(files)];
+}
+
+function readShareCounts(script: LoadedScript['script']): { shares?: number; threshold?: number } {
+  const { shares, threshold } = script as { shares?: unknown; threshold?: unknown };
+  return typeof shares === 'number' && typeof threshold === 'number' ? { shares, threshold } : {};
+}
+
+function isAbort(error: unknown): boolean {
+  return error instanceof Error && error.name === 'AbortError';
+}

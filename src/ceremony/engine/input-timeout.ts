@@ -1,0 +1,41 @@
+import { isQuorateError } from '../../core/errors.ts';
+import type { CeremonyContext } from './ceremony-kind.ts';
+import { filterRecordLines } from '../record/events.ts';
+import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
+import { cancelStaleOperations } from '../rotation/cancel-stale.ts';
+
+/**
+ * People who were waited for have gone. What this ceremony has under way on the servers is cancelled on every peer, so
+ * that no share given so far lies in a server's memory, and it is said who gave one.
+ */
+export async function cancelOperationsAfterTimeout(run: CeremonyContext): Promise<void> {
+  const unsettled = getCurrentRotationAttempt(run.events)?.isUnsettled === true;
+  await recordInputTimeout(
+    run,
+    unsettled
+      ? "nothing is cancelled, because the outcome of the rotation's final request is unknown"
+      : "this ceremony's operations in progress are cancelled on every peer",
+  );
+  if (unsettled) return;
+  try {
+    await cancelStaleOperations(run, { tolerate: true, ownOnly: true });
+  } catch (error) {
+    // The error that led here says more; a resume sweeps again.
+    if (!isQuorateError(error)) throw error;
+    run.people.say(`Could not clean up: ${error.message}. Resume the ceremony to retry.`);
+  }
+}
+
+/** Who gave a share before the others went. */
+export async function recordInputTimeout(run: CeremonyContext, decision: string): Promise<void> {
+  const givers = new Set(filterRecordLines(run.events, 'share.accepted').map(({ who, x }) => who ?? `x ${x}`));
+  const given = givers.size === 0 ? 'no share was submitted' : `shares were submitted by ${[...givers].join(', ')}`;
+  run.people.say(`Timed out waiting for an answer; ${given}. ${decision.replace(/^./, (one) => one.toUpperCase())}.`);
+  await run.record({
+    event: 'exception',
+    expected: 'an answer before the timeout',
+    happened: `timed out; ${given}`.slice(0, 390),
+    decision,
+    by: 'quorate',
+  });
+}

@@ -1,0 +1,178 @@
+import { QuorateError } from '../../../core/errors.ts';
+import { apiCall } from '../../../vault/api/commands.ts';
+import { applyReviewedWrites } from '../../plan/reviewed-writes.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { recordAuditHashes } from '../../record/audit/audit-hmacs.ts';
+import { REMOTE_CEREMONY_POLICY, TICKET_ROLE } from '../../remote/ticket-role.ts';
+import { countRootTokens, verifyBreakGlassAccess, revokeTokenAndVerify, isBreakGlassVerified } from './break-glass.ts';
+import type { CeremonyAuthConfig } from './auth-schema.ts';
+import {
+  type CachedPassword,
+  logInWithCeremonyCredentials,
+  createCeremonyCredentials,
+} from './ceremony-credentials.ts';
+import { listTicketRoleWrites, addRemoteCustodianPolicy } from './remote-custodians.ts';
+import type { RootTokenSession } from './root-token-session.ts';
+import type { InitScript } from './script.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
+
+const ROOT_TOKENS = 'root-tokens';
+
+/** The writes that reviewers approved, and the login that remains. */
+export function initialWritesStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
+  const count = script['first-writes'].length;
+  const login = script['ceremony-login'];
+  const ticketWrites = listTicketRoleWrites(script);
+  const tickets =
+    ticketWrites.length === 0
+      ? ''
+      : `, the ticket role and policy ${TICKET_ROLE}, the policy ${REMOTE_CEREMONY_POLICY}`;
+  return {
+    id: 'writes',
+    title: `apply ${count} reviewed writes${tickets}${login === undefined ? '' : `, and create the ceremony's ${login.method} credentials`}`,
+    who: 'administrator',
+    // Each write is compared with the server before it is made, so that doing this step again is safe.
+    done: (run) => root.finished(run),
+    async run(run) {
+      const session = await root.session(run);
+      await applyReviewedWrites(run, session, [...script['first-writes'], ...ticketWrites]);
+      if (login !== undefined)
+        await createCeremonyCredentials(run, session, addRemoteCustodianPolicy(script, login), known);
+    },
+  };
+}
+
+/** An audit device takes entries: one that the server lists and can hash with. */
+export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession): CeremonyStep {
+  return {
+    id: 'audit',
+    title:
+      script.audit === 'required'
+        ? 'verify that an audit device works'
+        : 'check audit devices (not required by this script)',
+    who: 'administrator',
+    done: (run) => root.finished(run),
+    async run(run) {
+      const session = await root.session(run);
+      const { hashes, missing } = await fetchAuditHashes(session, 'quorate', { signal: run.signal });
+      const fault = missing === 'no audit device' ? 'the server has no audit device' : 'an audit device does not work';
+      const ok = missing === undefined || script.audit === 'none';
+      await run.record({
+        event: 'check',
+        code: 'audit',
+        ok,
+        finding:
+          missing === 'no audit device' ? fault : `working audit devices: ${Object.keys(hashes).join(', ') || 'none'}`,
+      });
+      if (ok) return;
+      throw new QuorateError('preflight-failed', fault, {
+        hint:
+          'OpenBao: add the same audit stanza on every peer, and reload each (kill -HUP). HashiCorp Vault: run ' +
+          'vault audit enable, with the root token that gpg decrypts from issued/root-token.pgp. Then resume.',
+      });
+    },
+  };
+}
+
+/** A login that is not root can start a rotation and a root generation: the way back in. */
+export function verifyBreakGlassStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
+  return {
+    id: 'way-back',
+    title: 'verify that the ceremony credentials can start and cancel a key rotation and a root token generation',
+    who: 'administrator',
+    done: (run) => root.finished(run),
+    async run(run) {
+      const login = script['ceremony-login'];
+      if (login === undefined) {
+        throw new QuorateError('no-way-back', 'the script has no ceremony-login, so the root token was not revoked', {
+          hint:
+            'Revoking it without credentials that can start a rotation would lock you out. ' +
+            'Generate a script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
+        });
+      }
+      const session = await logInWithCeremonyCredentials(run, login, known);
+      try {
+        const { recoverySeal } = await session.peer.sealStatus({ signal: run.signal });
+        await verifyBreakGlassAccess(run, session, recoverySeal);
+      } finally {
+        await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
+        session.close();
+      }
+    },
+  };
+}
+
+/** The root token goes, and that it is gone is proved. */
+export function revokeRootTokenStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
+  return {
+    id: 'revoke',
+    title: 'revoke the root token, and verify that it is invalid',
+    who: 'administrator',
+    done: (run) => isRootTokenRevoked(run) && areRootTokensCounted(run),
+    async run(run) {
+      if (!isRootTokenRevoked(run)) await revoke(run, root);
+      const login = script['ceremony-login'];
+      if (login !== undefined) await countRoots(run, login, known);
+    },
+  };
+}
+
+async function revoke(run: CeremonyContext, root: RootTokenSession): Promise<void> {
+  if (!isBreakGlassVerified(run.events)) {
+    throw new QuorateError(
+      'no-way-back',
+      'the root token was not revoked, because access without it has not been verified',
+    );
+  }
+  if (await root.gone(run)) {
+    await run.record({
+      event: 'token.revoked',
+      accessor: 'unknown',
+      proof: 'GET auth/token/lookup-self returned 403 when the ceremony was resumed',
+    });
+    return;
+  }
+  const session = await root.session(run);
+  const { accessor } = root;
+  await recordAuditHashes(run, { accessor }, () => session.at(session.peer));
+  await revokeTokenAndVerify(run, session, accessor);
+  root.close();
+}
+
+/** A root token that somebody else made lives on when this ceremony's own is gone. */
+async function countRoots(run: CeremonyContext, login: CeremonyAuthConfig, known: CachedPassword): Promise<void> {
+  const session = await logInWithCeremonyCredentials(run, login, known);
+  try {
+    const roots = await countRootTokens(session);
+    await run.record({
+      event: 'check',
+      code: ROOT_TOKENS,
+      ok: roots === 0,
+      finding:
+        roots === undefined
+          ? 'root tokens were not counted: the ceremony token is not permitted to list accessors'
+          : `${roots} root tokens remain`,
+      facts: { left: roots ?? null },
+    });
+    if (roots !== undefined && roots > 0) {
+      throw new QuorateError('server-error', `${roots} other root tokens are still valid`, {
+        hint: 'Find them with LIST auth/token/accessors, revoke them by accessor, and resume the ceremony.',
+      });
+    }
+  } finally {
+    await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
+    session.close();
+    known.forget();
+  }
+}
+
+function isRootTokenRevoked(run: CeremonyContext): boolean {
+  return run.events.some(({ event }) => event === 'token.revoked');
+}
+
+/** Counted, with none left, or not to be counted by this login. */
+function areRootTokensCounted(run: CeremonyContext): boolean {
+  const last = findRecordedChecks(run.events, ROOT_TOKENS).at(-1);
+  return last !== undefined && (last.facts?.['left'] ?? 0) === 0;
+}

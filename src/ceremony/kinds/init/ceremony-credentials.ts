@@ -1,0 +1,169 @@
+import { join, resolve } from 'node:path';
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { readSecretFile, readTextFile, replaceFile } from '../../../core/files/files.ts';
+import type { Secret } from '../../../core/secret.ts';
+import { apiCall, writePath } from '../../../vault/api/commands.ts';
+import { sendLoginRequest } from '../../../vault/auth/login-request.ts';
+import { MAX_PASSWORD_ATTEMPTS } from '../../../vault/auth/auth-method.ts';
+import type { PeerSession } from '../../../vault/cluster/peer.ts';
+import { ensureSecretIdFile, buildAppRoleSettings, CEREMONY_TOKEN_TTL } from './approle.ts';
+import { applyReviewedWrites } from '../../plan/reviewed-writes.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer } from '../../cluster/active-node.ts';
+import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-schema.ts';
+
+/** The password of a ceremony login, kept from when it was chosen or first asked for until the ceremony needs it no more. */
+export class CachedPassword {
+  #password: Secret | undefined;
+
+  isKnown(): boolean {
+    return this.#password !== undefined;
+  }
+
+  learn(password: Secret): void {
+    this.forget();
+    this.#password = password.clone();
+  }
+
+  /** A copy, which the caller wipes. */
+  async get(run: Pick<CeremonyContext, 'people'>, username: string): Promise<Secret> {
+    this.#password ??= await run.people.password(`Password of the ceremony user ${username}`);
+    return this.#password.clone();
+  }
+
+  forget(): void {
+    this.#password?.wipe();
+    this.#password = undefined;
+  }
+}
+
+/**
+ * Makes the login that remains: an AppRole role with a secret id in a 0600 file, or a user with a new password.
+ * Done again after an interruption it makes no second secret id while the first one's file is there.
+ * @throws QuorateError `no-way-back` when the server does not make it, `file-exists` for a secret id of another cluster.
+ */
+export async function createCeremonyCredentials(
+  run: CeremonyContext,
+  root: PeerSession,
+  login: CeremonyAuthConfig,
+  known: CachedPassword,
+): Promise<void> {
+  try {
+    if (login.method === 'approle') await createAppRole(run, root, login);
+    else await createUser(run, root, login, known);
+  } catch (error) {
+    if (!isQuorateError(error, 'server-error')) throw error;
+    throw new QuorateError('no-way-back', `cannot create the ceremony credentials: ${error.message}`, {
+      hint: `Check that first-writes enables ${login.method} at auth/${login.mount}. If not, enable it with the root token, and resume.`,
+    });
+  }
+}
+
+/** A session of the ceremony login on the active peer. The caller revokes it. @throws `no-way-back` when it cannot log in. */
+export async function logInWithCeremonyCredentials(
+  run: CeremonyContext,
+  login: CeremonyAuthConfig,
+  known: CachedPassword,
+): Promise<PeerSession> {
+  const isTyped = login.method === 'userpass' && !known.isKnown();
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await loginOnce(run, login, known);
+    } catch (error) {
+      // A refusal forgets the password, so that the next attempt asks for it.
+      const isMistyped = isTyped && !known.isKnown() && isQuorateError(error, 'no-way-back');
+      if (!isMistyped || attempt === MAX_PASSWORD_ATTEMPTS) throw error;
+      run.people.say(`  ${error.message}`);
+    }
+  }
+}
+
+async function loginOnce(run: CeremonyContext, login: CeremonyAuthConfig, known: CachedPassword): Promise<PeerSession> {
+  const peer = await requireActivePeer(run);
+  const { path, body, secrets } = await credentials(run, login, known);
+  try {
+    const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
+      known.forget();
+      return new QuorateError('no-way-back', `login with the ceremony credentials failed (${status})`, {
+        hint: 'Check that first-writes enables the auth method. The root token was not revoked.',
+      });
+    });
+    const root = policies.includes('root');
+    try {
+      await run.record({ event: 'login', method: login.method, mount: login.mount, policies: [...policies], root });
+      if (root)
+        throw new QuorateError(
+          'no-way-back',
+          'the ceremony credentials have the root policy; they must have dedicated policies instead',
+        );
+      return session;
+    } catch (error) {
+      await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
+      session.close();
+      throw error;
+    }
+  } finally {
+    for (const secret of secrets) secret.wipe();
+  }
+}
+
+async function createAppRole(
+  run: CeremonyContext,
+  root: PeerSession,
+  login: CeremonyAuthConfig & { method: 'approle' },
+): Promise<void> {
+  const role = `auth/${login.mount}/role/${login.role}`;
+  await applyReviewedWrites(run, root, [{ path: role, data: buildAppRoleSettings(login.policies) }]);
+  const file = resolve(run.scriptFolder, login['secret-id-file']);
+  const roleId = await ensureSecretIdFile(root, role, file, { signal: run.signal, onlyOne: true });
+  await replaceFile(join(run.folder, ROLE_ID_FILE), `${roleId}\n`);
+}
+
+async function createUser(
+  run: CeremonyContext,
+  root: PeerSession,
+  login: CeremonyAuthConfig & { method: 'userpass' },
+  known: CachedPassword,
+): Promise<void> {
+  const path = `auth/${login.mount}/users/${login.username}`;
+  const password = await run.people.newPassword(`New password of the ceremony user ${login.username}`);
+  try {
+    await root.write(
+      path,
+      { password, token_policies: login.policies, token_ttl: CEREMONY_TOKEN_TTL },
+      { signal: run.signal },
+    );
+    known.learn(password);
+  } finally {
+    password.wipe();
+  }
+  await run.record({
+    event: 'write',
+    peer: root.peer.name,
+    request: `POST ${path}`,
+    fields: ['password', 'token_policies', 'token_ttl'],
+    status: 200,
+  });
+}
+
+interface Credentials {
+  readonly path: string;
+  readonly body: Readonly<Record<string, unknown>>;
+  readonly secrets: readonly Secret[];
+}
+
+async function credentials(
+  run: CeremonyContext,
+  login: CeremonyAuthConfig,
+  known: CachedPassword,
+): Promise<Credentials> {
+  if (login.method === 'userpass') {
+    const password = await known.get(run, login.username);
+    const path = writePath('userpassLogin', { mount_point: login.mount, username: login.username });
+    return { path, body: { password }, secrets: [password] };
+  }
+  const secretId = await readSecretFile(resolve(run.scriptFolder, login['secret-id-file']), { form: 'word' });
+  const roleId = (await readTextFile(join(run.folder, ROLE_ID_FILE))).trim();
+  const path = writePath('approleLogin', { mount_point: login.mount });
+  return { path, body: { role_id: roleId, secret_id: secretId }, secrets: [secretId] };
+}

@@ -1,0 +1,39 @@
+import { type PreflightFinding, preflightNotice } from '../../preflight/findings.ts';
+import type { ApiWrite } from '../../plan/reviewed-writes.ts';
+import type { PreflightContext } from '../../engine/ceremony-kind.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
+import { REMOTE_CEREMONY_POLICY, buildTicketRoleWrites } from '../../remote/ticket-role.ts';
+import type { CeremonyAuthConfig } from './auth-schema.ts';
+import type { InitScript } from './script.ts';
+
+/** The effects of `remote-custodians` in an init script. */
+
+export function listTicketRoleWrites(script: InitScript): readonly ApiWrite[] {
+  return script['remote-custodians'] === true ? buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount) : [];
+}
+
+export function addRemoteCustodianPolicy(script: InitScript, login: CeremonyAuthConfig): CeremonyAuthConfig {
+  if (script['remote-custodians'] !== true) return login;
+  return { ...login, policies: [...new Set([...login.policies, REMOTE_CEREMONY_POLICY])] };
+}
+
+export function validateRemoteCustodians(script: InitScript): readonly string[] {
+  if (script['remote-custodians'] === true && script.namespace !== undefined) {
+    return ['remote-custodians cannot be combined with namespace: its ticket role does not cover namespaces'];
+  }
+  return listTicketRoleWrites(script)
+    .filter(({ path }) => script['first-writes'].some((one) => one.path === path))
+    .map(({ path }) => `first-writes: ${path} is also written by remote-custodians; remove one of the two`);
+}
+
+/** Custodians who are remote for the init will probably be remote for later ceremonies too. */
+export function warnIfTicketRoleMissing(script: InitScript, { remote }: PreflightContext): readonly PreflightFinding[] {
+  if (remote === undefined || script.namespace !== undefined || script['remote-custodians'] !== undefined) return [];
+  return [
+    preflightNotice(
+      'tickets',
+      'The script does not set remote-custodians, so later remote rotations, drills and root token generations cannot issue tickets. ' +
+        'Set it to true, or to false if the custodians will have their own credentials.',
+    ),
+  ];
+}

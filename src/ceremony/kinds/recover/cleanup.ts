@@ -1,0 +1,58 @@
+import type { PeerSession } from '../../../vault/cluster/peer.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { releaseCeremonyLock } from '../../cluster/ceremony-lock.ts';
+import { RotationOperation } from '../../rotation/operation.ts';
+import { selectRestorePeer, type RestorePlan } from '../restore/plan.ts';
+import { postRestoreCleanupStep } from '../restore/cleanup.ts';
+import type { RecoverScript } from './script.ts';
+import { type FailedRotation, readFailedRotation } from './failed-rotation.ts';
+
+/** Removes what the failed rotation has left in its snapshot. */
+export function cleanUpFailedRotationStep(script: RecoverScript, plan: RestorePlan): CeremonyStep {
+  return postRestoreCleanupStep(plan, {
+    title: "count restored root tokens, remove the rotation's lock and share backup, and report the lost data",
+    notes: async (run) => notes(selectRestorePeer(run, plan).name, await readFailedRotation(run, script)),
+    cleanUps: [
+      async (run, session) => freeLock(run, session, (await readFailedRotation(run, script)).id),
+      async (run, session) => deleteBackup(run, session, await readFailedRotation(run, script)),
+    ],
+  });
+}
+
+function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRotation): readonly string[] {
+  const joining = `The other peers must join with empty data folders${opensItself ? '' : ', and need the old shares'}: move their old folders aside, start them while ${peer} is unsealed`;
+  const dead = 'The new shares of the failed rotation';
+  return [
+    `Everything written after the snapshot of ${taken} is lost. It remains only in the data folders that were set aside.`,
+    'Tokens and secrets that were revoked after the snapshot may be valid again: review them, and revoke them again.',
+    opensItself ? `${joining}; they auto-unseal.` : `${joining}, then run quorate unseal.`,
+    ...(issued === undefined
+      ? []
+      : [
+          purpose === 'rotate-root-key'
+            ? `${dead} do not unseal the restored cluster. They still decrypt the data that was set aside: destroy both together.`
+            : `${dead} are invalid: destroy them. Run quorate drill to verify that the old shares are valid again.`,
+        ]),
+  ];
+}
+
+/** The snapshot was taken while the rotation held the lock. */
+async function freeLock(run: CeremonyContext, session: PeerSession, ceremony: string): Promise<void> {
+  if (!(await releaseCeremonyLock(session, { ceremony }))) return;
+  await run.record({
+    event: 'note',
+    text: `released the ceremony lock of ${ceremony}, which was restored with the snapshot`,
+  });
+}
+
+/** A snapshot taken during a rotation brings its encrypted copy of the new shares back. */
+async function deleteBackup(run: CeremonyContext, session: PeerSession, { purpose }: FailedRotation): Promise<void> {
+  const operation = await RotationOperation.on(session, purpose);
+  if ((await operation.backup()) === undefined) return;
+  await operation.deleteBackup();
+  await run.record({
+    event: 'destroyed',
+    what: "the server's backup of the invalid new shares, which was restored with the snapshot",
+    how: 'deleted',
+  });
+}

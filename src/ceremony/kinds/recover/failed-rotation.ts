@@ -1,0 +1,182 @@
+import { createHash } from 'node:crypto';
+import { basename, resolve } from 'node:path';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { filterRecordLines } from '../../record/events.ts';
+import { locateRecord } from '../../record/folder.ts';
+import { readRecord, createInvalidRecordError } from '../../record/read.ts';
+import { foundNoValidShares } from '../../rotation/attempt-state.ts';
+import type { RotationPurpose } from '../../rotation/operation.ts';
+import { loadRoster } from '../../roster/roster.ts';
+import { type Roster, countShares } from '../../roster/schema.ts';
+import { readFileChunks } from '../../snapshot/inspect.ts';
+import { isSnapshotRestored, type RestorePlan } from '../restore/plan.ts';
+import type { RecoverScript } from './script.ts';
+
+const PURPOSES: readonly RotationPurpose[] = ['rotate-root-key', 'rotate-recovery-key'];
+
+/** What the record of the failed rotation says. */
+export interface FailedRotation {
+  readonly id: string;
+  /** Where the snapshot is now. */
+  readonly path: string;
+  /** `sha256:` and hexadecimal. */
+  readonly digest: string;
+  /** In bytes. */
+  readonly size: number;
+  /** RFC 3339, by the clock of the rotation's administrator. */
+  readonly taken: string;
+  readonly clusterId: string | undefined;
+  readonly purpose: RotationPurpose;
+  /** A seal of its own opens the cluster, and its shares are of the recovery key. */
+  readonly opensItself: boolean;
+  /** The generation of the shares that the rotation issued. */
+  readonly issued: number | undefined;
+  /** It found that no set of shares opens any peer again, though one may still serve. */
+  readonly hopeless: boolean;
+}
+
+/** A recovery is a restore into an empty peer, of the snapshot that the rotation's record names. */
+export function createRecoveryPlan(script: RecoverScript): RestorePlan {
+  return {
+    peer: script.peer,
+    allowsNewServers: false,
+    async source(run) {
+      const rotation = await readFailedRotation(run, script);
+      const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
+      const quorum = roster && { shares: countShares(roster), threshold: roster.threshold };
+      return { ...rotation, roster, quorum, set: { name: 'the old shares', ...omitUndefined({ roster }) } };
+    },
+  };
+}
+
+/** Before anybody stops a server: the snapshot is the one that the rotation recorded, and the roster is that of the shares it brings back. */
+export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep {
+  return {
+    id: 'check',
+    title: "verify the snapshot's hash against the rotation's record and, for a Shamir seal, the old roster",
+    who: 'administrator',
+    done: isSnapshotRestored,
+    async run(run) {
+      const rotation = await readFailedRotation(run, script);
+      // Before the file, which may be large.
+      const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
+      const { size, digest } = await hashSnapshot(rotation.path);
+      const ok = digest === rotation.digest;
+      await run.record({
+        event: 'check',
+        code: 'snapshot',
+        ok,
+        finding: `${basename(rotation.path)} is ${ok ? '' : 'NOT '}the snapshot that ${rotation.id} recorded`,
+        facts: { recorded: rotation.digest, found: digest, size, taken: rotation.taken },
+      });
+      if (!ok) {
+        throw new QuorateError('record-invalid', `${rotation.path} is not the snapshot that ${rotation.id} recorded`, {
+          hint: 'The SHA-256 hash differs. Find the correct file or another copy, and pass it with --snapshot FILE. Nothing was changed.',
+        });
+      }
+      run.people.say(`  ${rotation.path}: the hash matches the record`);
+      if (roster === undefined) return;
+      await run.record({
+        event: 'check',
+        code: 'old-roster',
+        ok: true,
+        finding: `the shares of generation ${roster.generation} will unseal the cluster again`,
+        facts: { generation: roster.generation, threshold: roster.threshold, shares: countShares(roster) },
+      });
+    },
+  };
+}
+
+/**
+ * Reads the rotation's record.
+ * @throws QuorateError `record-invalid` when it is not sound (but for a partly written last line, which a crash leaves), of another
+ *   cluster, no rotation of the root or recovery key, or has no snapshot; `file-missing`.
+ */
+export async function readFailedRotation(
+  run: Pick<CeremonyContext, 'cluster' | 'scriptFolder'>,
+  script: RecoverScript,
+): Promise<FailedRotation> {
+  const place = await locateRecord(resolve(run.scriptFolder, script.record));
+  const { lines, faults } = await readRecord(place.record);
+  const real = faults.filter(({ kind }) => kind !== 'torn');
+  if (real.length > 0) throw createInvalidRecordError(place.record, real);
+  const opened = lines.find((one) => one.event === 'ceremony.opened');
+  const purpose = PURPOSES.find((one) => one === opened?.kind);
+  if (opened === undefined || purpose === undefined) {
+    throw wrongRecordError(place.record, 'of a rotation of the root key or the recovery key');
+  }
+  if (opened.cluster !== run.cluster.name) throw wrongRecordError(place.record, `of ${run.cluster.name}`);
+  const snapshot = filterRecordLines(lines, 'snapshot').at(-1);
+  if (snapshot === undefined) throw wrongRecordError(place.record, 'of a rotation that took a snapshot');
+  const issued = filterRecordLines(lines, 'share.proved').at(-1)?.generation;
+  const path = script.snapshot === undefined ? snapshot.file : resolve(run.scriptFolder, script.snapshot);
+  return {
+    id: opened.id,
+    path,
+    digest: snapshot.digest,
+    size: snapshot.size,
+    taken: snapshot.time,
+    clusterId: filterRecordLines(lines, 'peer').findLast(({ clusterId }) => clusterId !== undefined)?.clusterId,
+    purpose,
+    // Every new share of a root key is proved before the snapshot is taken; under such a seal there are none.
+    opensItself: purpose === 'rotate-recovery-key' || issued === undefined,
+    issued,
+    hopeless: foundNoValidShares(lines),
+  };
+}
+
+/** The roster of the shares that the snapshot brings back. @throws QuorateError `roster-invalid`, and as `loadRoster`. */
+async function oldRoster(
+  run: Pick<CeremonyContext, 'roster' | 'cluster' | 'scriptFolder'>,
+  script: RecoverScript,
+  rotation: Pick<FailedRotation, 'issued'>,
+): Promise<Roster> {
+  const roster = script.roster === undefined ? run.roster : await loadRoster(resolve(run.scriptFolder, script.roster));
+  const hint = "Pass the roster from before the rotation with --roster FILE. An earlier ceremony's record has a copy.";
+  if (roster === undefined) {
+    throw new QuorateError('roster-invalid', 'a roster is required to distinguish the old shares from the new ones', {
+      hint,
+    });
+  }
+  if (roster.cluster !== run.cluster.name) {
+    throw new QuorateError(
+      'roster-invalid',
+      `the roster is for the cluster ${roster.cluster}, not ${run.cluster.name}`,
+      {
+        hint,
+      },
+    );
+  }
+  if (roster.seal === 'recovery') {
+    throw new QuorateError('roster-invalid', 'the roster lists recovery key shares, which cannot unseal the cluster', {
+      hint,
+    });
+  }
+  // A rotation without a roster (an accepted exception) counts from 1: then nothing tells which is the one before.
+  if (rotation.issued !== undefined && rotation.issued > 1 && roster.generation !== rotation.issued - 1) {
+    throw new QuorateError(
+      'roster-invalid',
+      `the roster is for generation ${roster.generation}, but the snapshot needs generation ${rotation.issued - 1}`,
+      { hint },
+    );
+  }
+  return roster;
+}
+
+async function hashSnapshot(path: string): Promise<{ readonly size: number; readonly digest: string }> {
+  const hash = createHash('sha256');
+  let size = 0;
+  for await (const chunk of readFileChunks(path)) {
+    hash.update(chunk);
+    size += chunk.length;
+  }
+  return { size, digest: `sha256:${hash.digest('hex')}` };
+}
+
+function wrongRecordError(path: string, what: string): QuorateError {
+  return new QuorateError('record-invalid', `${path} is not the record ${what}`, {
+    hint: "Pass the failed rotation's folder with --record FOLDER.",
+  });
+}

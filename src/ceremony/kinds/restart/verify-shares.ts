@@ -1,0 +1,30 @@
+import { QuorateError } from '../../../core/errors.ts';
+import { isFindingAccepted } from '../../preflight/findings.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
+import { getCurrentShareSet } from '../../quorum/share-set.ts';
+import { runShareDrill } from '../../rotation/drill.ts';
+
+/**
+ * Collects the current unseal shares into `held`, and tries them in a drill: an unsealed server accepts any text at
+ * `sys/unseal`. Remote custodians give theirs to the drill themselves. The caller holds the ceremony lock.
+ * @throws QuorateError `shares-wrong`.
+ */
+export async function verifyUnsealShares(run: CeremonyContext, held: InMemoryShares, threshold: number): Promise<void> {
+  const set = getCurrentShareSet(run, 'the shares');
+  const isInRoom = run.remote === undefined;
+  if (isInRoom) await held.collect(run, set, threshold);
+  const options = {
+    refusalIsAnswer: true,
+    tolerate: isFindingAccepted(run, 'reachable') || isFindingAccepted(run, 'unsealed'),
+  };
+  const { opens, givers } = await runShareDrill(isInRoom ? held.replay(run) : run, 'rotate-root-key', set, options);
+  if (!opens) {
+    throw new QuorateError('shares-wrong', 'the submitted shares do not unseal the cluster', {
+      hint: 'Do not restart any peer: it would stay sealed. Resume the ceremony with the shares of the latest rotation.',
+    });
+  }
+  const finding = `these shares unseal the cluster: ${givers.join(', ')}`.slice(0, 390);
+  await run.record({ event: 'check', code: 'shares', ok: true, finding });
+  run.people.say(`  ${finding}`);
+}

@@ -1,0 +1,146 @@
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { joinRaftCluster } from '../../../vault/raft/join.ts';
+import { recordAndShowNote } from '../../engine/manual-steps.ts';
+import { promptUntilDone, requestPeerRestart } from '../../cluster/manual-restart.ts';
+import { waitForReplication } from '../../cluster/quorum-safety.ts';
+import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer } from '../../cluster/active-node.ts';
+import { describeQuorum, isSameQuorum } from '../../snapshot/inspect.ts';
+import { collectSnapshotShares } from '../../snapshot/shares.ts';
+import {
+  describePeerState,
+  isPeerUnsealed,
+  type PeerStatus,
+  tryFetchSealStatus,
+  fetchPeerStatuses,
+} from '../../cluster/peer-status.ts';
+import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
+import { prefixWithPeerName } from '../../unseal/target-state.ts';
+import { unsealPeers } from '../../unseal/unseal-peers.ts';
+import type { RestorePlan, RestoreSource } from '../restore/plan.ts';
+import { pollUntil } from '../../../core/retry.ts';
+
+const REQUEST_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 250;
+const START_TIMEOUT_MS = 120_000;
+
+const survey = (run: CeremonyContext, peers: readonly Peer[]): Promise<readonly PeerStatus[]> =>
+  fetchPeerStatuses(peers, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+
+function waitForAll(
+  run: CeremonyContext,
+  peers: readonly Peer[],
+  isReady: (one: PeerStatus) => boolean,
+): Promise<readonly PeerStatus[]> {
+  const polling = { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+  return pollUntil(
+    () => survey(run, peers),
+    (surveys) => surveys.every(isReady),
+    polling,
+  );
+}
+
+/** The other peers join the restored one, or are unsealed again, and catch up. */
+export function rejoinPeersStep(plan: RestorePlan, { isInPlace }: { readonly isInPlace: boolean }): CeremonyStep {
+  return {
+    id: 'peers',
+    title: 'join every peer to the restored cluster, unseal it, and wait until it has caught up',
+    who: 'administrator, custodians',
+    done: () => false,
+    async run(run) {
+      const source = await plan.source(run);
+      const { peers } = run.cluster;
+      for (const { peer, state } of await survey(run, peers))
+        if (state === 'unreachable') await startPeer(run, peer, isInPlace);
+      await restartPeersWithStaleSealConfig(run, plan, source);
+      for (const { peer, state } of await survey(run, peers)) {
+        if (state !== 'uninitialised') continue;
+        const active = await requireActivePeer(run);
+        if (await joinRaftCluster(peer, active, { signal: run.signal }))
+          await recordAndShowNote(run, `${peer.name} joins ${active.name}`);
+      }
+      await unsealRestoredPeers(run, plan, source);
+      const surveys = await run.people.progress('waiting until all peers are unsealed', () =>
+        waitForAll(run, peers, isPeerUnsealed),
+      );
+      const closed = surveys.filter((one) => !isPeerUnsealed(one));
+      if (closed.length > 0)
+        throw peersNotReadyError(closed.map((one) => prefixWithPeerName(one.peer.name, describePeerState(one))));
+      const { behind } = await run.people.progress('waiting until all peers have caught up', () =>
+        waitForReplication(run, peers),
+      );
+      if (behind.length > 0)
+        throw peersNotReadyError(behind.map(({ name }) => `${name} does not catch up with the active node`));
+      await assertSameClusterId(run, peers, source.clusterId);
+    },
+  };
+}
+
+async function startPeer(run: CeremonyContext, peer: Peer, hasData: boolean): Promise<void> {
+  await promptUntilDone(run, {
+    say: hasData
+      ? `Start the servers that are down: ${peer.name}.`
+      : `Start the server of ${peer.name}, and no other, with a new empty data folder. It joins the restored cluster.`,
+    task: { action: hasData ? 'restart' : 'start-empty', peer: peer.name },
+    why: async () => {
+      const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+      return seal === undefined ? `${peer.name} is unreachable` : undefined;
+    },
+  });
+}
+
+/**
+ * Restarts the sealed peers that want another number of shares than the snapshot has. A server keeps the numbers from
+ * before a restore in memory, and a peer with `retry_join` may have begun to join the throwaway cluster.
+ */
+export async function restartPeersWithStaleSealConfig(
+  run: CeremonyContext,
+  plan: RestorePlan,
+  { quorum, opensItself }: RestoreSource,
+): Promise<void> {
+  if (quorum === undefined || opensItself) return;
+  const isOutdated = ({ state, seal }: PeerStatus): boolean =>
+    state === 'sealed' && seal !== undefined && !isSameQuorum(seal, quorum);
+  for (const { peer } of (await survey(run, run.cluster.peers)).filter(isOutdated)) {
+    const isBack = async (): Promise<boolean> =>
+      (await survey(run, [peer])).every((one) => one.state !== 'unreachable' && !isOutdated(one));
+    const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
+    await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
+    const [after] = await waitForAll(run, [peer], ({ state }) => state !== 'unreachable');
+    if (after?.seal === undefined) throw peersNotReadyError([`${peer.name} is unreachable after its restart`]);
+    if (isOutdated(after)) throw missedRestore(`${peer.name} expects ${describeQuorum(after.seal)} shares`);
+  }
+}
+
+/** Gives the snapshot's shares to every sealed peer. */
+export async function unsealRestoredPeers(
+  run: CeremonyContext,
+  plan: RestorePlan,
+  source: RestoreSource,
+): Promise<void> {
+  const sealed = (await survey(run, run.cluster.peers)).flatMap(({ peer, state, seal }) =>
+    state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],
+  );
+  if (source.opensItself || sealed.length === 0) return;
+  const { set } = source;
+  const held = run.remote === undefined ? plan.held : undefined;
+  if (held !== undefined) await collectSnapshotShares(run, held, set, source.quorum?.threshold ?? 0);
+  const refused: CeremonyContext['people']['refused'] = (error) =>
+    isQuorateError(error, 'shares-wrong') ? Promise.reject(missedRestore(error.message)) : run.people.refused(error);
+  const options = held === undefined ? { set } : { set, kept: held.list };
+  const left = await unsealPeers(overrideCeremonyContext(run, { people: { refused } }), sealed, options);
+  if (left.length > 0) throw peersNotReadyError(left.map(({ peer, why }) => prefixWithPeerName(peer, why)));
+}
+
+function missedRestore(evidence: string): QuorateError {
+  return new QuorateError('not-ready', `a peer does not have the snapshot's data: ${evidence}`.slice(0, 390), {
+    hint: 'If all peers are sealed, unseal them with the current shares (quorate unseal). Otherwise start that peer with an empty data folder. Then resume the ceremony.',
+  });
+}
+
+function peersNotReadyError(reasons: readonly string[]): QuorateError {
+  return new QuorateError('not-ready', reasons.join('; ').slice(0, 390), {
+    hint: "Check that peer's log, and that the active node can reach its cluster port. If it has missed the restore, start it with an empty data folder. Then resume the ceremony.",
+  });
+}

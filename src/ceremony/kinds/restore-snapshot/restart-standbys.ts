@@ -1,0 +1,69 @@
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import { isVersionOlderThan } from '../../../vault/cluster/server-product.ts';
+import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
+import { requestPeerRestart } from '../../cluster/manual-restart.ts';
+import { assertQuorumWithoutPeer } from '../../cluster/quorum-safety.ts';
+import {
+  type CeremonyCluster,
+  type CeremonyContext,
+  overrideCeremonyContext,
+  type CeremonyStep,
+} from '../../engine/ceremony-kind.ts';
+import { requireActivePeer } from '../../cluster/active-node.ts';
+import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
+import { filterRecordLines } from '../../record/events.ts';
+import { collectSnapshotShares } from '../../snapshot/shares.ts';
+import { unsealRestartedPeer } from '../restart/unseal-restarted-peer.ts';
+import { isPeerRestarted, recordPeerStopping } from '../restart/progress.ts';
+import { DEFAULT_RESTART_TIMEOUT_SECONDS } from '../restart/script.ts';
+import { type RestorePlan, SNAPSHOT_UPLOAD_CHECK } from '../restore/plan.ts';
+
+/**
+ * Whether standbys must be restarted after a restore in place. OpenBao's serve reads since 2.5, and go on using the mounts
+ * and policies from before the restore (2.7.2): they hand out secrets that the restored policies deny.
+ */
+export const needsStandbyRestart = ({ flavour, version }: SealStatus, { peers }: CeremonyCluster): boolean =>
+  flavour === 'openbao' && !isVersionOlderThan(version, '2.5') && peers.length > 1;
+
+/** Needs no login, because the restore may have replaced it. */
+export function restartStandbysStep(plan: RestorePlan, held: InMemoryShares): CeremonyStep {
+  return {
+    id: 'standbys',
+    title: "OpenBao's standbys are restarted one at a time, so that they drop their old mounts and policies",
+    who: 'administrator, custodians',
+    done: () => false,
+    async run(run) {
+      const { set, roster, opensItself } = await plan.source(run);
+      for (;;) {
+        const active = await requireActivePeer(run);
+        if (!needsStandbyRestart(await active.sealStatus({ signal: run.signal }), run.cluster)) return;
+        const peer = run.cluster.peers.find(
+          (one) => one !== active && !isPeerRestarted(run, one) && !wasSealed(run, one),
+        );
+        if (peer === undefined) return;
+        const seal = await peer.sealStatus({ signal: run.signal });
+        if (!opensItself && run.remote === undefined)
+          await collectSnapshotShares(run, held, set, roster?.threshold ?? seal.threshold);
+        await assertQuorumWithoutPeer(run, peer);
+        if ((await requireActivePeer(run)) === peer) continue;
+        const baseline = await recordPeerStopping(run, peer, seal);
+        const say = `Restart the server of ${peer.name}, and no other.`;
+        await requestPeerRestart(run, peer, say, { command: plan.restartCommand });
+        const script = { 'timeout-seconds': DEFAULT_RESTART_TIMEOUT_SECONDS };
+        await unsealRestartedPeer(overrideCeremonyContext(run, omitUndefined({ roster })), peer, {
+          script,
+          baseline,
+          held,
+        });
+      }
+    },
+  };
+}
+
+/** This ceremony unseals peers only after the upload, and a peer loads its mounts and policies when it is unsealed. */
+function wasSealed({ events }: CeremonyContext, { name, unsealPath }: Peer): boolean {
+  const upload = events.findLastIndex((one) => one.event === 'check' && one.code === SNAPSHOT_UPLOAD_CHECK);
+  return filterRecordLines(events.slice(upload), 'share.accepted').some(
+    ({ peer, request }) => peer === name && request.endsWith(unsealPath),
+  );
+}

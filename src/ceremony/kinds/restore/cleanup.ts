@@ -1,0 +1,93 @@
+import { rethrowUnexpected } from '../../../core/errors.ts';
+import { formatCount } from '../../../core/text-layout.ts';
+import type { PeerSession } from '../../../vault/cluster/peer.ts';
+import { recordAndShowNote } from '../../engine/manual-steps.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer } from '../../cluster/active-node.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { listRootTokens } from '../../root-generation/tokens.ts';
+import { saveRosterWithRecord } from '../../roster/save.ts';
+import type { RestorePlan } from './plan.ts';
+
+const ROOT_TOKENS_CHECK = 'root-tokens';
+
+interface CleanupOptions {
+  readonly title: string;
+  /** Whether the source's roster may replace the cluster's. Default: it may. */
+  readonly mayReplaceRoster?: (run: CeremonyContext) => Promise<boolean>;
+  /** What people must know about the restored cluster. */
+  readonly notes: (run: CeremonyContext) => Promise<readonly string[]>;
+  /** Each removes something that came back with the snapshot. A failure is reported, and stops nothing. */
+  readonly cleanUps: readonly ((run: CeremonyContext, session: PeerSession) => Promise<void>)[];
+}
+
+/** What came back with the snapshot and should not have, and what did not come back. */
+export function postRestoreCleanupStep(
+  plan: RestorePlan,
+  { title, notes, cleanUps, mayReplaceRoster }: CleanupOptions,
+): CeremonyStep {
+  return {
+    id: 'remains',
+    title,
+    who: 'administrator',
+    done: (run) => findRecordedChecks(run.events, ROOT_TOKENS_CHECK).length > 0,
+    async run(run) {
+      const { roster } = await plan.source(run);
+      // quorate.yaml may name the roster of later shares.
+      if (roster !== undefined && (await mayReplaceRoster?.(run)) !== false) await saveRosterWithRecord(run, roster);
+      for (const text of await notes(run)) await recordAndShowNote(run, text);
+      const leader = await requireActivePeer(run);
+      const session = await attempt(run, () => run.login(leader));
+      if (session === undefined) {
+        await recordTokens(run, undefined);
+        return;
+      }
+      try {
+        for (const cleanUp of cleanUps) await attempt(run, () => cleanUp(run, session));
+        await recordTokens(run, await attempt(run, () => listRootTokens(session)));
+      } finally {
+        session.close();
+      }
+    },
+  };
+}
+
+async function recordTokens(
+  run: CeremonyContext,
+  tokens: Awaited<ReturnType<typeof listRootTokens>> | undefined,
+): Promise<void> {
+  const count = tokens?.length;
+  const finding =
+    count === undefined
+      ? 'root tokens were not counted: no token with access to them was available'
+      : `${formatCount(count, 'root token', 'root tokens')} restored with the snapshot`;
+  await run.record({
+    event: 'check',
+    code: ROOT_TOKENS_CHECK,
+    ok: count === 0,
+    finding,
+    ...(count === 0
+      ? {}
+      : { mend: 'LIST auth/token/accessors, and revoke any unexpected root token by its accessor.' }),
+    facts: {
+      count: count ?? null,
+      ...Object.fromEntries(
+        (tokens ?? []).slice(0, 20).map(({ accessor }, index) => [`accessor ${index + 1}`, accessor]),
+      ),
+    },
+  });
+  run.people.say(`  ${finding}`);
+  for (const { accessor } of tokens ?? []) run.people.say(`    accessor ${accessor}`);
+}
+
+/** The cluster is open again: what this login may not do is said, and stops nothing. */
+async function attempt<T>(run: CeremonyContext, work: () => Promise<T>): Promise<T | undefined> {
+  try {
+    return await work();
+  } catch (error) {
+    rethrowUnexpected(error);
+    run.people.say(`  ${error.message}`);
+    await run.record({ event: 'note', text: `a clean-up task failed: ${error.code}` });
+    return undefined;
+  }
+}

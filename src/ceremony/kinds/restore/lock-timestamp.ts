@@ -1,0 +1,20 @@
+import { isRecord } from '../../../vault/responses/field-reader.ts';
+import type { PeerSession } from '../../../vault/cluster/peer.ts';
+import { getResponseData } from '../../../vault/responses/parse.ts';
+import { requireSuccessStatus } from '../../../vault/cluster/peer-session.ts';
+import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
+
+const REQUEST_TIMEOUT_MS = 10_000;
+
+/**
+ * Returns when the ceremony lock's entry was last written, by the server's clock; undefined if there is none.
+ * @throws QuorateError `denied`, `sealed`, `server-error`.
+ */
+export async function readLockTimestamp(session: PeerSession): Promise<string | undefined> {
+  const path = `${CEREMONY_LOCK_LOCATION.mount}/data/${CEREMONY_LOCK_LOCATION.path}`;
+  const reply = await session.inNamespace('').request('GET', path, undefined, { timeout: REQUEST_TIMEOUT_MS });
+  if (reply.status === 404) return undefined;
+  const { metadata } = getResponseData(requireSuccessStatus(session.peer.name, 'GET', path, reply));
+  const time = isRecord(metadata) ? metadata['created_time'] : undefined;
+  return typeof time === 'string' ? time : undefined;
+}

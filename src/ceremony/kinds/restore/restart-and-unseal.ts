@@ -1,0 +1,151 @@
+import { QuorateError } from '../../../core/errors.ts';
+import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
+import { requestPeerRestart } from '../../cluster/manual-restart.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer, waitForActivePeer } from '../../cluster/active-node.ts';
+import { findRecordedChecks } from '../../record/events.ts';
+import { restartAndAwaitAutoUnseal } from '../../rotation/wait-for-auto-unseal.ts';
+import { describeQuorum, isSameQuorum, type Quorum } from '../../snapshot/inspect.ts';
+import { collectSnapshotShares, recordSnapshotDecrypted } from '../../snapshot/shares.ts';
+import { chooseThrowawayShareCount } from '../../snapshot/throwaway-keys.ts';
+import { isPeerUnsealed, tryFetchSealStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
+import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
+import { unsealPeers } from '../../unseal/unseal-peers.ts';
+import { selectRestorePeer, recordRestoreResult, type RestorePlan } from './plan.ts';
+import { pollUntil } from '../../../core/retry.ts';
+
+const OLD_SEAL = 'old-seal';
+const STATUS_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 500;
+const START_TIMEOUT_MS = 60_000;
+const MAX_PROMPTS = 5;
+
+/**
+ * Only a restart drops the throwaway key from the peer's memory (OpenBao 2.7.2: its seal status stays until then). Where
+ * it then still is the throwaway peer, which the records of earlier versions may hide, `unsealRestartedPeer` is done anew.
+ */
+export function restartRestoredPeerStep(plan: RestorePlan, bringBack: readonly CeremonyStep[]): CeremonyStep {
+  return {
+    id: 'restart',
+    title: "restart the peer, which then auto-unseals or waits for the snapshot's shares",
+    who: 'administrator',
+    done: (run) => findRecordedChecks(run.events, OLD_SEAL).some(({ ok }) => ok),
+    async run(run) {
+      const peer = selectRestorePeer(run, plan);
+      const source = await plan.source(run);
+      const quorum = source.opensItself ? undefined : source.quorum;
+      const isOld = (): Promise<boolean> =>
+        quorum === undefined ? opensAsOld(run, plan) : hasOldSeal(run, plan, quorum);
+      while (!(await isOld())) {
+        const finding = `${peer.name} was restarted before it had applied the snapshot`;
+        await recordRestoreResult(run, false, finding);
+        run.people.say(`  ${finding}. Nothing is lost. Restoring the snapshot again.`);
+        for (const step of bringBack) await step.run(run);
+      }
+      await run.record({
+        event: 'check',
+        code: OLD_SEAL,
+        ok: true,
+        finding:
+          quorum === undefined
+            ? `${peer.name} was restarted, and auto-unsealed`
+            : `${peer.name} is sealed, and expects ${describeQuorum(quorum)} shares, which matches the snapshot`,
+      });
+    },
+  };
+}
+
+/** Has the peer restarted. @returns false when what opened itself is another cluster than the snapshot's. */
+async function opensAsOld(run: CeremonyContext, plan: RestorePlan): Promise<boolean> {
+  const peer = selectRestorePeer(run, plan);
+  const { clusterId } = await plan.source(run);
+  // It seals itself for some seconds when it takes the snapshot, which must not pass for the restart.
+  await waitForActivePeer(run);
+  await restartAndAwaitAutoUnseal(run, peer, plan.restartCommand);
+  await requireActivePeer(run);
+  const seal = await peer.sealStatus({ signal: run.signal });
+  return clusterId === undefined || seal.clusterId === undefined || seal.clusterId === clusterId;
+}
+
+/**
+ * Has the peer restarted where it was not yet. @returns false when it then has the throwaway seal.
+ * @throws QuorateError `not-ready` when it has neither.
+ */
+async function hasOldSeal(run: CeremonyContext, plan: RestorePlan, quorum: Quorum): Promise<boolean> {
+  const peer = selectRestorePeer(run, plan);
+  let why = await whyNotOldSeal(run, peer, quorum);
+  for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
+    if (why === undefined) return true;
+    if (asked > 0) run.people.say(`  ${why}.`);
+    const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
+    const isBack = async (): Promise<boolean> => (await whyNotOldSeal(run, peer, quorum)) === undefined;
+    await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
+    const seal = await waitForSealStatus(run, peer);
+    const size = chooseThrowawayShareCount(quorum);
+    if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
+    why = await whyNotOldSeal(run, peer, quorum);
+  }
+  throw new QuorateError('not-ready', why ?? "the peer's seal does not match the snapshot", {
+    hint: 'Restart the peer with the restored data, then resume the ceremony.',
+  });
+}
+
+/** What it says of its seal as soon as it is there again. */
+function waitForSealStatus({ signal }: CeremonyContext, peer: Peer): Promise<SealStatus | undefined> {
+  const look = (): Promise<SealStatus | undefined> => tryFetchSealStatus(peer, { signal, timeout: STATUS_TIMEOUT_MS });
+  return pollUntil(look, (seal) => seal !== undefined, {
+    timeoutMs: START_TIMEOUT_MS,
+    intervalMs: POLL_INTERVAL_MS,
+    signal,
+  });
+}
+
+async function whyNotOldSeal(run: CeremonyContext, peer: Peer, quorum: Quorum): Promise<string | undefined> {
+  const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
+  if (seal === undefined) return `${peer.name} is unreachable`;
+  if (!seal.initialised) return `${peer.name} is not initialised: it was started with a different data folder`;
+  if (!seal.sealed) return `${peer.name} is not sealed: it was not restarted`;
+  if (isSameQuorum(seal, quorum)) return undefined;
+  return `${peer.name} expects ${describeQuorum(seal)} shares, not ${describeQuorum(quorum)}`;
+}
+
+/** The old shares, each compared with the roster before it is sent. */
+export function unsealRestoredPeerStep(plan: RestorePlan): CeremonyStep {
+  return {
+    id: 'unseal',
+    title: "without auto-unseal, custodians submit the snapshot's shares, checked against the roster",
+    who: 'custodians',
+    done: async (run) => isPeerUnsealed(await fetchPeerStatus(selectRestorePeer(run, plan), { signal: run.signal })),
+    async run(run) {
+      const peer = selectRestorePeer(run, plan);
+      const source = await plan.source(run);
+      if (source.opensItself) return;
+      const seal = await peer.sealStatus({ signal: run.signal });
+      if (!seal.sealed) return;
+      const { set } = source;
+      const held = run.remote === undefined ? plan.held : undefined;
+      if (held !== undefined) await collectSnapshotShares(run, held, set, seal.threshold);
+      const [still] = await unsealPeers(run, [{ peer, seal }], held === undefined ? { set } : { set, kept: held.list });
+      if (still === undefined)
+        return recordSnapshotDecrypted(run, set, `the snapshot's shares have unsealed ${peer.name}`);
+      throw new QuorateError('not-ready', `${still.peer}: ${still.why}`, {
+        hint: 'Resume the ceremony with more of the old shares.',
+      });
+    },
+  };
+}
+
+/** It is the cluster that was lost, and not another that these shares happen to open. */
+export function verifyClusterIdStep(plan: RestorePlan): CeremonyStep {
+  return {
+    id: 'identity',
+    title: 'verify that the peer reports the original cluster id',
+    who: 'administrator',
+    // Asked anew in each session: it costs one look.
+    done: () => false,
+    async run(run) {
+      const { roster = run.roster, clusterId } = await plan.source(run);
+      await assertSameClusterId(run, [selectRestorePeer(run, plan)], roster?.['cluster-id'] ?? clusterId);
+    },
+  };
+}

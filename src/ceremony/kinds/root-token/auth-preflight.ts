@@ -1,0 +1,77 @@
+import { rethrowUnexpected, isQuorateError, type QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';
+import type { PreflightContext } from '../../engine/ceremony-kind.ts';
+import { FAILOVER_ERROR_CODES, withPeerSession } from '../../cluster/active-node.ts';
+import { readCeremonyLock } from '../../cluster/ceremony-lock.ts';
+import { diffPlanAgainstServer } from '../../plan/diff.ts';
+import type { RootTokenPlan } from '../../plan/schema.ts';
+import {
+  explainEnablingUnauthenticatedAccess,
+  findUnauthenticatedSession,
+  UNAUTHENTICATED_CHECK_CODE,
+} from '../../root-generation/unauthenticated.ts';
+
+const UNCHECKED =
+  'Not checked without authentication: the ceremony lock, rotations in progress, the existing root tokens, and the plan against ' +
+  'the server. The lock, the root tokens and the plan are checked with the root token, before the plan is applied.';
+
+/**
+ * The preflight of a root-token ceremony whose login is missing, is refused, or is not a ceremony login.
+ * @returns undefined if the ceremony is to use its login.
+ */
+export async function runUnauthenticatedPreflight(
+  run: PreflightContext,
+  active: Peer,
+  plan: RootTokenPlan,
+): Promise<readonly PreflightFinding[] | undefined> {
+  const problem = await tryLogin(run, active);
+  if (problem === undefined) return undefined;
+  const { error, isLoggedIn } = problem;
+  const refuse = (hint: string): PreflightFinding[] | undefined =>
+    isLoggedIn ? undefined : [failedCheck('login', error.message, hint)];
+  const fixLogin = error.hint ?? 'Correct the auth settings in quorate.yaml.';
+  if (FAILOVER_ERROR_CODES.has(error.code) || error.code === 'rate-limited') return refuse(fixLogin);
+  const session = await findUnauthenticatedSession(run, active);
+  if (session === undefined) {
+    const allow = `${await explainEnablingUnauthenticatedAccess(active)} Then run this command again.`;
+    const closed = failedCheck(
+      'login',
+      'no peer allows unauthenticated root token generation',
+      `If you cannot log in at all: ${allow}`,
+    );
+    return isLoggedIn ? undefined : [failedCheck('login', error.message, fixLogin), closed];
+  }
+  if (run.remote !== undefined && !(await allowsUnauthenticatedAccess(active, 'generate-root', run.signal))) {
+    return refuse('Omit --remote: on this server, remote custodians need tickets, and issuing tickets needs a token.');
+  }
+  return [
+    passedCheck(UNAUTHENTICATED_CHECK_CODE, `${session.peer.name} allows unauthenticated root token generation`),
+    preflightNotice(UNAUTHENTICATED_CHECK_CODE, `This ceremony runs without authentication: ${error.message}`),
+    preflightNotice(UNAUTHENTICATED_CHECK_CODE, UNCHECKED),
+    ...(await diffPlanAgainstServer(session, plan)),
+  ];
+}
+
+/** @returns why the login fails or may not read the ceremony lock; undefined if it works. */
+async function tryLogin(
+  run: PreflightContext,
+  active: Peer,
+): Promise<{ readonly error: QuorateError; readonly isLoggedIn: boolean } | undefined> {
+  try {
+    return await withPeerSession(run, active, (session) =>
+      readCeremonyLock(session).then(
+        () => undefined,
+        // The preflight with a login reports all other errors.
+        (error: unknown) => {
+          rethrowUnexpected(error);
+          return isQuorateError(error, 'denied') ? { error, isLoggedIn: true } : undefined;
+        },
+      ),
+    );
+  } catch (error) {
+    rethrowUnexpected(error);
+    return { error, isLoggedIn: false };
+  }
+}

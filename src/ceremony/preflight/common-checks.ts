@@ -1,0 +1,180 @@
+import type { CeremonyPolicy } from '../../config/config.ts';
+import { computeClockSkewMs, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from './findings.ts';
+import { POD_PLAINTEXT_NOTICE } from '../../vault/kubernetes/error-hints.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import type { PreflightContext } from '../engine/ceremony-kind.ts';
+import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts';
+import { checkCeremonyLock } from '../cluster/ceremony-lock.ts';
+import { checkNoPendingOperations } from '../rotation/pending-operations.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import { isErrorFinding } from '../../core/finding.ts';
+
+/** Findings that every kind shares, from one survey of the peers. */
+
+/** Every peer answers. */
+export function checkPeersReachable(surveys: readonly PeerStatus[]): PreflightFinding[] {
+  const lost = surveys.filter((survey) => survey.state === 'unreachable');
+  if (lost.length === 0) {
+    return [passedCheck('reachable', `${surveys.length} of ${surveys.length} peers are reachable`)];
+  }
+  const nobodyProved = lost.length === surveys.length && lost.every(({ fault }) => fault?.code === 'server-identity');
+  return lost.map((survey) => ({
+    code: 'reachable',
+    ...(nobodyProved ? { error: 'server-identity' as const } : {}),
+    severity: 'error',
+    message: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no response'}`,
+    fix: selectUnreachableHint([survey], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
+  }));
+}
+
+/** States that the user has accepted pods without TLS. */
+export function warnOfPlaintextPods(peers: readonly Peer[]): PreflightFinding[] {
+  const isPlaintext = peers.some(({ address, settings }) => settings.pod !== undefined && address.startsWith('http:'));
+  return isPlaintext ? [preflightNotice('plaintext', POD_PLAINTEXT_NOTICE)] : [];
+}
+
+/** Prefers the hint of a TLS error, or of an error that involves a proxy or kubectl: the peer may well be running then. */
+export function selectUnreachableHint(surveys: readonly PeerStatus[], otherwise: string): string {
+  const specific = surveys.find(
+    ({ fault, peer: { settings } }) =>
+      fault?.code === 'server-identity' ||
+      (settings.pod ?? settings.proxy ?? settings.ignoredProxyVariable) !== undefined,
+  );
+  return specific?.fault?.hint ?? otherwise;
+}
+
+/** All peers that answer run the same flavour and version. */
+export function checkSameVersion(surveys: readonly PeerStatus[]): PreflightFinding[] {
+  const versions = new Set(
+    surveys.flatMap(({ seal }) => (seal === undefined ? [] : [`${seal.flavour} ${seal.version}`])),
+  );
+  if (versions.size === 0) return [];
+  const hidden = surveys.filter(({ seal }) => seal?.version === '');
+  if (hidden.length > 0) {
+    const names = hidden.map(({ peer }) => peer.name).join(', ');
+    const compared = checkSameVersion(surveys.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
+    return [
+      ...compared,
+      preflightNotice('version', `Not checked whether all peers run the same version: it is hidden on ${names}.`),
+    ];
+  }
+  const list = [...versions].sort().join(', ');
+  return versions.size === 1
+    ? [passedCheck('version', `all peers run the same version: ${list}`)]
+    : [
+        failedCheck(
+          'version',
+          `the peers run different versions: ${list}`,
+          'Upgrade all peers to the same version first.',
+        ),
+      ];
+}
+
+/** The peers' clocks agree with this machine's, and so with each other. */
+export function checkClockSkew(surveys: readonly PeerStatus[], policy: CeremonyPolicy): PreflightFinding[] {
+  const limit = policy['largest-clock-skew-seconds'] * 1000;
+  const silent = surveys.filter(({ health }) => health !== undefined && health.serverTime === undefined);
+  if (silent.length > 0) {
+    const names = silent.map(({ peer }) => peer.name).join(', ');
+    return [
+      failedCheck(
+        'clock',
+        `cannot check the clocks: no time is reported by ${names}`,
+        'Compare the clocks manually, then use --accept clock.',
+      ),
+    ];
+  }
+  const skews = surveys.flatMap(({ peer, health }) => {
+    const skew = computeClockSkewMs(health);
+    return skew === undefined ? [] : [{ name: peer.name, skew }];
+  });
+  const off = skews.filter(({ skew }) => Math.abs(skew) > limit);
+  if (skews.length === 0) return [];
+  if (off.length === 0) return [passedCheck('clock', `clocks agree within ${limit / 1000} s`)];
+  return off.map(({ name, skew }) =>
+    failedCheck(
+      'clock',
+      `the clock of ${name} is ${Math.round(Math.abs(skew) / 1000)} s ${skew > 0 ? 'ahead of' : 'behind'} this machine's`,
+      'Synchronise this machine and the peers with NTP: record timestamps and token lifetimes depend on their clocks.',
+    ),
+  );
+}
+
+/** n and threshold are within what the policy in quorate.yaml allows. */
+export function checkThresholdPolicy(shares: number, threshold: number, policy: CeremonyPolicy): PreflightFinding[] {
+  const smallest = policy['smallest-threshold'];
+  return threshold >= smallest
+    ? [passedCheck('threshold', `threshold ${threshold} of ${shares}`)]
+    : [
+        failedCheck(
+          'threshold',
+          `the threshold ${threshold} is below the policy's minimum of ${smallest}`,
+          'Raise the threshold in the script; the limit is policy.smallest-threshold in quorate.yaml.',
+        ),
+      ];
+}
+
+const LEADER_CHECK_ROUNDS = 3;
+
+/**
+ * What a ceremony on an unsealed cluster wants to find, seen with the administrator's login on the active peer: the
+ * lock free, nothing under way on any peer, and whatever `more` looks at. Without a leader or a login that is the
+ * finding. Changes nothing.
+ */
+export async function runAuthenticatedChecks(
+  run: PreflightContext,
+  surveys: readonly PeerStatus[],
+  more?: (session: PeerSession) => Promise<readonly PreflightFinding[]>,
+): Promise<readonly PreflightFinding[]> {
+  const active =
+    surveys.find(({ state }) => state === 'active')?.peer ?? (await waitForActivePeer(run, hasUnsealedStandby));
+  if (active === undefined) {
+    return [
+      failedCheck('leader', 'the cluster has no active node', 'Unseal the cluster. Run quorate status for details.'),
+    ];
+  }
+  let session: PeerSession;
+  try {
+    session = await run.login(active);
+  } catch (error) {
+    rethrowUnexpected(error);
+    const mend = error.hint ?? 'Correct the auth settings in quorate.yaml.';
+    return [failedCheck('login', error.message, mend)];
+  }
+  try {
+    return [
+      await checkCeremonyLock(session),
+      ...(await checkNoPendingOperations(run)),
+      ...((await more?.(session)) ?? []),
+    ];
+  } finally {
+    session.close();
+  }
+}
+
+/** The peers agree, each time they are asked anew, on one leader: behind a load balancer they would not. */
+export async function checkSingleLeader(run: PreflightContext): Promise<PreflightFinding[]> {
+  await waitForActivePeer(run, hasUnsealedStandby);
+  const seen = new Set<string>();
+  for (let look = 0; look < LEADER_CHECK_ROUNDS; look += 1) {
+    // By a connection that is kept a load balancer would look like the peer that it chose.
+    for (const peer of run.cluster.peers) peer.reconnect();
+    const surveys = await fetchClusterStatus(run);
+    const active = surveys.filter(({ state }) => state === 'active').map(({ peer }) => peer.name);
+    const told = new Set(surveys.flatMap(({ leader }) => leader?.leaderAddress ?? []));
+    seen.add(
+      `${active.join(' and ') || 'none'}${told.size > 1 ? `, but the peers report the leaders ${[...told].sort().join(' and ')}` : ''}`,
+    );
+  }
+  const [first = ''] = seen;
+  const one = seen.size === 1 && run.cluster.peers.some(({ name }) => name === first);
+  if (one) return [passedCheck('leader', `${first} is the active node`)];
+  return [
+    failedCheck(
+      'leader',
+      `the peers do not agree on one active node: ${[...seen].join('; ')}`,
+      'Check that each address in quorate.yaml points to a single peer, not a load balancer, and that one peer is active.',
+    ),
+  ];
+}

@@ -1,0 +1,102 @@
+import { type ErrorCode, type DocumentIssue, QuorateError } from '../../core/errors.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import { findRecordedChecks, type RecordLine, type NamedRecordEvent } from '../record/events.ts';
+import type { CeremonyRecorder } from '../record/recorder.ts';
+import { type Finding as CheckFinding, isErrorFinding } from '../../core/finding.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+
+/** What was accepted so far, by the record of all sessions: resuming does not ask for it again. */
+export function readAcceptedFindings(lines: readonly RecordLine[]): ReadonlyMap<string, string> {
+  return new Map(
+    lines.flatMap((one) => (one.event === 'check' && one.accepted !== undefined ? [[one.code, one.accepted]] : [])),
+  );
+}
+
+/** Whether this finding failed, and was accepted with a reason that the record keeps. */
+export function isFindingAccepted({ events }: { readonly events: readonly RecordLine[] }, code: string): boolean {
+  return findRecordedChecks(events, code).some(({ ok, accepted }) => !ok && accepted !== undefined);
+}
+
+/** Records every finding. @returns those that fail and were not accepted. */
+export async function recordFindings(
+  recorder: CeremonyRecorder,
+  findings: readonly PreflightFinding[],
+  accepted: ReadonlyMap<string, string>,
+): Promise<readonly PreflightFinding[]> {
+  for (const finding of findings) {
+    if (finding.severity === 'note') {
+      await recorder.append({ event: 'note', text: finding.message });
+      continue;
+    }
+    const reason = isErrorFinding(finding) ? accepted.get(finding.code) : undefined;
+    await recorder.append({ event: 'check', ...toCheckFields(finding), accepted: reason });
+  }
+  return findings.filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
+}
+
+/** The findings for people, where a ceremony that has begun goes on with them. */
+export function formatFailedFindings(failed: readonly PreflightFinding[]): readonly string[] {
+  if (failed.length === 0) return [];
+  return [
+    ...failed.map(formatFinding),
+    "The ceremony continues unless a step depends on these checks. If the script's files have moved, use --script-folder.",
+  ];
+}
+
+function formatFinding({ code, message, fix }: PreflightFinding): string {
+  return `${code}: ${message}${fix === undefined ? '' : `. ${fix}`}`;
+}
+
+/** Findings as the faults of an error, each with its mend. */
+export const toErrorDetails = (unfit: readonly PreflightFinding[]): readonly DocumentIssue[] =>
+  unfit.map((one) => ({ message: formatFinding(one) }));
+
+/** The error for findings that stop a ceremony. */
+export function preflightFailedError(unfit: readonly PreflightFinding[]): QuorateError {
+  return new QuorateError(
+    unfit.find(({ error }) => error !== undefined)?.error ?? 'preflight-failed',
+    `${formatCount(unfit.length, 'check', 'checks')} failed; nothing was changed`,
+    {
+      faults: toErrorDetails(unfit),
+      hint: 'Fix these problems and try again. In an emergency, start again with --accept CODE --reason TEXT; the reason is recorded.',
+    },
+  );
+}
+
+/** The result of a check before a ceremony starts. An error stops the ceremony unless it is accepted. */
+export interface PreflightFinding extends CheckFinding {
+  readonly severity: 'ok' | 'note' | 'error';
+  /** The error code to stop with, in place of `preflight-failed`. */
+  readonly error?: ErrorCode;
+  /** Set if the fix is that custodians enroll their shares. */
+  readonly needsEnrollment?: true;
+}
+
+/** Converts a finding to the fields that records and the JSON output store. */
+export function toCheckFields(
+  finding: PreflightFinding,
+): Pick<NamedRecordEvent<'check'>, 'code' | 'ok' | 'finding' | 'mend'> {
+  const { code, message, fix } = finding;
+  return { code, ok: !isErrorFinding(finding), finding: message, ...omitUndefined({ mend: fix }) };
+}
+
+/** As long as the record takes it. */
+const MAX_FINDING_CHARS = 390;
+
+export const passedCheck = (code: string, message: string): PreflightFinding => ({
+  code,
+  severity: 'ok',
+  message: message.slice(0, MAX_FINDING_CHARS),
+});
+
+export const preflightNotice = (code: string, message: string): PreflightFinding => ({
+  ...passedCheck(code, message),
+  severity: 'note',
+});
+
+export const failedCheck = (code: string, message: string, fix: string): PreflightFinding => ({
+  code,
+  severity: 'error',
+  message: message.slice(0, MAX_FINDING_CHARS),
+  fix,
+});

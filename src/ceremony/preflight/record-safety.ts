@@ -1,0 +1,33 @@
+import { dirname, join, resolve } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
+import { isRecordableLocation } from '../record/events.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
+import type { CommonScript } from '../engine/script-schema.ts';
+
+/**
+ * Refuses what the record would not take when it is too late: the names and addresses of peers, and where a snapshot
+ * goes. What the script alone can tell was looked at when it was read.
+ * @param folder the ceremony's, beside which snapshots go where the script names no other place.
+ * @throws QuorateError `usage`, which repeats nothing of it.
+ */
+export function assertSafeToRecord(
+  script: CommonScript,
+  setting: { readonly cluster: CeremonyCluster; readonly scriptFolder: string },
+  folder: string,
+): void {
+  for (const [index, { name, address }] of setting.cluster.peers.entries()) {
+    const peer = `of the cluster's peer ${index + 1}`;
+    if (mayContainSecret(name)) throw refused(`the name ${peer}`);
+    if (!isRecordableLocation(address)) throw refused(`the address ${peer}`);
+  }
+  const { snapshot } = script as { snapshot?: { folder?: string } };
+  const place = snapshot?.folder === undefined ? dirname(folder) : resolve(setting.scriptFolder, snapshot.folder);
+  if (!isRecordableLocation(join(place, 'snapshot'))) throw refused('the path of the records or snapshots folder');
+}
+
+function refused(what: string): QuorateError {
+  return new QuorateError('usage', `${what} cannot be recorded: it looks like a share or a token, or is too long`, {
+    hint: 'Nothing was changed. Rename it; if it is a share or a token, treat it as compromised.',
+  });
+}

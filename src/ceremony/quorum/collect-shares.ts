@@ -1,0 +1,133 @@
+import { QuorateError } from '../../core/errors.ts';
+import { promptForShare } from '../shares/share-prompt.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import {
+  type ShareIdentity,
+  type RejectedShareFingerprints,
+  findRejectedFingerprints,
+  createOutdatedRosterError,
+} from '../roster/validate-share.ts';
+import { countShares } from '../roster/schema.ts';
+import { collectSharesRemotely } from './collect-remotely.ts';
+import {
+  type ShareCollectionResult,
+  type ShareCollectionOptions,
+  formatShareProgress,
+  throwOperationGone,
+  throwTooFewShares,
+  createWrongSharesError,
+} from './collection-options.ts';
+import { listAcceptedShares } from './operation-ownership.ts';
+import { submitShare, recordUnknownOutcome } from './submit-share.ts';
+import type { QuorumOperation, QuorumStatus } from './operation.ts';
+import { withShareSetPrompts, isSingleShareSet, type ShareSet } from './share-set.ts';
+
+/**
+ * Collects shares until the operation has enough. Each is checked against the set's roster first and given once; what
+ * became of a lost reply is read from the server's progress, and only when that proves that the share was not counted
+ * it is sent once more.
+ * @throws QuorateError `leader-changed`, `ceremony-interrupted` when nobody gives another share.
+ */
+export async function collectShares(
+  run: CeremonyContext,
+  operation: QuorumOperation,
+  set: ShareSet,
+  options: ShareCollectionOptions,
+): Promise<ShareCollectionResult> {
+  if (run.remote !== undefined) return collectSharesRemotely(run, run.remote, operation, set, options);
+  const { peer } = operation;
+  const { roster } = set;
+  let dead: RejectedShareFingerprints = new Set();
+  for (;;) {
+    const before = await operation.status(run.signal);
+    if (before.state === 'gone') throwOperationGone(operation);
+    const counted = countedShares(run, operation, before);
+    if (counted === undefined) {
+      await operation.cancel(before.nonce);
+      continue;
+    }
+    const holderOf = (x: string): string =>
+      counted.get(x)?.holder ?? roster?.shares.find((one) => one.x === x)?.holder ?? `x ${x}`;
+    const present = [...counted.keys()].map(holderOf);
+    if (before.state === 'complete') return { kind: 'complete', made: {}, givers: present };
+    const { progress, required } = before;
+    const given = await promptForShare(
+      withShareSetPrompts(run, set),
+      {
+        needed: required,
+        given: progress,
+        ...(roster === undefined ? {} : { shares: countShares(roster) }),
+        present,
+        peers: [{ name: peer, status: formatShareProgress(progress, required) }],
+        single: isSingleShareSet(set, required),
+        taken: new Set(counted.keys()),
+      },
+      { unlistedShare: options.unlistedShare ?? false, dead, roster },
+    );
+    if (given === null) throwTooFewShares(set, `${required - progress} more`, 'none was entered');
+    try {
+      const last = progress + 1 >= required ? options.last : undefined;
+      await last?.prepare?.();
+      // People may have taken their time.
+      const now = await operation.status(run.signal);
+      if (now.state !== 'collecting' || now.nonce !== before.nonce || now.progress !== progress) {
+        if (now.state === 'collecting')
+          run.people.say(`  The progress on ${peer} has changed, so this share was not sent.`);
+        continue;
+      }
+      await last?.sending();
+      const outcome = await submitShare(run, operation, now, given, last?.decides);
+      const { holder } = given.admission;
+      const isCounted = outcome.kind === 'counted' || outcome.kind === 'again';
+      if (isCounted || outcome.kind === 'complete') {
+        run.people.say(`  accepted${holder === undefined ? '' : ` from ${holder}`} (share ${given.share.x})`);
+      }
+      if (outcome.kind === 'complete') {
+        return { kind: 'complete', made: outcome.made, givers: [...present, holder ?? `x ${given.share.x}`] };
+      }
+      if (last?.decides === true) {
+        if (outcome.kind === 'unclear') return { kind: 'open', why: outcome.why };
+        if (last.refused !== undefined) await last.refused();
+        else if (!isCounted) {
+          const why = `server response: ${outcome.kind}`;
+          await recordUnknownOutcome(run, operation, { code: 'server-error', why });
+          return { kind: 'open', why };
+        }
+      }
+      if (outcome.kind === 'gone') throwOperationGone(operation);
+      if (outcome.kind === 'unclear') {
+        await run.people.refused(new QuorateError(outcome.code, `${peer} did not accept the share: ${outcome.why}`));
+      }
+      if (outcome.kind !== 'wrong set') continue;
+      if (options.refusalIsAnswer === true) return outcome;
+      const listed = findRejectedFingerprints(roster, [...counted.values(), given.admission], required);
+      dead = new Set([...dead, ...listed]);
+      await run.people.refused(listed.size > 0 ? createOutdatedRosterError(peer) : createWrongSharesError(peer));
+    } finally {
+      given.share.bytes.wipe();
+    }
+  }
+}
+
+/**
+ * The shares that the server has counted, by their x-coordinates. Where it counts one twice that is given twice, its
+ * progress is compared with what was accepted, or after a lost reply with what was offered.
+ * @returns undefined where the two cannot be reconciled.
+ */
+function countedShares(
+  { events }: CeremonyContext,
+  { knowsShares, peer }: QuorumOperation,
+  { nonce, progress }: QuorumStatus,
+): ReadonlyMap<string, ShareIdentity> | undefined {
+  if (progress === 0) return new Map();
+  if (knowsShares) {
+    // The nonce outlives a set that was wrong.
+    const wrong = events.findLastIndex((one) => one.event === 'share.refused' && one.reason === 'shares-wrong');
+    return listAcceptedShares(events.slice(wrong + 1), nonce, peer);
+  }
+  const accepted = listAcceptedShares(events, nonce, peer);
+  if (accepted.size === progress) return accepted;
+  const offered = events.flatMap((one) => (one.event === 'share.offered' && one.nonce === nonce ? [one.x] : []));
+  const all = new Map(offered.map((x) => [x, accepted.get(x) ?? { generation: 0 }]));
+  return all.size === progress ? all : undefined;
+}

@@ -1,0 +1,50 @@
+import type { SubmittedShare } from '../shares/share-prompt.ts';
+import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../engine/ceremony-kind.ts';
+import { encodeShareAsHex } from '../shares/share.ts';
+import { collectSharesLocally } from './collect-locally.ts';
+import { throwTooFewShares } from './collection-options.ts';
+import type { ShareSet } from './share-set.ts';
+
+/** Shares that are entered once and sent to several servers in turn. They live in memory only. */
+export class InMemoryShares {
+  /** For `unsealPeers`, which adds the shares that it asks for, and removes a set that a peer refuses. */
+  readonly list: SubmittedShare[] = [];
+
+  /** Asks for a threshold of shares, unless they are held already. @throws QuorateError `ceremony-interrupted`. */
+  async collect(run: CeremonyContext, set: ShareSet, threshold: number): Promise<void> {
+    if (this.list.length >= threshold) return;
+    this.wipe();
+    await collectSharesLocally(run, set, threshold, (given) => this.list.push(given));
+    if (this.list.length < threshold)
+      throwTooFewShares(set, `${threshold - this.list.length} more`, 'none was entered');
+  }
+
+  /** Returns a run that answers requests for shares from this list, in place of the custodians. */
+  replay(run: CeremonyContext): CeremonyContext {
+    const nextShare: CeremonyContext['people']['nextShare'] = ({ given }) => {
+      const next = this.list[given];
+      return Promise.resolve(next === undefined ? null : { text: encodeShareAsHex(next.share) });
+    };
+    return overrideCeremonyContext(run, { people: { nextShare } });
+  }
+
+  wipe(): void {
+    for (const { share } of this.list.splice(0)) share.bytes.wipe();
+  }
+
+  /** Returns `steps`, changed so that the shares are wiped when one of them fails, and after the last one. */
+  during(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
+    return steps.map((step, index) => ({
+      ...step,
+      guard: async (run, work) => {
+        let isNeeded = false;
+        try {
+          await (step.guard?.(run, work) ?? work());
+          isNeeded = index < steps.length - 1;
+        } finally {
+          if (!isNeeded) this.wipe();
+        }
+      },
+    }));
+  }
+}

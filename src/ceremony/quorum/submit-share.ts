@@ -1,0 +1,102 @@
+import type { SubmittedShare } from '../shares/share-prompt.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { ShareResponse, QuorumOperation, QuorumStatus } from './operation.ts';
+
+/**
+ * Gives one share, finds out what became of it, and records that. After a lost reply the operation's progress tells, and
+ * only when that proves that the share was not counted it is sent once more.
+ * @param decides it may take effect with this share: then no fault is looked into here.
+ * @returns `unclear` for a share that was not counted, unless it decides.
+ * @throws QuorateError as the operation does.
+ */
+export async function submitShare(
+  run: CeremonyContext,
+  operation: QuorumOperation,
+  before: QuorumStatus,
+  given: SubmittedShare,
+  decides = false,
+): Promise<ShareResponse> {
+  const answer = await submitAndResolve(run, operation, before, given, decides);
+  const { peer } = operation;
+  if (answer.kind === 'wrong set') {
+    await run.record({ event: 'share.refused', reason: 'shares-wrong', peer });
+  } else if (answer.kind === 'unclear' && !decides) {
+    await run.record({ event: 'share.refused', who: given.admission.holder, reason: answer.code, peer });
+  } else {
+    await recordAccepted(run, operation, before, given, answer);
+  }
+  return answer;
+}
+
+async function submitAndResolve(
+  run: CeremonyContext,
+  operation: QuorumOperation,
+  { nonce, progress, required }: QuorumStatus,
+  { share }: SubmittedShare,
+  decides: boolean,
+): Promise<ShareResponse> {
+  for (let again = false; ; again = true) {
+    if (!operation.knowsShares) await run.record({ event: 'share.offered', x: share.x, nonce });
+    const answer = await operation.give(share, nonce);
+    if (answer.kind !== 'unclear') return answer;
+    await recordUnknownOutcome(run, operation, answer);
+    if (decides) return answer;
+    const after = await operation.status();
+    if (after.state === 'complete') return { kind: 'complete', made: {} };
+    if (after.state === 'opening') {
+      return { kind: 'opening', isSure: false, ...(answer.code === 'server-error' ? { why: answer.why } : {}) };
+    }
+    if (after.state === 'gone' || (nonce !== '' && after.nonce !== nonce)) return { kind: 'gone' };
+    if (after.progress > progress) return { kind: 'counted', progress: after.progress, nonce: after.nonce };
+    // The last share of a set that is wrong brings the progress back to 0.
+    if (after.progress < progress) return { kind: 'wrong set' };
+    // Not counted, so far; should it be counted meanwhile, the server says so.
+    if (again || !operation.knowsShares || required === 1) return answer;
+  }
+}
+
+/** Records a call whose effect its reply does not tell. */
+export async function recordUnknownOutcome(
+  run: CeremonyContext,
+  { peer, request }: QuorumOperation,
+  { code, why }: Pick<Extract<ShareResponse, { kind: 'unclear' }>, 'code' | 'why'>,
+): Promise<void> {
+  const actual = { answer: code, said: why.slice(0, 390) };
+  await run.record({ event: 'request', peer, request, expected: { status: 200 }, actual });
+}
+
+async function recordAccepted(
+  run: CeremonyContext,
+  { peer, request }: QuorumOperation,
+  before: QuorumStatus,
+  { share: { x }, admission: { holder, fingerprint, generation } }: SubmittedShare,
+  answer: ShareResponse,
+): Promise<void> {
+  const actual = describeAcceptedShare(before, answer);
+  if (actual === undefined) return;
+  const progress = before.progress + 1;
+  const nonce = (answer.kind === 'counted' ? answer.nonce : undefined) ?? before.nonce;
+  await run.record({
+    event: 'share.accepted',
+    x,
+    peer,
+    request,
+    expected: progress >= before.required ? { complete: true } : { progress },
+    actual,
+    who: holder,
+    fingerprint: fingerprint === undefined ? undefined : `sha256:${fingerprint}`,
+    generation: generation === 0 ? undefined : generation,
+    nonce: nonce === '' ? undefined : nonce,
+  });
+}
+
+/** What a server said that has the share; undefined for any other answer. */
+function describeAcceptedShare(
+  { progress }: QuorumStatus,
+  answer: ShareResponse,
+): Record<string, number | boolean> | undefined {
+  if (answer.kind === 'counted') return { progress: answer.progress };
+  if (answer.kind === 'again') return { progress };
+  if (answer.kind === 'complete') return { complete: true };
+  return answer.kind === 'opening' && answer.isSure ? { opening: true } : undefined;
+}

@@ -1,0 +1,192 @@
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import { type AuditedRequest, type AuditedOperation, groupQuorumOperations } from './audited-requests.ts';
+import {
+  matchesAuditedRequest,
+  isAfterCeremony,
+  isWithinTimeWindow,
+  type RecordedRequest,
+  type RecordedCeremony,
+} from './recorded-requests.ts';
+import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hmacs.ts';
+
+/**
+ * `found` by its nonce, or where it has none by its path and time. `unsure`: by its time at most, because nobody knows what
+ * the log has in place of its nonce. `not logged`: the server writes no entry for such calls.
+ */
+type MatchState = 'found' | 'unsure' | 'missing' | 'not logged';
+
+interface MatchedRequest {
+  /** The line of the record. */
+  readonly seq: number;
+  readonly peer: string;
+  readonly request: string;
+  readonly state: MatchState;
+  /** When the server took it, by its own clock. */
+  readonly time?: string;
+}
+
+/** The time span and the completeness of one log. */
+export interface AuditLogCoverage {
+  readonly file: string;
+  readonly lines: number;
+  /** The times of its first and its last entry, as the server wrote them; absent where it has none. */
+  readonly from?: string;
+  readonly to?: string;
+  /** Lines that were not understood. */
+  readonly unread: number;
+  /** Whether it is compressed, and corrupt or truncated. */
+  readonly cut: boolean;
+}
+
+/** A quorum operation in the logs that is not of the ceremony. */
+export interface UnrelatedQuorumOperation {
+  readonly kind: string;
+  readonly from: string;
+  readonly to: string;
+  readonly calls: number;
+  /** Absent where shares were submitted and the log does not show the result (Vault 2). */
+  readonly completed?: boolean;
+  readonly who?: string;
+  readonly address?: string;
+  /** Whether it was while the ceremony was under way. */
+  readonly meanwhile: boolean;
+  /** The ceremony that its record shows it to be of. */
+  readonly ceremony?: string;
+}
+
+export interface AuditCorrelation {
+  readonly logs: readonly AuditLogCoverage[];
+  readonly calls: readonly MatchedRequest[];
+  readonly others: readonly UnrelatedQuorumOperation[];
+}
+
+const time = (at: number): string => new Date(at).toISOString();
+
+interface Match {
+  readonly state: MatchState;
+  readonly call?: AuditedRequest;
+}
+
+/** Finds each call of a ceremony in the logs; no entry stands for two. */
+function match(ceremony: RecordedCeremony, logged: readonly AuditedRequest[]): ReadonlyMap<RecordedRequest, Match> {
+  const used = new Set<AuditedRequest>();
+  const found = new Map<RecordedRequest, Match>();
+  const mayBeOpaque = !startedUnlogged(ceremony, logged);
+  for (const recorded of ceremony.calls) {
+    const text = recorded.nonce ?? recorded.accessor ?? '';
+    const texts = ceremony.texts.get(text);
+    const unhashed = ceremony.unhashed.has(text);
+    const likely = logged.filter((call) => !used.has(call) && matchesAuditedRequest(recorded, call));
+    const isOwn = (call: AuditedRequest): boolean =>
+      texts === undefined ||
+      (recorded.nonce === undefined ? call.accessors : call.nonces).some((one) => texts.includes(one));
+    const certain = likely.find(isOwn);
+    // Also where a server has told one: its device may be another than that of then.
+    const unknown = (call: AuditedRequest): boolean =>
+      call.opaque ? mayBeOpaque && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
+    const guess = likely.find((call) => unknown(call) && isWithinTimeWindow(call, recorded.after, recorded.at));
+    const call = certain ?? guess;
+    if (call === undefined) {
+      found.set(recorded, unlogged(ceremony, recorded, logged, isOwn));
+      continue;
+    }
+    used.add(call);
+    found.set(recorded, { state: certain === undefined ? 'unsure' : 'found', call });
+  }
+  return found;
+}
+
+/**
+ * Whether the logs have the write of the ceremony's nonce to the lock, and no start in the form of Vault 2 before it. The
+ * ceremony ran before an upgrade then, and entries in that form are of later operations.
+ */
+function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly AuditedRequest[]): boolean {
+  const own = new Set([...texts.values()].flat());
+  const told = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => own.has(nonce)));
+  return (
+    told !== undefined && !logged.some(({ opaque, at }) => opaque && at >= from - CLOCK_TOLERANCE_MS && at <= told.at)
+  );
+}
+
+const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;
+
+/**
+ * Classifies a call that no log has. Vault logs no call of a rotation that needs no token, as all do before 2.0. The write
+ * of its nonce to the ceremony lock is logged; the trial rotation of an init has no lock.
+ */
+function unlogged(
+  ceremony: RecordedCeremony,
+  { request, nonce, isTrial }: RecordedRequest,
+  logged: readonly AuditedRequest[],
+  isOwn: (call: AuditedRequest) => boolean,
+): Match {
+  if (!REKEY.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? '')) return { state: 'missing' };
+  // Only during the ceremony: a log may span the upgrade to Vault 2.
+  const logsRotations = logged.some(({ path, at }) => REKEY.test(path) && at >= ceremony.from && at <= ceremony.to);
+  if (logsRotations) return { state: 'missing' };
+  if (!request.endsWith('/init') || nonce === undefined || isTrial === true) return { state: 'not logged' };
+  const lock = logged.find(isOwn);
+  if (lock !== undefined) return { state: 'found', call: lock };
+  return { state: ceremony.unhashed.has(nonce) ? 'unsure' : 'missing' };
+}
+
+/** Compares a ceremony with the calls in the logs, and names the quorum operations that are not of it. */
+export function correlateWithAuditLogs(
+  ceremony: RecordedCeremony,
+  logged: readonly AuditedRequest[],
+  records: readonly RecordedCeremony[],
+): Omit<AuditCorrelation, 'logs'> {
+  const found = match(ceremony, logged);
+  const left = groupQuorumOperations(logged).filter((operation) => !explains(ceremony, found, operation));
+  const matches = left.length === 0 ? [] : records.map((one) => [one, match(one, logged)] as const);
+  return {
+    calls: [...found].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
+      seq,
+      peer,
+      // Which of the two ways a token was revoked by, the log alone says.
+      request: accessor === undefined || call === undefined ? request : `POST ${call.path}`,
+      state,
+      ...(call === undefined ? {} : { time: time(call.at) }),
+    })),
+    others: left.map((operation) => {
+      const owner = matches.find(([one, theirs]) => explains(one, theirs, operation))?.[0];
+      return {
+        ...describe(operation),
+        meanwhile: operation.calls.some((call) => isWithinTimeWindow(call, ceremony.from, ceremony.to)),
+        ...(owner === undefined ? {} : { ceremony: owner.id }),
+      };
+    }),
+  };
+}
+
+function explains(
+  ceremony: RecordedCeremony,
+  found: ReadonlyMap<RecordedRequest, Match>,
+  { calls }: AuditedOperation,
+): boolean {
+  const { texts, unanswered } = ceremony;
+  if (calls.some((call) => call.opaque && isAfterCeremony(ceremony, call))) return false;
+  const own = new Set([...texts.values()].flat());
+  const taken = new Set([...found.values()].map(({ call }) => call));
+  if (calls.some((call) => taken.has(call) || call.nonces.some((nonce) => own.has(nonce)))) return true;
+  // Nobody gave a share to it.
+  const [only, ...more] = calls;
+  const started = only !== undefined && more.length === 0 && /\/(?:init|attempt)$/.test(only.path);
+  return started && unanswered.some(({ after, at }) => isWithinTimeWindow(only, after, at));
+}
+
+const TAKES_SHARES = /\/(?:init|attempt|update|verify|unseal)$/;
+
+function describe({ kind, calls }: AuditedOperation): Omit<UnrelatedQuorumOperation, 'meanwhile' | 'ceremony'> {
+  const who = calls.find((call) => call.who !== undefined)?.who;
+  const address = calls.find(({ from }) => from !== undefined)?.from;
+  const completed = calls.some((call) => call.completed || !TAKES_SHARES.test(call.path));
+  const hidden = calls.some(({ opaque, path }) => opaque && /\/(?:update|verify)$/.test(path));
+  return {
+    kind,
+    from: time(calls[0]?.at ?? 0),
+    to: time(calls.at(-1)?.at ?? 0),
+    calls: calls.length,
+    ...omitUndefined({ completed: !completed && hidden ? undefined : completed, who, address }),
+  };
+}

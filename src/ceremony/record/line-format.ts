@@ -1,0 +1,70 @@
+import * as v from 'valibot';
+import { createHash } from 'node:crypto';
+import serialise from 'canonicalize';
+import { type RecordLine, getRecordLineSchema } from './events.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
+
+/** What `prev` says in the first line. */
+export const NO_PREVIOUS_HASH = 'none';
+
+/** `sha256:` and the hexadecimal SHA-256 of `bytes`. */
+export function sha256(bytes: Uint8Array | string): string {
+  return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
+}
+
+type CheckedLine =
+  | { readonly ok: true; readonly line: RecordLine }
+  | { readonly ok: false; readonly faults: readonly string[] };
+
+/** Checks a line against the closed schema of its event. Faults name fields and never quote a value. */
+export function validateRecordLine(value: unknown): CheckedLine {
+  const name: unknown = isRecord(value) ? value['event'] : undefined;
+  const schema = typeof name === 'string' ? getRecordLineSchema(name) : undefined;
+  if (schema === undefined) return { ok: false, faults: ['event: unknown event type'] };
+  const result = v.safeParse(schema, value);
+  return result.success ? { ok: true, line: result.output } : { ok: false, faults: result.issues.map(describe) };
+}
+
+/**
+ * The canonical JSON (RFC 8785) of what a schema has checked: the same value gives the same bytes, whatever the order of its
+ * keys. Members that are undefined are left out.
+ */
+export function canonicalJson(value: object): string {
+  return serialise(value) ?? '';
+}
+
+function describe(issue: v.BaseIssue<unknown>): string {
+  return `${place(issue)}: ${reason(issue)}`;
+}
+
+/** The path of a field, without keys that could themselves be a secret put in the wrong place. */
+function place(issue: v.BaseIssue<unknown>): string {
+  const path = (issue.path ?? []).map(({ key }) => {
+    const name = String(key);
+    return /^[a-z0-9][a-z0-9 _.-]{0,40}$/i.test(name) && !mayContainSecret(name) ? name : '(a field)';
+  });
+  return path.length === 0 ? 'the line' : path.join('.');
+}
+
+/** In words of our own, because valibot's messages quote what they received. */
+function reason(issue: v.BaseIssue<unknown>): string {
+  switch (issue.type) {
+    case 'strict_object':
+      if (issue.expected === 'never') return 'is not in the schema';
+      return issue.received === 'undefined' ? 'is missing' : 'is not an object';
+    case 'min_length':
+      return 'is empty';
+    case 'max_length':
+      return 'is too long';
+    case 'regex':
+      return 'has an invalid format';
+    case 'check':
+      return 'is invalid, or looks like a share or a token';
+    case 'picklist':
+    case 'literal':
+      return 'is not an allowed value';
+    default:
+      return 'has the wrong type';
+  }
+}

@@ -1,0 +1,250 @@
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { ShareSet } from '../quorum/share-set.ts';
+import type { InvitationProgress, RemoteCustodians } from './custodians.ts';
+import { checkReceipt, isLateReceipt, type ReceiptSigner } from './verify-receipt.ts';
+import type { Invitation } from './invitation.ts';
+import { createInvitation, recordLateTickets } from './create-invitation.ts';
+import { saveLateReceipt, saveReceipt, loadSavedReceipts } from './receipt-store.ts';
+import {
+  formatReceiptResponses,
+  mayCountTowardThreshold,
+  parseReceipt,
+  type ReceiptBody,
+  hashReceiptLine,
+} from './receipt.ts';
+import type { CustodianTask } from './custodian-task.ts';
+import { isTurnRequest, ShareSubmissionQueue } from './submission-queue.ts';
+
+const POLL_INTERVAL_MS = 1000;
+/** A receipt travels slower than a share: only after this is it called missing. */
+const MISSING_RECEIPT_NOTICE_MS = 5000;
+const PROGRESS_RESET_WAIT_MS = 10_000;
+/** After the servers have said that all is done; from then on a receipt only explains it. */
+const LOST_RECEIPT_TIMEOUT_MS = 900_000;
+/** When more custodians answer than are needed, a surplus receipt can overtake the one that has the result. */
+const CLEAR_RECEIPT_WAIT_MS = 5000;
+const MAX_REPORTED_REFUSALS = 20;
+
+/** Where the servers stand, which is what decides; receipts say who, and bring what only one of them was told. */
+export interface ShareCollectionStatus {
+  /** How many shares count, all that were needed included. */
+  readonly counted: number;
+  readonly needed: number;
+  /** No further share is wanted: it is done, or gone. */
+  readonly over: boolean;
+  /** The set was wrong, and the server counts from zero again, where `counted` alone does not show it. */
+  readonly fell?: boolean;
+  /** There is a receipt for a share that never arrived, and that may not be given again. */
+  readonly lost?: boolean;
+  readonly peers: readonly { readonly name: string; readonly status: string }[];
+}
+
+interface RemoteCollectionOptions {
+  readonly task: CustodianTask;
+  readonly set: ShareSet;
+  /** Whose receipts count; the roster's holders when left out. */
+  readonly signers?: readonly ReceiptSigner[];
+  /** The generation of the shares that a proof is about. */
+  readonly generation?: number | undefined;
+  look(held: readonly ReceiptBody[]): Promise<ShareCollectionStatus>;
+  /** One more check of a genuine receipt before it is kept. Its error refuses the receipt. */
+  readonly admit?: (receipt: ReceiptBody) => Promise<void>;
+}
+
+interface RemoteCollectionResult {
+  /**
+   * `fell`: the set was wrong, and the server counts from zero again. `lost`: a share never arrived. `nobody`: people say
+   * that no other will come.
+   */
+  readonly kind: 'over' | 'fell' | 'lost' | 'nobody';
+  readonly receipts: readonly ReceiptBody[];
+}
+
+/**
+ * The one place where a ceremony turns to custodians who are not in the room: invites them, watches the servers, and
+ * takes their signed receipts until the servers say that it is over and all receipts are here, or nobody hands in
+ * another. A receipt that is not right is refused by name, and nothing else happens.
+ * @throws QuorateError `roster-invalid` when nobody has an SSH key; whatever `look` throws.
+ */
+export async function collectRemoteShares(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  gathering: RemoteCollectionOptions,
+): Promise<RemoteCollectionResult> {
+  const signers = gathering.signers ?? listReceiptSigners(gathering.set);
+  const invitation = await createInvitation(run, remote, gathering, signers);
+  const receipts: Receipts = {
+    held: await loadEarlierReceipts(run, invitation),
+    refused: [],
+    turns: new ShareSubmissionQueue(
+      invitation,
+      signers.map(({ holder }) => holder),
+    ),
+  };
+  await remote.invite(invitation, describeProgress('collecting', receipts));
+  try {
+    return await collectReceipts(run, remote, invitation, { ...gathering, signers }, receipts);
+  } finally {
+    await remote.report(describeProgress('working', receipts));
+  }
+}
+
+/** The receipts of one invitation so far. */
+interface Receipts {
+  readonly held: ReceiptBody[];
+  readonly refused: InvitationProgress['refused'];
+  readonly turns: ShareSubmissionQueue;
+}
+
+function describeProgress(state: InvitationProgress['state'], { held, refused, turns }: Receipts): InvitationProgress {
+  const received = held.map(({ custodian }) => custodian);
+  return { state, received, turns: turns.granted, refused: refused.slice(-MAX_REPORTED_REFUSALS) };
+}
+
+async function collectReceipts(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  invitation: Invitation,
+  gathering: RemoteCollectionOptions & { readonly signers: readonly ReceiptSigner[] },
+  receipts: Receipts,
+): Promise<RemoteCollectionResult> {
+  const { held, turns } = receipts;
+  let [top, said, movedAt, overAt] = [0, 0, Date.now(), 0];
+  let fellAt: number | undefined;
+  for (;;) {
+    run.signal.throwIfAborted();
+    const { counted, needed, over, peers, fell = false, lost = false } = await gathering.look(held);
+    if (lost) return { kind: 'lost', receipts: held };
+    if (counted > top) movedAt = Date.now();
+    const wrong = held.some(reportsWrongShares);
+    if (wrong || fell || (!over && counted < top)) fellAt ??= Date.now();
+    const given = held.filter(mayCountTowardThreshold).length;
+    // The receipt that says so, or those of the others whose shares fell with it, may still be on their way.
+    const told = wrong && given >= needed;
+    if (told || Date.now() - (fellAt ?? Infinity) > PROGRESS_RESET_WAIT_MS) return { kind: 'fell', receipts: held };
+    top = Math.max(top, counted);
+    const missing = counted - given;
+    if (over && overAt === 0) overAt = Date.now();
+    const isOvertaken = over && mayBeOvertaken(gathering.signers, held, counted);
+    if (over && missing <= 0 && !(isOvertaken && Date.now() - overAt < CLEAR_RECEIPT_WAIT_MS)) {
+      await recordLateTickets(run, invitation);
+      return { kind: 'over', receipts: held };
+    }
+    if (missing > 0 && fellAt === undefined && counted !== said && Date.now() - movedAt > MISSING_RECEIPT_NOTICE_MS) {
+      said = counted;
+      reportMissingReceipts(run, { counted, needed, missing, peers, over });
+    }
+    const answered = held.map(({ custodian }) => custodian);
+    if (!over && turns.grant(answered, needed - given)) await remote.report(describeProgress('collecting', receipts));
+    const text = over && Date.now() - overAt > LOST_RECEIPT_TIMEOUT_MS ? null : await remote.next(POLL_INTERVAL_MS);
+    if (text === undefined) continue;
+    if (text === null) {
+      if (!over) return { kind: 'nobody', receipts: held };
+      return missing > 0 ? await recordMissingReceipts(run, held, missing) : { kind: 'over', receipts: held };
+    }
+    if (isTurnRequest(text)) {
+      turns.request(text);
+      continue;
+    }
+    await processReceipt(run, remote, invitation, gathering, receipts, text);
+    await remote.report(describeProgress('collecting', receipts));
+  }
+}
+
+/** Whether an unclear receipt may be standing in for a clear one that is still on its way. */
+function mayBeOvertaken(signers: readonly ReceiptSigner[], held: readonly ReceiptBody[], counted: number): boolean {
+  const clear = held.filter(({ said }) => said.some(({ answer }) => answer !== 'unclear' && answer !== 'refused'));
+  return clear.length < counted && held.length < signers.length;
+}
+
+/** Receipts from before an interruption that still count; whoever proves is asked again for what was not accepted. */
+async function loadEarlierReceipts(
+  run: CeremonyContext,
+  { task: { give, nonce }, round }: Invitation,
+): Promise<ReceiptBody[]> {
+  if (give === 'proof') return [];
+  const kept = await loadSavedReceipts(run);
+  return kept.filter((one) => one.give === give && one.nonce === nonce && one.round === round);
+}
+
+function reportsWrongShares({ said }: ReceiptBody): boolean {
+  return said.some(({ answer }) => answer === 'wrong set');
+}
+
+/** Those who hold these shares, with what their receipts must say of them. */
+function listReceiptSigners({ roster, name }: ShareSet): readonly ReceiptSigner[] {
+  if (roster === undefined) {
+    throw new QuorateError('roster-invalid', `cannot verify receipts for ${name}: there is no roster`, {
+      hint: "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.",
+    });
+  }
+  return roster.shares.map(({ holder, ssh, x, fingerprint }) => ({
+    holder,
+    ssh,
+    share: { x, fingerprint: `sha256:${fingerprint.sha256}` },
+  }));
+}
+
+async function processReceipt(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  invitation: Invitation,
+  { signers, admit }: RemoteCollectionOptions & { readonly signers: readonly ReceiptSigner[] },
+  { held, refused }: Receipts,
+  text: string,
+): Promise<void> {
+  let who: string | undefined;
+  try {
+    const receipt = parseReceipt(text);
+    who = receipt.body.custodian;
+    const key = await remote.signer(receipt);
+    const everybody = [...signers, ...(run.roster?.shares ?? [])];
+    if (isLateReceipt(run, invitation, everybody, receipt, key)) {
+      await saveLateReceipt(run, receipt, key ?? '');
+      run.people.say(`  receipt of ${who}, for an earlier invitation: saved with the record`);
+      return;
+    }
+    const { ssh = '' } = checkReceipt(run, invitation, signers, held, receipt, key);
+    await admit?.(receipt.body);
+    await saveReceipt(run, receipt, ssh);
+    held.push(receipt.body);
+    run.people.say(`  receipt of ${who}: ${formatReceiptResponses(receipt.body).join('; ')}`);
+  } catch (error) {
+    rethrowUnexpected(error);
+    refused.push({ digest: hashReceiptLine(text), code: error.code });
+    await run.record({ event: 'share.refused', who, reason: error.code });
+    run.people.say(`  refused: ${error.message}`);
+    if (error.hint !== undefined) run.people.say(`  ${error.hint}`);
+  }
+}
+
+function reportMissingReceipts(
+  run: CeremonyContext,
+  { counted, needed, peers, missing, over }: ShareCollectionStatus & { readonly missing: number },
+): void {
+  const where = peers.map(({ name, status }) => `${name} ${status}`).join(', ');
+  const what = missing === 1 ? 'one receipt is' : `${missing} receipts are`;
+  run.people.say(
+    over
+      ? `  ${where}: all required shares were submitted; ${what} missing.`
+      : `  ${where}: ${counted} of ${needed} shares submitted; ${what} missing.`,
+  );
+  run.people.say('  Ask the custodian to rerun quorate ceremony join to get the receipt again.');
+  if (over) run.people.say('  Type "lost" to continue without it.');
+}
+
+async function recordMissingReceipts(
+  run: CeremonyContext,
+  held: readonly ReceiptBody[],
+  missing: number,
+): Promise<RemoteCollectionResult> {
+  await run.record({
+    event: 'exception',
+    expected: 'a signed receipt for each accepted share',
+    happened: `${missing} did not arrive`,
+    decision: 'continued, based on the state reported by the servers',
+    by: 'administrator',
+  });
+  return { kind: 'over', receipts: held };
+}

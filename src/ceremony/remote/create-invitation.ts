@@ -1,0 +1,182 @@
+import { join } from 'node:path';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { rethrowUnexpected, isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { readTextFile } from '../../core/files/files.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { requireClusterLeader } from '../cluster/active-node.ts';
+import { type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { type NamedRecordLine, filterRecordLines, getOpeningEvent } from '../record/events.ts';
+import { findAdministrator } from '../record/participants.ts';
+import { SCRIPT_FILE } from '../record/folder.ts';
+import type { ShareSet } from '../quorum/share-set.ts';
+import type { RemoteCustodians } from './custodians.ts';
+import type { ReceiptSigner } from './verify-receipt.ts';
+import { type SentInvitation, listSentInvitations, INVITATION_CHECK_CODE } from './sent-invitations.ts';
+import { type Invitation, hashInvitation, normaliseInvitation } from './invitation.ts';
+import { issueSessionTickets, shouldReissueTickets } from './session-tickets.ts';
+import { getTaskPurpose, type CustodianTask } from './custodian-task.ts';
+import { bindTicketsToInvitation, createTicketIssuer } from './tickets.ts';
+import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
+
+/** What is true of every ticket, and what the report says. */
+const TICKET_USE_NOTE =
+  'custodians have tickets for this ceremony: the audit log names them. The issuer could also use the tickets, so the signed receipts are the evidence';
+
+const NO_TICKETS_NOTICE =
+  'This invitation has no tickets. If the server requires a token, each custodian needs their own credentials, or a ticket from quorate custodian ticket.';
+
+/** How often a set of shares has turned out wrong; a resumed ceremony counts the same. */
+export function countFailedShareRounds(run: CeremonyContext): number {
+  return filterRecordLines(run.events, 'share.refused').filter(({ reason }) => reason === 'shares-wrong').length;
+}
+
+function currentStep(run: CeremonyContext): NamedRecordLine<'step.started'> {
+  const started = filterRecordLines(run.events, 'step.started').at(-1);
+  if (started === undefined) throw new QuorateError('bug', 'an invitation was created before the first step');
+  return started;
+}
+
+/**
+ * The nonce of the last invitation in this step to give this, where it is this ceremony's own: with it a resumed
+ * ceremony takes receipts for an invitation from before. Undefined where there is none, or something was issued since.
+ */
+export function findReusableNonce(run: CeremonyContext, give: CustodianTask['give']): string | undefined {
+  const { id } = currentStep(run);
+  const { namespace = '' } = run.cluster;
+  const before = listSentInvitations(run.events).filter((one) => one.namespace === namespace);
+  const last = before.findLast((one) => one.give === give && one.step === id);
+  const issued = run.events.findLastIndex(({ event }) => event === 'share.issued');
+  return last === undefined || last.index < issued ? undefined : last.nonce;
+}
+
+/**
+ * Signs and records an invitation, with tickets that work for it.
+ * @throws QuorateError `roster-invalid` when nobody has an SSH key.
+ */
+export async function createInvitation(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  {
+    task,
+    set,
+    generation,
+  }: { readonly task: CustodianTask; readonly set: ShareSet; readonly generation?: number | undefined },
+  signers: readonly ReceiptSigner[],
+): Promise<Invitation> {
+  const without = signers.filter(({ ssh }) => ssh === undefined).map(({ holder }) => holder);
+  if (without.length === signers.length) {
+    throw new QuorateError(
+      'roster-invalid',
+      'no custodian has an SSH key in the roster, so no receipt can be verified',
+      { hint: 'Have the custodians enroll with --ssh-key, or add their keys to the script under ssh.' },
+    );
+  }
+  if (without.length > 0)
+    run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their receipts cannot be verified.`);
+  const { id: ceremony } = getOpeningEvent(run.events);
+  const started = currentStep(run);
+  const surveys = await fetchClusterStatus(run);
+  const clusterId = surveys.find(({ seal }) => seal?.clusterId !== undefined)?.seal?.clusterId;
+  await provideTickets(run, remote, task, surveys);
+  const draft: Invitation = {
+    invitation: 1,
+    ceremony,
+    ...omitUndefined({ administrator: findAdministrator(run.events), namespace: run.cluster.namespace }),
+    script: await readTextFile(join(run.folder, SCRIPT_FILE)),
+    step: { number: started.step, id: started.id, title: started.title },
+    task,
+    round: countFailedShareRounds(run),
+    ...omitUndefined({ clusterId }),
+    peers: run.cluster.peers.map(({ name, certificate }) => ({
+      name,
+      ...omitUndefined({ certificate }),
+    })),
+    wanted: set.name,
+    ...omitUndefined({ roster: set.roster }),
+    rehearsal: ceremony.includes('-rehearsal-'),
+    ...omitUndefined({ generation, tickets: remote.tickets?.tickets }),
+  };
+  const invitation = remote.key.sign('invitation', normaliseInvitation(draft));
+  const { give, nonce } = task;
+  await run.record({
+    event: 'check',
+    code: INVITATION_CHECK_CODE,
+    ok: true,
+    finding: `custodians were invited to take part from their own machines (${give})`,
+    facts: {
+      digest: hashInvitation(invitation),
+      give,
+      step: started.id,
+      nonce,
+      ...omitUndefined({ namespace: run.cluster.namespace }),
+    },
+  });
+  // Whoever has the invitation may use their ticket at once.
+  await bindTickets(run, invitation);
+  return invitation;
+}
+
+/** From the first operation that takes a token on, every invitation has tickets: they also open the mailbox. */
+async function provideTickets(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  { give }: CustodianTask,
+  surveys: readonly PeerStatus[],
+): Promise<void> {
+  const active = surveys.find(({ state }) => state === 'active')?.peer;
+  if (active === undefined || run.cluster.namespace !== undefined) return;
+  if (remote.tickets !== undefined && !shouldReissueTickets(remote.tickets)) return;
+  const earlier = listSentInvitations(run.events).filter(({ namespace }) => namespace === '');
+  if (![{ give, namespace: '' }, ...earlier].some(requiresTickets)) return;
+  try {
+    remote.tickets = (await issueSessionTickets(run, active)) ?? remote.tickets;
+    if (remote.tickets !== undefined) await recordTicketUse(run);
+    // A resumed ceremony has no preflight, and may have begun without remote custodians.
+    else if (filterRecordLines(run.events, 'ceremony.resumed').length > 0) run.people.say(`  ${NO_TICKETS_NOTICE}`);
+  } catch (error) {
+    rethrowUnexpected(error);
+    if (error.code === 'cancelled' || error.code === 'record-invalid') throw error;
+    // A ceremony without a login has no tickets to issue.
+    if (error.code !== 'token-missing')
+      run.people.say(`  This invitation has no new tickets: ${error.message}. ${error.hint ?? ''}`);
+  }
+}
+
+async function recordTicketUse(run: CeremonyContext): Promise<void> {
+  if (filterRecordLines(run.events, 'tickets.bound').length === 0)
+    await run.record({ event: 'tickets.bound', meaning: TICKET_USE_NOTE });
+}
+
+/** Whether a ticket is of use for what was asked: of a namespace nobody sees anything without a token. */
+export function requiresTickets({ give, namespace }: Pick<SentInvitation, 'give' | 'namespace'>): boolean {
+  return namespace !== '' || ['rotation', 'verification', 'root-token'].includes(give);
+}
+
+/** Says in the record that there are tickets, should they have been issued after the invitation. Never throws for a server's fault. */
+export async function recordLateTickets(run: CeremonyContext, invitation: Invitation): Promise<void> {
+  await bindTickets(run, invitation).catch((error: unknown) => {
+    rethrowBug(error);
+  });
+}
+
+async function bindTickets(run: CeremonyContext, invitation: Invitation): Promise<void> {
+  const { namespace, home = '' } = run.cluster;
+  if (!requiresTickets({ give: invitation.task.give, namespace: namespace ?? '' })) return;
+  const peer = await requireClusterLeader(run);
+  const purpose = getTaskPurpose(invitation.task);
+  if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, run.signal))) return;
+  const session = await run.login(peer);
+  try {
+    const bound = await bindTicketsToInvitation(
+      createTicketIssuer(session.inNamespace(home), run.folder),
+      invitation,
+      home,
+    );
+    if (bound === true) await recordTicketUse(run);
+  } catch (error) {
+    if (!isQuorateError(error, 'denied')) throw error;
+    run.people.say(`  ${error.message}: the tickets are still bound to the previous operation. ${error.hint ?? ''}`);
+  } finally {
+    session.close();
+  }
+}

@@ -1,0 +1,114 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { Roster } from '../roster/schema.ts';
+import type { InvitationProgress } from './custodians.ts';
+import { type Invitation, hashInvitation, renderInvitation } from './invitation.ts';
+import { buildFarewellMessage, isFarewellMessage, KvMailbox } from './mailbox.ts';
+import type { SessionSigningKey } from './session-key.ts';
+import { writeSharedFile } from './shared-folder.ts';
+import { renderStatusMessage, buildStatusFileName } from './status-message.ts';
+
+/** An open `join` polls the mailbox every second. */
+const MIN_FAREWELL_WAIT_MS = 2500;
+const MAX_FAREWELL_WAIT_MS = 10_000;
+const POLL_INTERVAL_MS = 250;
+
+interface BroadcastOptions extends Pick<CeremonyContext, 'cluster' | 'login'> {
+  readonly folder: string;
+}
+
+/** Publishes the latest invitation and its status in the folder and, if it has tickets, in the cluster's mailbox. */
+export class InvitationPublisher {
+  readonly #key: SessionSigningKey;
+  readonly #options: BroadcastOptions;
+  readonly #receipts: string[] = [];
+  readonly #farewells = new Set<string>();
+  /** The custodians who have taken part, and so are probably still waiting. */
+  readonly #participants = new Set<string>();
+  #invitation: Invitation | undefined;
+  #mailbox: KvMailbox | undefined;
+  /** The messages that the mailbox has not taken yet, because the cluster was sealed or unreachable. */
+  #unpublished: readonly string[] | undefined;
+  #hasMailboxUsers = false;
+
+  constructor(key: SessionSigningKey, options: BroadcastOptions) {
+    this.#key = key;
+    this.#options = options;
+  }
+
+  get hasInvited(): boolean {
+    return this.#invitation !== undefined;
+  }
+
+  get isInMailbox(): boolean {
+    return this.#mailbox !== undefined && this.#unpublished === undefined;
+  }
+
+  /** @returns the invitation's file. */
+  async invite(invitation: Invitation, progress: InvitationProgress): Promise<string> {
+    const { folder, cluster, login } = this.#options;
+    const { ceremony, step, tickets = [] } = invitation;
+    this.#invitation = invitation;
+    if (tickets.length > 0) this.#mailbox ??= new KvMailbox(ceremony, cluster.peers, login);
+    await this.report(progress);
+    const digest = hashInvitation(invitation).slice('sha256:'.length, 'sha256:'.length + 8);
+    return writeSharedFile(folder, `${step.number}-${step.id}-${digest}.invitation`, renderInvitation(invitation));
+  }
+
+  /** Never fails: a custodian who misses a status message is asked to hand over the receipt by hand. */
+  async report(progress: InvitationProgress, roster?: Roster): Promise<void> {
+    const invitation = this.#invitation;
+    if (invitation?.session === undefined) return;
+    for (const name of progress.received) this.#participants.add(name);
+    const { ceremony, session } = invitation;
+    const status = {
+      status: 1 as const,
+      ceremony,
+      invitation: session.sequence,
+      ...progress,
+      ...omitUndefined({ roster }),
+    };
+    const line = renderStatusMessage(this.#key.sign('status', status));
+    await writeSharedFile(this.#options.folder, buildStatusFileName(ceremony), line).catch(rethrowUnexpected);
+    this.#unpublished = [renderInvitation(invitation), line];
+    await this.#flush();
+  }
+
+  /** Returns the next receipt from the mailbox, if one has arrived. */
+  async nextReceipt(): Promise<string | undefined> {
+    if (this.#receipts.length === 0) await this.#poll();
+    return this.#receipts.shift();
+  }
+
+  /** Announces the end, gives the custodians time to read it while their tickets work, and empties the mailbox. */
+  async close(state: 'complete' | 'stopped', roster?: Roster): Promise<void> {
+    await this.report({ state, received: [], turns: [], refused: [] }, roster);
+    const key = this.#invitation?.session?.key;
+    if (key === undefined || !this.isInMailbox) return;
+    const start = Date.now();
+    const limit = state === 'complete' ? MAX_FAREWELL_WAIT_MS : MIN_FAREWELL_WAIT_MS;
+    const haveAllLeft = (): boolean =>
+      [...this.#participants].every((name) => this.#farewells.has(buildFarewellMessage(key, name)));
+    while (this.#hasMailboxUsers && Date.now() - start < (haveAllLeft() ? MIN_FAREWELL_WAIT_MS : limit)) {
+      await sleep(POLL_INTERVAL_MS);
+      await this.#poll();
+    }
+    await this.#mailbox?.clear();
+  }
+
+  async #flush(): Promise<void> {
+    if (this.#unpublished === undefined) return;
+    if ((await this.#mailbox?.publish(this.#unpublished)) === true) this.#unpublished = undefined;
+  }
+
+  async #poll(): Promise<void> {
+    await this.#flush();
+    for (const line of (await this.#mailbox?.collect()) ?? []) {
+      this.#hasMailboxUsers = true;
+      if (isFarewellMessage(line)) this.#farewells.add(line);
+      else this.#receipts.push(line);
+    }
+  }
+}

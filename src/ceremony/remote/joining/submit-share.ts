@@ -1,0 +1,187 @@
+import { QuorateError, rethrowBug } from '../../../core/errors.ts';
+import type { Peer, SealStatus, PeerSession } from '../../../vault/cluster/peer.ts';
+import { AutoUnsealError } from '../../../vault/responses/auto-unseal-error.ts';
+import { withActivePeerSession } from '../../cluster/active-node.ts';
+import type { ShareResponse, QuorumOperationResult, QuorumOperation } from '../../quorum/operation.ts';
+import { ServerKeyOperation } from '../../quorum/server-operation.ts';
+import type { Share } from '../../shares/share.ts';
+import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';
+import { createNamespacePeer } from '../../unseal/select-targets.ts';
+import type { ReceiptBody, ReceiptPeerResponse } from '../receipt.ts';
+import type { CustodianTask } from '../custodian-task.ts';
+import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
+
+/** Of a peer that wants no share. */
+const ALREADY_UNSEALED_REASON = 'the peer was already unsealed';
+
+/** What a receipt says of the servers' answers. */
+export type ShareSubmissionResponses = Pick<ReceiptBody, 'said' | 'issued' | 'encoded'>;
+
+/** What the share was for is no longer there; nothing was counted. */
+interface OperationGone {
+  readonly gone: string;
+}
+
+/**
+ * Gives a share straight to the servers, once, and says what they answered. Never cut short by a signal: it could have
+ * been counted.
+ * @throws QuorateError `not-ready` when what the invitation is for is gone: nothing was counted; `outcome-unknown` when
+ *   no answer came, and `resumeShareSubmission` can find out what became of the share.
+ */
+export async function submitCustodianShare(
+  joining: InvitationContext,
+  share: Share,
+): Promise<ShareSubmissionResponses> {
+  const outcome = await submitShareOnce(joining, share);
+  if ('gone' in outcome) throw new StaleInvitationError(outcome.gone);
+  return outcome;
+}
+
+async function submitShareOnce(
+  joining: InvitationContext,
+  share: Share,
+): Promise<ShareSubmissionResponses | OperationGone> {
+  const { task } = joining.invitation;
+  if (task.give === 'nothing' || task.give === 'proof' || task.give === 'backup-piece') {
+    return { said: [{ peer: 'this machine', request: 'none', answer: 'elsewhere' }] };
+  }
+  if (task.give === 'unseal') return submitToSealedPeers(joining, task, share);
+  return withActivePeerSession(joining, async (session) => {
+    const operation = await openServerOperation(session, task);
+    const answer = await operation.give(share, task.nonce);
+    if (answer.kind === 'gone') return { gone: `the operation on ${operation.peer} is no longer in progress` };
+    if (answer.kind === 'unclear' && operation.knowsShares) throw createUnconfirmedError(operation.peer, answer.why);
+    const made = answer.kind === 'complete' ? extractOperationOutput(answer.made) : {};
+    return { said: [toReceiptResponse(operation, answer, task.nonce)], ...made };
+  });
+}
+
+/** A server's answer as a receipt has it. */
+function toReceiptResponse(
+  { peer, request }: QuorumOperation,
+  answer: ShareResponse,
+  nonce: string,
+): ReceiptPeerResponse {
+  const place = { peer, request, ...(nonce === '' ? {} : { nonce }) };
+  switch (answer.kind) {
+    case 'counted':
+      return { ...place, answer: 'counted', progress: answer.progress };
+    case 'again':
+    case 'complete':
+    case 'opening':
+    case 'wrong set':
+      return { ...place, answer: answer.kind };
+    case 'unclear':
+      return createUnclearResponse(peer, request, answer.why);
+    case 'ended':
+    case 'gone':
+      // With this share, or with another one meanwhile: only its own giver knows.
+      return createUnclearResponse(peer, request, 'the threshold had already been reached');
+  }
+}
+
+function openServerOperation(
+  session: PeerSession,
+  task: Exclude<CustodianTask, { give: 'unseal' | 'nothing' | 'proof' | 'backup-piece' }>,
+): Promise<ServerKeyOperation> {
+  const { give: what, nonce } = task;
+  const purpose = what === 'root-token' ? 'generate-root' : task.purpose;
+  return ServerKeyOperation.on(session, purpose, { nonce, verifies: what === 'verification' });
+}
+
+function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omit<ShareSubmissionResponses, 'said'> {
+  if (encoded !== undefined) return { encoded };
+  if (issued === undefined || issued.shares.length === 0) return {};
+  return { issued: { ...issued, shares: [...issued.shares], fingerprints: [...issued.fingerprints] } };
+}
+
+/**
+ * After a share was given and no answer was read. A server says of a share whether it has it already; a new share
+ * counts twice that is given twice (OpenBao 2.7.2), so that there it is only looked. Where all is over by now, what
+ * became of the share is `unclear`.
+ * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while no peer leads.
+ */
+export async function resumeShareSubmission(
+  joining: InvitationContext,
+  share: Share,
+): Promise<ShareSubmissionResponses> {
+  const { task } = joining.invitation;
+  const why = 'no response was received when the share was sent';
+  if (task.give !== 'verification') {
+    const outcome = await submitShareOnce(joining, share);
+    if ('gone' in outcome) {
+      return {
+        said: [
+          createUnclearResponse(joining.cluster.peers[0]?.name ?? '', task.give, `${why}, and the operation has ended`),
+        ],
+      };
+    }
+    if (task.give !== 'unseal') return outcome;
+    // A peer that is open by now may have been opened by this share.
+    return { said: outcome.said.map((one) => (one.answer === 'refused' ? { ...one, answer: 'unclear' } : one)) };
+  }
+  return withActivePeerSession(joining, async (session) => {
+    const operation = await openServerOperation(session, task);
+    const { state, progress } = await operation.status();
+    const found = state === 'gone' ? {} : { progress };
+    return {
+      said: [{ ...createUnclearResponse(operation.peer, operation.request, why), nonce: task.nonce, ...found }],
+    };
+  });
+}
+
+async function submitToSealedPeers(
+  { cluster, signal }: InvitationContext,
+  task: Extract<CustodianTask, { give: 'unseal' }>,
+  share: Share,
+): Promise<ShareSubmissionResponses> {
+  const peers =
+    cluster.namespace === undefined
+      ? cluster.peers.filter(({ name }) => task.peers.includes(name))
+      : [createNamespacePeer({ cluster, signal }, cluster.namespace)];
+  const sealFailures: QuorateError[] = [];
+  const said = await Promise.all(peers.map((peer) => unsealOne(peer, share, sealFailures)));
+  const silent = said.filter(
+    ({ answer, why }) => answer === 'unclear' || (answer === 'refused' && why !== ALREADY_UNSEALED_REASON),
+  );
+  const [first] = silent;
+  if (first !== undefined && silent.length === said.length) {
+    throw sealFailures[0] ?? createUnconfirmedError(first.peer, first.why ?? '');
+  }
+  return { said };
+}
+
+async function unsealOne(peer: Peer, share: Share, sealFailures: QuorateError[]): Promise<ReceiptPeerResponse> {
+  const refused = { peer: peer.name, request: `POST ${peer.unsealPath}`, answer: 'refused' } as const;
+  let seal: SealStatus;
+  try {
+    seal = await peer.sealStatus();
+  } catch (error) {
+    rethrowBug(error);
+    return { ...refused, why: truncateReason(error.message) };
+  }
+  if (!seal.sealed) return { ...refused, why: ALREADY_UNSEALED_REASON };
+  const operation = new PeerUnsealOperation(peer, seal);
+  try {
+    return toReceiptResponse(operation, await operation.give(share), operation.seal.nonce);
+  } catch (error) {
+    if (!(error instanceof AutoUnsealError)) throw error;
+    sealFailures.push(error);
+    return { ...refused, why: truncateReason(error.message) };
+  }
+}
+
+/** No receipt is signed for what the servers can still be asked. */
+function createUnconfirmedError(peer: string, why: string): QuorateError {
+  return new QuorateError('outcome-unknown', `${peer} did not confirm whether it accepted the share: ${why}`, {
+    hint: 'Run the same quorate ceremony join again: it checks the server, and resends the share if it did not arrive.',
+  });
+}
+
+function createUnclearResponse(peer: string, request: string, why: string): ReceiptPeerResponse {
+  return { peer, request, answer: 'unclear', why: truncateReason(why) };
+}
+
+function truncateReason(text: string): string {
+  return text.replaceAll(/\s+/g, ' ').slice(0, 300);
+}

@@ -1,0 +1,91 @@
+import { QuorateError } from '../../../core/errors.ts';
+import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
+import type { LoadedScript } from '../../engine/load-script.ts';
+import { type PeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
+import type { Invitation } from '../invitation.ts';
+
+/**
+ * A custodian's own view: an invitation that they were handed, and the cluster as their own quorate.yaml describes it. Shares
+ * go there and nowhere else.
+ */
+export interface InvitationContext extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
+  readonly invitation: Invitation;
+  /** The invitation's script, checked as any script is. */
+  readonly loaded: LoadedScript;
+  readonly custodian: string;
+}
+
+/**
+ * Whose seal the invitation is about: the script's namespace, or for an unseal of a cluster one that is opened after it.
+ * @throws QuorateError `invitation-invalid` for any other.
+ */
+export function resolveInvitationNamespace(
+  { namespace }: Invitation,
+  { script, kind }: LoadedScript,
+  known: readonly string[],
+): string | undefined {
+  if (namespace === script.namespace) return namespace;
+  const { namespaces = known } = script as { readonly namespaces?: readonly string[] };
+  const after = script.namespace === undefined && kind.name === 'unseal';
+  if (after && namespace !== undefined && namespaces.includes(namespace)) return namespace;
+  throw new QuorateError(
+    'invitation-invalid',
+    `the script is not for ${namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`}`,
+    { hint: "Do not send your share. Compare your quorate.yaml with the administrator's." },
+  );
+}
+
+/**
+ * Whether the servers that this machine sees are those that the administrator sees: the same peers with the same
+ * certificates, of one cluster with the same id.
+ * @throws QuorateError `cluster-mismatch`, `server-identity`.
+ */
+export async function verifyInvitationCluster({
+  invitation,
+  cluster,
+  signal,
+  loaded,
+}: InvitationContext): Promise<readonly PeerStatus[]> {
+  const meant = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
+  if (meant !== cluster.name) {
+    throw new QuorateError('cluster-mismatch', `the script is for ${meant}, not for ${cluster.name}`);
+  }
+  const surveys = await fetchPeerStatuses(cluster.peers, { signal });
+  for (const { peer, seal } of surveys) {
+    const seen = invitation.peers.find(({ name }) => name === peer.name)?.certificate;
+    if (seen !== undefined && peer.certificate !== undefined && seen !== peer.certificate) {
+      throw new QuorateError(
+        'server-identity',
+        `${peer.name} presents different TLS certificates to you and to the administrator`,
+        {
+          hint: 'Do not send your share. One of you is not connected to the real server, or its certificate was just renewed.',
+        },
+      );
+    }
+    if (seal?.clusterId === undefined || invitation.clusterId === undefined) continue;
+    if (seal.clusterId !== invitation.clusterId) {
+      throw new QuorateError(
+        'cluster-mismatch',
+        `${peer.name} belongs to cluster ${seal.clusterId}, but the invitation is for ${invitation.clusterId}`,
+        { hint: "Do not send your share. Compare your quorate.yaml with the administrator's." },
+      );
+    }
+  }
+  const unknown = invitation.peers.filter(({ name }) => !cluster.peers.some((peer) => peer.name === name));
+  if (unknown.length > 0) {
+    const names = unknown.map(({ name }) => name).join(', ');
+    throw new QuorateError('cluster-mismatch', `your quorate.yaml has no peer called ${names}`, {
+      hint: 'Get the latest quorate.yaml from your reviewed source. Do not use a copy sent with the invitation.',
+    });
+  }
+  return surveys;
+}
+
+/** The error when the operation of an invitation is no longer on the server. */
+export class StaleInvitationError extends QuorateError {
+  constructor(why: string) {
+    super('not-ready', `${why}. No share was requested`, {
+      hint: 'This invitation is not current. Ask the administrator for the newest one.',
+    });
+  }
+}

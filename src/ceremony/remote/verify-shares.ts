@@ -1,0 +1,98 @@
+import { randomBytes } from 'node:crypto';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { ShareSet } from '../quorum/share-set.ts';
+import { sha256 } from '../record/line-format.ts';
+import type { RemoteCustodians } from './custodians.ts';
+import type { ReceiptSigner } from './verify-receipt.ts';
+import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
+import { findReusableNonce } from './create-invitation.ts';
+import type { ReceiptBody } from './receipt.ts';
+
+/** Shares that no server sees: each is looked at on its holder's machine, and the receipt says what was found. */
+
+/** A threshold of custodians compare their share with the roster. @returns who did, by their x; fewer when nobody else will. */
+export async function verifySharesRemotely(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  set: ShareSet,
+  threshold: number,
+): Promise<ReadonlyMap<string, string>> {
+  const { receipts } = await collectRemoteShares(run, remote, {
+    task: { give: 'nothing', nonce: randomBytes(16).toString('hex') },
+    set,
+    look: (held) => Promise.resolve(countReceipts(held, threshold)),
+  });
+  return new Map(receipts.map(({ x, custodian }) => [x, custodian]));
+}
+
+/** An issued share, and the message that it is in. */
+interface EncryptedShareToVerify extends Omit<ShareAwaitingProof, 'taken'> {
+  readonly ciphertext: Uint8Array;
+  /** The fingerprint of the custodian's SSH key. */
+  readonly ssh?: string | undefined;
+}
+
+/** All of these custodians decrypt their share; each receipt that is a right proof is given to `accept`. */
+export async function collectRemoteShareProofs(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  issued: readonly EncryptedShareToVerify[],
+  accept: (proof: ReceiptBody & { readonly proof: object }) => Promise<void>,
+): Promise<void> {
+  const left = new Map(issued.map((one) => [one.name, one]));
+  // A receipt names the message that was decrypted: one for an invitation from before an interruption counts.
+  let standing = findReusableNonce(run, 'proof');
+  while (left.size > 0) {
+    const open = [...left.values()];
+    const signers: readonly ReceiptSigner[] = open.map(({ name, ssh }) => ({ holder: name, ssh }));
+    const seen = new Set<string>();
+    const nonce = standing ?? randomBytes(16).toString('hex');
+    standing = undefined;
+    const { kind } = await collectRemoteShares(run, remote, {
+      task: {
+        give: 'proof',
+        nonce,
+        messages: open.map(({ name, ciphertext, single }) => ({
+          holder: name,
+          ciphertext: Buffer.from(ciphertext).toString('base64'),
+          single,
+        })),
+      },
+      set: { name: 'the new shares' },
+      signers,
+      generation: open[0]?.generation,
+      look: async (held) => {
+        for (const receipt of held) {
+          const { custodian, proof } = receipt;
+          if (seen.has(custodian)) continue;
+          seen.add(custodian);
+          const message = left.get(custodian)?.ciphertext;
+          if (proof === undefined || message === undefined || proof.ciphertext !== sha256(message)) {
+            run.people.say(`  ${custodian}'s proof is not for the encrypted share that was issued to them.`);
+            continue;
+          }
+          await accept({ ...receipt, proof });
+          left.delete(custodian);
+        }
+        return countReceipts(held, open.length);
+      },
+    });
+    if (kind === 'nobody') return;
+  }
+}
+
+function countReceipts(held: readonly ReceiptBody[], needed: number): ShareCollectionStatus {
+  return { counted: held.length, needed, over: held.length >= needed, peers: [] };
+}
+
+/** An issued share whose holder is to prove that they can read it. */
+export interface ShareAwaitingProof {
+  readonly name: string;
+  /** Below the ceremony's folder. */
+  readonly file: string;
+  /** The only share of a 1 of 1. */
+  readonly single: boolean;
+  /** x-coordinates that others have proved, and whose they are. */
+  readonly taken: ReadonlyMap<string, string>;
+  readonly generation: number;
+}

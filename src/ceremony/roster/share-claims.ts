@@ -1,0 +1,149 @@
+import * as v from 'valibot';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { parseYamlDocument, renderYaml } from '../../core/documents/yaml.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { fingerprintShare, type Share } from '../shares/share.ts';
+import { renderRoster } from './roster.ts';
+import { CLUSTER_NAME_PATTERN, rosterEntrySchema, type Roster, type RosterEntry } from './schema.ts';
+
+/**
+ * What a custodian of a living cluster hands to the administrator: that they hold a share, told by its fingerprint.
+ * Nothing in it is secret, and nothing is proved by it until a drill has covered the share.
+ */
+const claim = v.strictObject({
+  'cluster': v.pipe(
+    v.string(),
+    v.regex(CLUSTER_NAME_PATTERN, 'must be a cluster name, optionally followed by /NAMESPACE'),
+  ),
+  'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
+  'share': v.pipe(
+    rosterEntrySchema,
+    v.check(
+      (entry) => entry.status === 'claimed',
+      'the status of an enrolled share must be claimed; only a ceremony can set proved',
+    ),
+  ),
+});
+
+type Claim = v.InferOutput<typeof claim>;
+
+/** A claim on `share`. The share is not kept. */
+export function createShareClaim(
+  share: Share,
+  who: {
+    readonly cluster: string;
+    readonly clusterId?: string | undefined;
+    readonly holder: string;
+    readonly pgp?: string | undefined;
+    readonly ssh?: string | undefined;
+  },
+): Claim {
+  return checkClaim({
+    cluster: who.cluster,
+    ...omitUndefined({ 'cluster-id': who.clusterId }),
+    share: {
+      holder: who.holder,
+      x: share.x,
+      fingerprint: fingerprintShare(share),
+      ...omitUndefined({ pgp: who.pgp, ssh: who.ssh }),
+      status: 'claimed',
+    },
+  });
+}
+
+/** @throws QuorateError `document-invalid`; `file` is the name that messages use. */
+export function parseShareClaim(text: string, file: string): Claim {
+  return parseYamlDocument(text, claim, { file });
+}
+
+export function renderShareClaim(one: Claim): string {
+  return renderYaml(one, {
+    comment: 'A claimed share, for `quorate custodian enroll --merge`. Nothing here is secret.',
+  });
+}
+
+/**
+ * The roster with these claims in it, for review. What is there is never changed: a holder or an x that the
+ * roster has already is a fault, except the very same entry.
+ * @throws QuorateError `cluster-mismatch`; `share-duplicate` (two claims on one x, or a holder with two shares);
+ *   `roster-invalid` when there are more claims than shares left to list.
+ */
+export function mergeShareClaims(roster: Roster, claims: readonly Claim[]): Roster {
+  const shares: RosterEntry[] = [...roster.shares];
+  for (const { cluster, 'cluster-id': id, share } of claims) {
+    const otherId = id !== undefined && roster['cluster-id'] !== undefined && id !== roster['cluster-id'];
+    if (cluster !== roster.cluster || otherId) {
+      throw new QuorateError(
+        'cluster-mismatch',
+        `${share.holder}'s claim is for a cluster other than ${roster.cluster}`,
+        { hint: 'Ask the custodian to enroll again, with the cluster name and ID that quorate adopt prints.' },
+      );
+    }
+    const same = shares.find((one) => one.holder === share.holder || one.x === share.x);
+    if (same === undefined) shares.push(share);
+    else if (same.holder !== share.holder || !isSame(same, share)) throw conflict(same, share);
+  }
+  const added = shares.length - roster.shares.length;
+  const unlisted = (roster.unlisted ?? 0) - added;
+  if (unlisted < 0) {
+    throw new QuorateError(
+      'roster-invalid',
+      `${roster.cluster} has ${roster.unlisted ?? 0} unlisted shares, but ${added} new shares are claimed`,
+      {
+        hint: 'Check that every claim is for this cluster and generation, and that `unlisted` in the roster is correct.',
+      },
+    );
+  }
+  const merged: Roster = {
+    ...roster,
+    shares,
+    unlisted,
+  };
+  renderRoster(merged);
+  return merged;
+}
+
+/** A roster of a living cluster that has none yet, from the first claims. @throws QuorateError as `mergeShareClaims`. */
+export function createRosterFromClaims(
+  claims: readonly Claim[],
+  cluster: { readonly shares: number; readonly threshold: number; readonly seal: Roster['seal'] },
+): Roster {
+  const [first, ...rest] = claims;
+  if (first === undefined)
+    throw new QuorateError('usage', 'no claim file was given', {
+      hint: 'Pass the files that the custodians created with quorate custodian enroll.',
+    });
+  const id = claims.find((one) => one['cluster-id'] !== undefined)?.['cluster-id'];
+  return mergeShareClaims(
+    {
+      cluster: first.cluster,
+      ...omitUndefined({ 'cluster-id': id }),
+      generation: 1,
+      threshold: cluster.threshold,
+      seal: cluster.seal,
+      shares: [first.share],
+      unlisted: cluster.shares - 1,
+    },
+    rest,
+  );
+}
+
+function checkClaim(value: unknown): Claim {
+  const checked = v.safeParse(claim, value);
+  if (checked.success) return checked.output;
+  throw new QuorateError('usage', `invalid share claim: ${checked.issues[0].message}`);
+}
+
+function isSame(one: RosterEntry, other: RosterEntry): boolean {
+  return one.fingerprint.salt === other.fingerprint.salt && one.fingerprint.sha256 === other.fingerprint.sha256;
+}
+
+function conflict(there: RosterEntry, claimed: RosterEntry): QuorateError {
+  const what =
+    there.holder === claimed.holder
+      ? `${claimed.holder} is already in the roster with a different share or fingerprint`
+      : `${there.holder} and ${claimed.holder} claim shares with the same x-coordinate, ${claimed.x}`;
+  return new QuorateError('share-duplicate', what, {
+    hint: 'Enrolling twice creates two different salted fingerprints. Keep the first, or remove its entry from the roster.',
+  });
+}

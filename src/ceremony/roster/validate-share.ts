@@ -1,0 +1,157 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { Share } from '../shares/share.ts';
+import { identifyShare } from './roster.ts';
+import type { Roster } from './schema.ts';
+
+/** What helps with a roster from before the last rotation. */
+const NEWER_ROSTER =
+  'If the shares were rotated, this roster is out of date: use the roster.yaml in the record of that rotation.';
+
+/** Whose share it is. Without a roster, or when it is let through unlisted, only that nothing speaks against it. */
+export interface ShareIdentity {
+  readonly holder?: string;
+  /** SHA-256 as the roster has it: 64 hexadecimal digits. */
+  readonly fingerprint?: string;
+  /** 0 when unknown. */
+  readonly generation: number;
+}
+
+export interface ShareValidationOptions {
+  readonly roster?: Roster | undefined;
+  /** Rosters of other clusters, so that their shares are called by their name. */
+  readonly others?: readonly Roster[] | undefined;
+  /** Who says that the share is theirs. */
+  readonly expectedHolder?: string | undefined;
+  /** The x-coordinates of the shares given before, to which this one must add something. */
+  readonly given?: ReadonlySet<string> | undefined;
+  /**
+   * Refusals that a typed and recorded exception has overruled: a share in no roster, or one of an older generation
+   * (what a peer that missed a rotation, or a restored snapshot, wants).
+   */
+  readonly overruled?: ReadonlySet<'share-unknown' | 'share-generation'> | undefined;
+}
+
+/**
+ * Decides on the custodian's side whether a share may be sent, before any server sees it.
+ * Nothing is sent when this throws:
+ * @throws QuorateError `cluster-mismatch` (another cluster's), `share-unknown` (in no generation of the roster),
+ *   `share-generation` (an older one's), `share-owner` (somebody else's than was said), `share-duplicate`.
+ */
+export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareIdentity {
+  const admission =
+    options.roster === undefined ? withoutRoster(share, options) : byRoster(options.roster, share, options);
+  const { holder } = admission;
+  if (holder !== undefined && options.expectedHolder !== undefined && holder !== options.expectedHolder) {
+    throw new QuorateError('share-owner', `this is ${holder}'s share, not ${options.expectedHolder}'s. Not sent.`, {
+      hint: `Enter ${options.expectedHolder}'s share, or submit this one as ${holder}.`,
+    });
+  }
+  if (options.given?.has(share.x) === true) {
+    const whose = holder === undefined ? `a share with x ${share.x}` : `${holder}'s share`;
+    throw new QuorateError('share-duplicate', `${whose} was already submitted. Not sent.`, {
+      hint: 'Each share counts once. Ask the next custodian.',
+    });
+  }
+  return admission;
+}
+
+function byRoster(roster: Roster, share: Share, options: ShareValidationOptions): ShareIdentity {
+  const identity = identifyShare(roster, share);
+  if (identity.kind === 'current') {
+    const { holder, fingerprint } = identity.entry;
+    return { holder, fingerprint: fingerprint.sha256, generation: roster.generation };
+  }
+  if (identity.kind === 'old') {
+    const { holder, fingerprint, generation } = identity.entry;
+    if (options.overruled?.has('share-generation') === true)
+      return { holder, fingerprint: fingerprint.sha256, generation };
+    throw new QuorateError(
+      'share-generation',
+      `${holder}'s share is from generation ${generation}, but ${roster.cluster} is at generation ${roster.generation}. Not sent.`,
+      {
+        hint: 'Use the share from the last rotation. A server restored from an earlier snapshot needs the earlier shares: quorate unseal and root-token accept them with --unlisted-share, after a confirmation at a terminal.',
+      },
+    );
+  }
+  assertNotFromOtherCluster(share, roster.cluster, options);
+  if (options.overruled?.has('share-unknown') === true) return { generation: 0 };
+  throw new QuorateError(
+    'share-unknown',
+    `this is not a share of ${roster.cluster}: its fingerprint is not in the roster`,
+    { hint: unknownHint(roster, identity.like?.holder) },
+  );
+}
+
+function withoutRoster(share: Share, options: ShareValidationOptions): ShareIdentity {
+  assertNotFromOtherCluster(share, undefined, options);
+  return { generation: 0 };
+}
+
+/** @param own undefined without a roster, as for a server that is named by its address. */
+function assertNotFromOtherCluster(share: Share, own: string | undefined, options: ShareValidationOptions): void {
+  for (const other of options.others ?? []) {
+    const identity = identifyShare(other, share);
+    if (identity.kind === 'unknown') continue;
+    const cluster = own ?? 'this cluster';
+    const join =
+      own === undefined ? ` If this server belongs to ${other.cluster}, add it to the peers in quorate.yaml.` : '';
+    throw new QuorateError(
+      'cluster-mismatch',
+      `this is ${identity.entry.holder}'s share for ${other.cluster}, not for ${cluster}. Not sent.`,
+      { hint: `Use the share for ${cluster}.${join}` },
+    );
+  }
+}
+
+function unknownHint(roster: Roster, like: string | undefined): string {
+  return `${describeLikelyCause(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
+}
+
+function describeLikelyCause(roster: Roster, like: string | undefined): string {
+  if (like !== undefined) return `It has the same ending as ${like}'s share, so check it for a typing error.`;
+  if ((roster.unlisted ?? 0) > 0)
+    return `${roster.unlisted ?? 0} of the cluster's shares are not in the roster yet; this may be one of them, or a typing error.`;
+  return `Check that the share is for ${roster.cluster} and not from a rehearsal.`;
+}
+
+/** Fingerprints of shares that the roster lists as current, and that a server has refused: of an older generation. */
+export type RejectedShareFingerprints = ReadonlySet<string>;
+
+/**
+ * The shares of a set that a server refused, where the roster lists enough of them as current: nobody has mistyped one,
+ * and the server wants shares that this roster does not know.
+ * @param set what is known of each share that the server counted in that attempt.
+ * @returns their fingerprints; none when one of the set may have been mistyped.
+ */
+export function findRejectedFingerprints(
+  roster: Roster | undefined,
+  set: readonly (ShareIdentity | undefined)[],
+  threshold: number,
+): RejectedShareFingerprints {
+  const listed = set.flatMap((one) =>
+    one?.fingerprint !== undefined && one.generation === roster?.generation ? [one.fingerprint] : [],
+  );
+  return new Set(listed.length === set.length && listed.length >= threshold ? listed : []);
+}
+
+/** For whoever gave them. */
+export function createOutdatedRosterError(peers: string): QuorateError {
+  return new QuorateError('shares-wrong', `the shares match the roster, but ${peers} rejected them`, {
+    hint: `No share is mistyped. ${NEWER_ROSTER} A peer that missed the rotation, or was restored from an earlier snapshot, needs the earlier shares.`,
+  });
+}
+
+/** @throws QuorateError `share-generation` for a share that cost an attempt before. */
+export function assertShareNotRejected(
+  { holder, fingerprint }: ShareIdentity,
+  dead: RejectedShareFingerprints | undefined,
+): void {
+  if (fingerprint === undefined || dead?.has(fingerprint) !== true) return;
+  throw new QuorateError(
+    'share-generation',
+    `${holder ?? 'this custodian'}'s share was in a set that the server already rejected. Not sent.`,
+    {
+      hint: `${NEWER_ROSTER} Use the share from that rotation.`,
+    },
+  );
+}

@@ -1,0 +1,192 @@
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
+import { mayCountTowardThreshold } from '../remote/receipt.ts';
+import { loadRotationReceipts } from '../remote/receipt-store.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
+import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
+import { waitForRaftReplication } from './wait-for-replication.ts';
+import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt-state.ts';
+import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './restart-check.ts';
+import { collectCurrentShares } from './collect-shares.ts';
+import { type ActiveNodeRunner, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
+import { RotationOperation } from './operation.ts';
+import { awaitAutoUnsealAfterCrash, restartAndAwaitAutoUnseal } from './wait-for-auto-unseal.ts';
+import { requireRotationAttempt, type RotationPlan } from './plan.ts';
+import {
+  recordValidShareSet,
+  retryUntilOutcomeKnown,
+  warnOutcomeUnknown,
+  runWhenLeaderElected,
+} from './resolve-outcome.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { ensureRecentSnapshot } from './snapshot.ts';
+import { withLockRelease, createRotationLockStep } from './steps.ts';
+import { cancelStaleOperations } from './cancel-stale.ts';
+import { assertReadyForFinalRequest } from './verify-step.ts';
+import { cancelOwnRotation, withRotationOperation } from './run-operation.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
+
+/**
+ * A new root key under a seal that opens itself. The server issues no shares then and refuses verification (OpenBao
+ * 2.7.2): recovery shares authorise it, the last of them takes effect, and a restart is the proof.
+ */
+
+type AutoPlan = Pick<RotationPlan, 'snapshot' | 'cold'>;
+
+const CANCELLED =
+  'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
+
+const LIMITS = [
+  "The recovery shares are unchanged. The seal's key still decrypts snapshots from before this rotation.",
+  'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
+];
+
+/** The steps, in the order in which they are printed and run. */
+export function createAutoUnsealRotationSteps(plan: AutoPlan): readonly CeremonyStep[] {
+  return withLockRelease([
+    createRotationLockStep(),
+    rotateStep(plan),
+    settleStep(plan),
+    restartStep(plan),
+    finishStep(),
+  ]);
+}
+
+function rotateStep(plan: AutoPlan): CeremonyStep {
+  return {
+    id: 'rotate',
+    title: 'submit the recovery key shares, with a snapshot before the last one; no new shares are issued',
+    who: 'custodians',
+    done: (run) => getCurrentRotationAttempt(run.events)?.lastCallSent === true,
+    async run(run) {
+      try {
+        await rotate(run, plan);
+      } catch (error) {
+        const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+        // Remote custodians may have given the last share: the next step settles that.
+        if (!sent || !isQuorateError(error) || !FAILOVER_ERROR_CODES.has(error.code)) throw error;
+        run.people.say(`  ${error.message}`);
+      }
+    },
+  };
+}
+
+async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
+  const request = { shares: 1, threshold: 1, pgpKeys: [], backup: false, issuesNothing: true };
+  await withRotationOperation(run, 'rotate-root-key', 'rotation', request, async (started) => {
+    const { leadership } = started;
+    const outcome = await collectCurrentShares(run, started, getCurrentShareSet(run, 'the recovery shares'), {
+      last: {
+        decides: true,
+        prepare: async () => {
+          await assertReadyForFinalRequest(run, leadership, CANCELLED);
+          await ensureRecentSnapshot(run, plan);
+        },
+        sending: () => recordFinalRotationRequest(run, leadership),
+        refused: () => recordRefused(run),
+      },
+    }).catch(async (error: unknown) => {
+      // The server could not check the shares: they have authorised nothing, and the rotation must not count as begun.
+      if (error instanceof AutoUnsealError) await recordRefused(run);
+      throw error;
+    });
+    if (outcome.kind !== 'complete' || outcome.made.issued === undefined) return;
+    if (outcome.made.issued.shares.length > 0) {
+      throw new QuorateError('server-response', `${started.operation.peer} unexpectedly issued new shares`);
+    }
+    await recordValidShareSet(
+      run,
+      { set: 'new', by: 'the reply' },
+      'the server accepted the last recovery share (200): the NEW root key is in effect',
+    );
+  });
+}
+
+const recordRefused = (run: CeremonyContext): Promise<void> =>
+  run.record({ event: 'last-share.void', operation: 'rotation', reason: 'refused' });
+
+function settleStep(plan: AutoPlan): CeremonyStep {
+  return {
+    id: 'settle',
+    title: 'confirm that the new root key is in effect, and repair a partial write',
+    who: 'administrator',
+    done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
+    run: (run) => settle(run, plan),
+  };
+}
+
+async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
+  const attempt = requireRotationAttempt(run);
+  if (attempt.live !== undefined) return;
+  warnOutcomeUnknown(run, attempt.events);
+  const leading: ActiveNodeRunner = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
+  const look = async (): Promise<'repaired' | 'given again' | undefined> => {
+    if (await leading((leadership) => isWithdrawn(run, leadership))) {
+      run.people.say('  The last recovery share was not submitted, so nothing has taken effect. Starting again.');
+    } else if ((await leading((leadership) => rotateRootKeyWithoutShares(run, leadership))) === 'done') {
+      await cancelStaleOperations(run, { tolerate: true });
+      if (await isAuthorised(run)) return 'repaired';
+      run.people.say(
+        '  the root key was rotated again, but no receipts confirm a quorum: submit the recovery shares again',
+      );
+      await run.record({ event: 'quorum.unproved' });
+    }
+    // Where there is no such call for this login, the recovery shares are given again too.
+    await rotate(run, plan);
+    return getCurrentRotationAttempt(run.events)?.live === undefined ? undefined : 'given again';
+  };
+  const again = { say: 'Retrying; do not restart or seal any peer.', note: 'retrying' };
+  if ((await retryUntilOutcomeKnown(run, look, again)) === 'given again') return;
+  run.people.say('  repaired: the root key was rotated again, and is in effect');
+  await recordValidShareSet(
+    run,
+    { set: 'new', by: 'rotating the root key once more' },
+    'the root key was rotated again, and the server confirmed it: the new key is in effect',
+  );
+}
+
+/** Whether the leader still waited for shares. A session that was interrupted leaves it so. */
+async function isWithdrawn(run: CeremonyContext, leadership: ActiveNodeSession): Promise<boolean> {
+  return cancelOwnRotation(run, leadership, await RotationOperation.on(leadership.session, 'rotate-root-key'));
+}
+
+/** Whether a quorum has given its shares: those of remote custodians by their receipts alone. */
+async function isAuthorised(run: CeremonyContext): Promise<boolean> {
+  const attempt = requireRotationAttempt(run);
+  if (wasLastShareEnteredLocally(attempt)) return true;
+  const receipts = await loadRotationReceipts(run, attempt.nonce);
+  const givers = new Set(receipts.filter(mayCountTowardThreshold).map(({ custodian }) => custodian));
+  return givers.size >= (run.roster?.threshold ?? 1);
+}
+
+function restartStep(plan: AutoPlan): CeremonyStep {
+  return {
+    id: 'cold',
+    title: `restart ${plan.cold ?? 'one standby'} to verify that it auto-unseals with the new root key`,
+    who: 'administrator',
+    done: isNewKeyVerified,
+    async run(run) {
+      await waitForRaftReplication(run, false);
+      const peer = await choosePeerToRestart(run, plan);
+      await restartAndAwaitAutoUnseal(run, peer);
+      await recordNewKeyVerified(run, `${peer.name} was restarted, and unsealed itself`);
+      run.people.say(`  verified by restarting ${peer.name}: the NEW root key is in effect`);
+    },
+  };
+}
+
+function finishStep(): CeremonyStep {
+  return {
+    id: 'finish',
+    title: 'check that no key operation is in progress, and that all peers are in one cluster',
+    who: 'administrator',
+    done: () => false,
+    async run(run) {
+      await waitForRaftReplication(run, true);
+      await cancelStaleOperations(run);
+      await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
+      for (const text of LIMITS) await recordAndShowNote(run, text);
+    },
+  };
+}

@@ -1,0 +1,190 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { ActiveNodeSession } from '../cluster/active-node.ts';
+import { type ValidShareSet, recordNoValidShares, hasSameLeaderSinceFinalRequest } from './attempt-state.ts';
+import { runShareDrill } from './drill.ts';
+import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
+import { getCurrentShareSet, type ShareSet } from '../quorum/share-set.ts';
+import { apiCall } from '../../vault/api/commands.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+
+/*
+ * Where the last call made the server write and it was stopped, what is on disk is one of six states: the writes have
+ * an order (OpenBao 2.7.2, and HashiCorp Vault 1.14): the root key wrapped with the key of the new shares, the keyring,
+ * the root key for standbys, the key of the shares (`core/shamir-kek`), the seal's n and threshold.
+ *
+ *   written     what opens it cold                              what is done
+ *   none        the old shares                                  nothing
+ *   1           neither; as long as a peer serves from memory   the root key is rotated once more: the old shares
+ *   1 to 2      the new shares, and the server stops at once    the snapshot
+ *   1 to 3      the new shares, but a root key that is rotated  the root key is rotated once more: the old shares
+ *               once more is again one of the old shares
+ *   1 to 4      the new shares; n and threshold are the old     nothing where these stay the same; else the snapshot
+ *   all         the new shares                                  nothing
+ *
+ * A crash can end one write further than the data that a peer is unsealed with: Raft replays its log after that.
+ */
+
+/** Does some work on the peer that leads. */
+export type ActiveNodeRunner = <T>(work: (leadership: ActiveNodeSession) => Promise<T>) => Promise<T>;
+
+/**
+ * Finds out by drills which shares are live, once no leader holds the verification any more: drills cancel nothing
+ * then. Afterwards the server's own copy of their key is the same.
+ * @throws QuorateError `outcome-unknown` where no set is, and the snapshot is the way back.
+ */
+export async function findValidShareSet(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  leading: ActiveNodeRunner,
+): Promise<ValidShareSet> {
+  run.people.say(
+    '  The active node no longer has the pending verification. Running a drill to find out which shares are valid.',
+  );
+  await run.record({
+    event: 'note',
+    text: 'the pending verification is lost; running a drill to find out which shares are valid',
+  });
+  const fresh = getNewShareSet(run, plan);
+  const old = getCurrentShareSet(run, 'the old shares');
+  const fits = await leading((leadership) => fitsNew(run, plan, leadership));
+  if (!fits)
+    run.people.say('  The seal still has the old share count and threshold: the new shares are not in effect.');
+  if (fits && (await isLive(run, plan, fresh))) return confirm(run, plan, leading, fresh, old);
+  if (await isLive(run, plan, old)) return { set: 'old', by: 'a share drill' };
+  if (plan.purpose === 'rotate-recovery-key') {
+    await recordNoValidShares(run, `neither the new nor the old recovery shares of ${run.cluster.name} are valid`);
+    throw lostRecoveryKey(run);
+  }
+  run.people.say(
+    '  Neither set of shares decrypts the root key: it was only partly written. Rotating the root key again.',
+  );
+  const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
+  if (outcome === 'denied') throw mayNotRotate();
+  if (outcome === 'unknown call') {
+    run.people.say('!!  This server has no endpoint that can make the old shares valid again.');
+  } else {
+    if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
+    if (fits && (await isLive(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
+  }
+  await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name}`);
+  throw createNoValidSharesError(run, 'serves');
+}
+
+/**
+ * New shares that open the root key may still not be those of the key that the server keeps for itself, which is written
+ * later. Peers could not join then, and the next rotation without shares would bring the old ones back. One such
+ * rotation now, with both sets at hand, shows it.
+ */
+async function confirm(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  leading: ActiveNodeRunner,
+  fresh: ShareSet,
+  old: ShareSet,
+): Promise<ValidShareSet> {
+  const byDrill: ValidShareSet = { set: 'new', by: 'a share drill' };
+  if (plan.purpose !== 'rotate-root-key') return byDrill;
+  const attempt = requireRotationAttempt(run);
+  if (await leading((leadership) => Promise.resolve(hasSameLeaderSinceFinalRequest(attempt, leadership))))
+    return byDrill;
+  run.people.say(
+    '  The leader changed during the final request, so the stored unseal key may be out of date. Rotating the root key again, then repeating the drill.',
+  );
+  const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
+  if (outcome !== 'done') {
+    const why = outcome === 'denied' ? 'permission denied' : 'not supported by this server';
+    const text = `The root key could not be rotated again (${why}). Run a full root key rotation before any peer joins or rejoins.`;
+    run.people.say(`!!  ${text}`);
+    await run.record({ event: 'note', text });
+    return byDrill;
+  }
+  if (await isLive(run, plan, fresh))
+    return { set: 'new', by: 'a share drill, and another after the root key was rotated once more' };
+  if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
+  await recordNoValidShares(run, `neither the new nor the old shares unseal ${run.cluster.name} any more`);
+  throw createNoValidSharesError(run, 'serves');
+}
+
+/** Whether the leader asks for as many shares as the new ones are: that is written last. */
+async function fitsNew(run: CeremonyContext, plan: RotationPlan, { peer }: ActiveNodeSession): Promise<boolean> {
+  if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return true;
+  const { shares, threshold } = await peer.sealStatus({ signal: run.signal });
+  return shares === plan.shares && threshold === plan.threshold;
+}
+
+async function isLive(run: CeremonyContext, plan: RotationPlan, set: ShareSet): Promise<boolean> {
+  const { opens } = await runShareDrill(run, plan.purpose, set, { refusalIsAnswer: true, tolerate: true });
+  run.people.say(`  ${set.name}: ${opens ? 'valid' : 'refused'}`);
+  await run.record({
+    event: 'check',
+    code: 'drill',
+    ok: opens,
+    finding: `${set.name} ${opens ? 'are valid' : 'are refused'}`,
+  });
+  return opens;
+}
+
+function mayNotRotate(): QuorateError {
+  return new QuorateError('denied', 'permission denied to rotate the root key again, which the repair requires', {
+    hint: "Do not restart or seal any peer. Grant the token's policy update and sudo on sys/rotate/root (a root token can do that), then resume.",
+  });
+}
+
+/** The error where no set of shares opens anything; a peer may still serve from what it has in memory. */
+export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'): QuorateError {
+  const first =
+    serves === 'serves'
+      ? 'A peer still serves requests, but only with the keys in its memory: copy the data that you need now, and restart it only for the recovery.'
+      : 'Waiting loses no data. Do not change anything on the disks.';
+  return new QuorateError('outcome-unknown', `neither the new nor the old shares unseal ${run.cluster.name}`, {
+    hint: `${first} ${formatRestoreHint(run, 'the old shares')}`,
+  });
+}
+
+/**
+ * The recovery key and its n and threshold are written one after the other (OpenBao 2.7.2). Between the two, new shares
+ * of a higher threshold are refused, because the server combines too few of them.
+ */
+function lostRecoveryKey(run: CeremonyContext): QuorateError {
+  const text = `neither the new nor the old recovery shares of ${run.cluster.name} are valid: the new recovery key was only partly written`;
+  return new QuorateError('outcome-unknown', text, {
+    hint: `The cluster still works and auto-unseals, but no recovery shares can authorise an operation. Schedule the recovery: it discards all data written since the snapshot. ${formatRestoreHint(run, 'the old shares')}`,
+  });
+}
+
+/** For a hint: the command that brings back what was before the last call. */
+export function formatRestoreHint(run: CeremonyContext, what: string): string {
+  const snapshot = run.events.findLast(({ event }) => event === 'snapshot');
+  const file = snapshot?.event === 'snapshot' ? snapshot.file : 'taken before the final request';
+  return `To restore ${what} from the snapshot ${file}, run: quorate recover --record ${run.folder}`;
+}
+
+/**
+ * Writes a root key and all that hangs on it anew from what the leader has in memory, in one call that takes no shares
+ * (`POST sys/rotate/root`, OpenBao 2.7.2). Under a Shamir seal it is wrapped with the key that the leader keeps of the
+ * shares: the one of `core/shamir-kek`, which it read when it became active, and not the one that unsealed it.
+ * @returns `unknown call` on HashiCorp Vault and on OpenBao before 2.4, which have none; `denied` where this login may not.
+ * @throws QuorateError `leader-changed`, `sealed`, `server-error`.
+ */
+export async function rotateRootKeyWithoutShares(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+): Promise<'done' | 'denied' | 'unknown call'> {
+  const { peer, session } = leadership;
+  const path = await peer.endpoint('rotate-root-key');
+  if (path !== 'sys/rotate/root') return 'unknown call';
+  // Several writes: an election amid them would leave the new root key partly written, and the peers seal themselves.
+  await leadership.untilSteady(run);
+  const reply = await session.request(...apiCall('rotateKey', { operation: path }));
+  await run.record({
+    event: 'request',
+    peer: peer.name,
+    request: `POST ${path}`,
+    expected: { status: 204 },
+    actual: { status: reply.status },
+  });
+  if (reply.status === 403) return 'denied';
+  if (reply.status >= 300) throw toResponseError(peer.name, `POST ${path}`, reply);
+  return 'done';
+}

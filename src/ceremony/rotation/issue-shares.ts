@@ -1,0 +1,153 @@
+import { join } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLeaderTracking } from '../cluster/active-node.ts';
+import { collectDecryptionProofs } from '../shares/collect-proofs.ts';
+import { slugifyPersonName } from '../engine/script-schema.ts';
+import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
+import { collectCurrentShares } from './collect-shares.ts';
+import { RotationOperation } from './operation.ts';
+import {
+  listCustodianKeys,
+  requireRotationAttempt,
+  getNextGenerationNumber,
+  type RotationPlan,
+  getNewShareProofs,
+} from './plan.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { withRotationOperation } from './run-operation.ts';
+import { decodeEncryptedShare, placeIssued } from '../shares/save-issued.ts';
+
+const SHARES_KNOWN =
+  'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
+
+/** Where a custodian's new share lies: each attempt has files of its own. */
+function issuedFile(attempt: RotationAttempt, name: string): string {
+  return join(`issued-${attempt.number}`, `${slugifyPersonName(name)}.pgp`);
+}
+
+/** Today's holders give their shares; what the server then issues is on disk before anything else is done with it. */
+export function createCollectSharesStep(plan: RotationPlan): CeremonyStep {
+  return {
+    id: 'collect',
+    title: 'the current custodians submit their shares, and the server generates new ones',
+    who: 'custodians',
+    async done(run) {
+      const attempt = getCurrentRotationAttempt(run.events);
+      if (attempt === undefined) return false;
+      if (attempt.lastCallSent) return true;
+      return withLeaderTracking(run, async ({ session }) =>
+        (await RotationOperation.on(session, plan.purpose)).holds(attempt.nonce),
+      );
+    },
+    run: (run) => requestNewShares(run, plan),
+  };
+}
+
+export async function requestNewShares(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const keys = listCustodianKeys(plan);
+  const request = {
+    shares: plan.shares,
+    threshold: plan.threshold,
+    pgpKeys: keys.map(({ binaryBase64 }) => binaryBase64),
+    backup: true,
+  };
+  await withRotationOperation(run, plan.purpose, 'rotation', request, async (started) => {
+    const outcome = await collectCurrentShares(run, started, getCurrentShareSet(run, 'the old shares'));
+    if (outcome.kind !== 'complete' || outcome.made.issued === undefined) return;
+    const { shares, fingerprints } = outcome.made.issued;
+    const expected = keys.map(({ fingerprint }) => fingerprint.toLowerCase());
+    if (shares.length !== keys.length || fingerprints.join() !== expected.join()) {
+      throw new QuorateError(
+        'server-response',
+        `${started.operation.peer} did not encrypt the new shares to the custodians' keys`,
+        {
+          hint: 'The rotation was cancelled; the old shares are still valid.',
+        },
+      );
+    }
+    await saveIssuedShares(run, plan, shares);
+  });
+}
+
+/** Where the reply with the shares was lost, the server's own copy is read. */
+export function createSaveSharesStep(plan: RotationPlan): CeremonyStep {
+  return {
+    id: 'fetch',
+    title: 'save each new share in a separate file, encrypted to its custodian',
+    who: 'administrator',
+    done: (run) => isIssued(run, plan),
+    run: (run) => fetchSharesFromBackup(run, plan),
+  };
+}
+
+export async function fetchSharesFromBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  if (isIssued(run, plan)) return;
+  const attempt = requireRotationAttempt(run);
+  return withLeaderTracking(run, async (leadership) => {
+    const operation = await RotationOperation.on(leadership.session, plan.purpose);
+    const backup = await operation.backup();
+    if (backup?.nonce !== attempt.nonce) {
+      throw new QuorateError('server-response', `${operation.peer} has no backup of this rotation's new shares`, {
+        hint: 'Nothing has taken effect, and the old shares are still valid. Cancel the rotation and start a new ceremony.',
+      });
+    }
+    const shares = listCustodianKeys(plan).map(({ name, fingerprint }) => {
+      const list = backup.shares.get(fingerprint.toLowerCase());
+      if (list?.length === 1) return list[0] ?? '';
+      throw new QuorateError('server-response', `the server's backup of the new shares has no share for ${name}`);
+    });
+    await saveIssuedShares(run, plan, shares);
+    await run.record({
+      event: 'exception',
+      expected: 'the response to the last old share contains the new shares',
+      happened: 'the response was lost',
+      decision: "the shares were read from the server's encrypted backup, which has this rotation's nonce",
+      by: 'quorate',
+    });
+  });
+}
+
+function isIssued(run: CeremonyContext, plan: RotationPlan): boolean {
+  const attempt = getCurrentRotationAttempt(run.events);
+  if (attempt === undefined) return false;
+  const files = attempt.events.flatMap((event) => (event.event === 'share.issued' ? [event.file] : []));
+  return plan.custodians.every(({ name }) => files.includes(issuedFile(attempt, name)));
+}
+
+async function saveIssuedShares(run: CeremonyContext, plan: RotationPlan, shares: readonly string[]): Promise<void> {
+  const attempt = requireRotationAttempt(run);
+  const issued = listCustodianKeys(plan).map(({ name, fingerprint }, index) => ({
+    who: name,
+    pgp: fingerprint,
+    file: issuedFile(attempt, name),
+    content: decodeEncryptedShare(shares[index] ?? '', name, SHARES_KNOWN),
+  }));
+  await placeIssued(run, issued);
+}
+
+/** All n custodians read their new share, before the rotation can take effect. */
+export function createDecryptionCheckStep(plan: RotationPlan): CeremonyStep {
+  return {
+    id: 'prove',
+    title: `all ${plan.shares} new custodians decrypt their share and report its fingerprint`,
+    who: 'custodians',
+    done: (run) => {
+      const attempt = getCurrentRotationAttempt(run.events);
+      return attempt !== undefined && getNewShareProofs(attempt).size === plan.custodians.length;
+    },
+    run: (run) => verifyCustodiansCanDecrypt(run, plan),
+  };
+}
+
+export async function verifyCustodiansCanDecrypt(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const attempt = requireRotationAttempt(run);
+  const issued = plan.custodians.map(({ name, ssh }) => ({
+    name,
+    ssh: ssh?.fingerprint,
+    file: issuedFile(attempt, name),
+    single: plan.shares === 1,
+    generation: getNextGenerationNumber(run),
+  }));
+  await collectDecryptionProofs(run, issued, () => getNewShareProofs(requireRotationAttempt(run)));
+}

@@ -1,0 +1,127 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import * as v from 'valibot';
+import { formatCount } from '../../core/text-layout.ts';
+import { apiCall } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
+
+/** The code of its findings. */
+export const VOTERS_CHECK_CODE = 'voters';
+const CATCH_UP_TIMEOUT_MS = 10_000;
+const MAX_LAST_CONTACT_MS = 10_000;
+const POLL_INTERVAL_MS = 500;
+
+const server = v.object({
+  name: v.optional(v.string()),
+  healthy: v.boolean(),
+  status: v.string(),
+  last_contact: v.optional(v.string(), '0s'),
+  last_index: v.pipe(v.number(), v.integer()),
+});
+
+/** `sys/storage/raft/autopilot/state`, the same on both servers. */
+const autopilot = v.object({
+  healthy: v.boolean(),
+  failure_tolerance: v.number(),
+  leader: v.fallback(v.optional(v.string(), ''), ''),
+  servers: v.record(v.string(), server),
+});
+
+export type AutopilotState = v.InferOutput<typeof autopilot>;
+
+const FIX_LAG =
+  'Start or unseal the peer if necessary, and wait until it has caught up. A lagging peer can miss a rotation.';
+const FIX_MEMBERS =
+  'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
+
+/**
+ * Whether Raft could lose a peer and nothing of what is written next: every voter healthy, heard within 10 s and at the
+ * index that the leader has now within 10 s (healthy followers were seen to lag 2.5 to 5 s), and with three or more a
+ * failure tolerance of at least one.
+ * @param patience ms until what is not so yet is a finding; more where peers have just been restarted.
+ * @param index a Raft index that autopilot must show for every peer. Its own numbers are seconds old.
+ */
+export async function checkRaftVoters(
+  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
+  session: PeerSession,
+  patience = CATCH_UP_TIMEOUT_MS,
+  index = 0,
+): Promise<readonly PreflightFinding[]> {
+  const { storageType } = await session.peer.sealStatus({ signal: run.signal });
+  if (storageType !== '' && storageType !== 'raft') {
+    return [passedCheck(VOTERS_CHECK_CODE, `storage is ${storageType}: check its health with that backend's tools`)];
+  }
+  const first = await readState(run, session);
+  if (!('servers' in first)) return [first];
+  const start = Math.max(index, ...Object.values(first.servers).map((one) => one.last_index));
+  const deadline = Date.now() + patience;
+  let state = first;
+  let faults = findVoterProblems(state, start, run.cluster.peers.length);
+  while (faults.length > 0 && Date.now() < deadline) {
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
+    const next = await readState(run, session);
+    if (!('servers' in next)) return [next];
+    state = next;
+    faults = findVoterProblems(state, start, run.cluster.peers.length);
+  }
+  const count = Object.keys(state.servers).length;
+  const fix = count === run.cluster.peers.length ? FIX_LAG : FIX_MEMBERS;
+  if (faults.length > 0) return faults.map((finding) => failedCheck(VOTERS_CHECK_CODE, finding, fix));
+  return [
+    passedCheck(
+      VOTERS_CHECK_CODE,
+      `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${start}`,
+    ),
+  ];
+}
+
+async function readState(
+  run: Pick<CeremonyContext, 'signal'>,
+  session: PeerSession,
+): Promise<AutopilotState | PreflightFinding> {
+  const [method, path] = apiCall('readAutopilotState');
+  const reply = await session.inNamespace('').request(method, path, undefined, { signal: run.signal });
+  const parsed = v.safeParse(autopilot, getResponseData(reply));
+  if (reply.status === 200 && parsed.success) return parsed.output;
+  return failedCheck(
+    VOTERS_CHECK_CODE,
+    `cannot read the Raft autopilot state: ${toResponseError(session.peer.name, `GET ${path}`, reply).message}`,
+    `Grant the ceremony token read on ${path}.`,
+  );
+}
+
+/**
+ * What is wrong with what Raft says of its peers, in words.
+ * @param start the index that every peer must have reached.
+ * @param peers how many quorate.yaml names.
+ */
+export function findVoterProblems(state: AutopilotState, start: number, peers: number): string[] {
+  const servers = Object.entries(state.servers);
+  const faults = servers.flatMap(([id, one]) => {
+    const name = one.name ?? id;
+    if (one.status !== 'leader' && one.status !== 'voter') return [`${name} is not a voter (${one.status})`];
+    if (milliseconds(one.last_contact) > MAX_LAST_CONTACT_MS)
+      return [`the last contact with ${name} was ${one.last_contact} ago`];
+    const behind = start - one.last_index;
+    if (behind > 0) return [`${name} is ${formatCount(behind, 'entry', 'entries')} behind`];
+    return one.healthy ? [] : [`${name} is not healthy`];
+  });
+  if (servers.length !== peers) {
+    faults.push(`Raft has ${servers.length} peers, but quorate.yaml lists ${peers}`);
+  }
+  if (servers.length >= 3 && state.failure_tolerance < 1) faults.push('the loss of one peer would stop the cluster');
+  return faults;
+}
+
+/** Go's way of writing a duration (`1m2.5s`, `120ms`) in milliseconds. */
+function milliseconds(duration: string): number {
+  // What is shorter than these counts for nothing.
+  const units: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+  return [...duration.matchAll(/([\d.]+)(h|ms|m|s|us|µs|ns)/g)].reduce(
+    (sum, [, count, unit = 's']) => sum + Number(count) * (units[unit] ?? 0),
+    0,
+  );
+}

@@ -1,0 +1,126 @@
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { withLeaderTracking } from '../cluster/active-node.ts';
+import { saveRosterWithRecord } from '../roster/save.ts';
+import { type Roster, countShares } from '../roster/schema.ts';
+import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
+import { waitForRaftReplication } from './wait-for-replication.ts';
+import { getCurrentRotationAttempt } from './attempt-state.ts';
+import { unsealPeersWithNewShares } from './restart-check.ts';
+import { runShareDrill } from './drill.ts';
+import { warnToRotateClusterRootKey } from './namespace-rotation.ts';
+import { RotationOperation } from './operation.ts';
+import { buildRotatedRoster, type RotationPlan } from './plan.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { RETIRE_OLD_SHARES_STEP } from '../remote/receipt.ts';
+import { cancelStaleOperations } from './cancel-stale.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
+
+const OLD_SHARES_CHECK_CODE = 'old-shares';
+
+/** What the report says, so that nobody takes more comfort from it than there is. */
+const LIMITS = [
+  'The old shares still decrypt snapshots from before this rotation. Destroy both the old shares and those snapshots.',
+  'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
+];
+
+/** The old shares are shown to be dead, nothing is left over, and the roster names the new holders. */
+export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
+  return {
+    id: RETIRE_OLD_SHARES_STEP,
+    title:
+      "verify that the old shares are rejected, delete the server's share backup, cancel leftover operations, and update the roster",
+    who: 'administrator, custodians',
+    done: (run) => getCurrentRotationAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,
+    async run(run) {
+      // Somebody restarted more than the one of the proof, or a server crashed: nothing but these shares opens it.
+      if (plan.purpose === 'rotate-root-key') await unsealPeersWithNewShares(run, plan);
+      await run.people.progress('waiting until every peer has caught up with the leader', () =>
+        waitForRaftReplication(run, true),
+      );
+      await verifyOldSharesRejected(run, plan);
+      await deleteBackup(run, plan);
+      await cancelStaleOperations(run);
+      await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
+      for (const text of LIMITS) await recordAndShowNote(run, text);
+      await warnToRotateClusterRootKey(run);
+      await saveRosterWithRecord(run, buildRotatedRoster(run, plan));
+    },
+  };
+}
+
+/**
+ * Why no drill can show that the shares of this roster are dead, or undefined where one can: a drill takes as many
+ * shares as the new threshold says.
+ */
+function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<RotationPlan, 'threshold'>): string | undefined {
+  if (roster === undefined) return undefined;
+  if (countShares(roster) < threshold) {
+    return `the old shares cannot be tested: there are only ${countShares(roster)}, fewer than the new threshold`;
+  }
+  // So few of them never make the old key, be it alive or dead: the servers would refuse them either way.
+  if (roster.threshold > threshold) {
+    return `the old shares cannot be tested: the new threshold (${threshold}) is below the old one (${roster.threshold})`;
+  }
+  // Only the old threshold of custodians has to attend a rotation.
+  if (roster.threshold < threshold) {
+    return `the old shares are not tested: the servers now require ${threshold} shares, and the rotation needed only ${roster.threshold}`;
+  }
+  return undefined;
+}
+
+async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const drilled = findRecordedChecks(getCurrentRotationAttempt(run.events)?.events ?? [], OLD_SHARES_CHECK_CODE).map(
+    ({ ok }) => ok,
+  );
+  if (drilled.includes(true)) return;
+  const none = whyNoDrill(run.roster, plan);
+  if (none !== undefined && drilled.length === 0) {
+    await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: true, finding: none });
+    run.people.say(`  ${none}`);
+    return;
+  }
+  let opens: boolean;
+  try {
+    ({ opens } = await runShareDrill(run, plan.purpose, getCurrentShareSet(run, 'the old shares'), {
+      refusalIsAnswer: true,
+    }));
+  } catch (error) {
+    // Once they were seen to open the root key, nothing but a drill that refuses them will do.
+    if (!isQuorateError(error, 'ceremony-interrupted') || drilled.length > 0) throw error;
+    const question = 'Too few old shares were entered to verify that the servers reject them.';
+    if (!(await run.people.acceptException(question, 'go on'))) throw error;
+    await run.record({
+      event: 'exception',
+      expected: 'the old shares are refused in a drill',
+      happened: 'too few old shares were entered',
+      decision: 'continued without the drill',
+      by: 'administrator',
+    });
+    return;
+  }
+  const finding = opens ? 'the servers still accept the OLD shares' : 'the servers refuse the old shares';
+  await run.record({ event: 'check', code: OLD_SHARES_CHECK_CODE, ok: !opens, finding });
+  run.people.say(`  ${finding}`);
+  if (opens) {
+    throw new QuorateError('shares-wrong', 'the servers still accept the OLD shares', {
+      hint: 'Keep both sets of shares safe, do not restart any peer, and check the logs for leader changes.',
+    });
+  }
+}
+
+async function deleteBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  return withLeaderTracking(run, async (leadership) => {
+    const operation = await RotationOperation.on(leadership.session, plan.purpose);
+    await operation.deleteBackup();
+    if ((await operation.backup()) !== undefined) {
+      throw new QuorateError('server-error', `${operation.peer} did not delete its backup of the new shares`);
+    }
+    await run.record({
+      event: 'destroyed',
+      what: "the server's backup of the encrypted new shares",
+      how: 'deleted; a read confirmed the deletion',
+    });
+  });
+}

@@ -1,0 +1,112 @@
+import { join } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import { readFileWithLimit } from '../../core/files/files.ts';
+import { collectRemoteShareProofs, type ShareAwaitingProof } from '../remote/verify-shares.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { NamedRecordLine, RecordLine } from '../record/events.ts';
+import type { RosterEntry } from '../roster/schema.ts';
+import type { Custodian } from '../engine/script-schema.ts';
+
+/** That a custodian has read their share, as the record has it. */
+export type RecordedShareProof = NamedRecordLine<'share.proved'>;
+
+function wrongOwnerError(name: string, other: string): QuorateError {
+  return new QuorateError('share-owner', `${name} submitted the fingerprint of ${other}'s share`, {
+    hint: `Resume the ceremony, and have ${name} decrypt their own share file.`,
+  });
+}
+
+/**
+ * Has one custodian decrypt their share, and records its fingerprint.
+ * @throws QuorateError `share-owner` for a share that somebody else has proved: the wrong file was decrypted.
+ */
+async function proveShare(
+  run: CeremonyContext,
+  { name, file, single, taken, generation }: ShareAwaitingProof,
+  canGoRemote: boolean,
+): Promise<void> {
+  const proof = await run.people.prove({
+    holder: name,
+    file: join(run.folder, file),
+    ciphertext: await readFileWithLimit(join(run.folder, file)),
+    single,
+    taken,
+    canGoRemote,
+  });
+  const other = taken.get(proof.x);
+  if (other !== undefined) {
+    throw wrongOwnerError(name, other);
+  }
+  await run.record({
+    event: 'share.proved',
+    who: name,
+    x: proof.x,
+    salt: proof.salt,
+    fingerprint: `sha256:${proof.sha256}`,
+    generation,
+    how: proof.how,
+  });
+}
+
+/** Has each of these prove their share: one after the other in the room, in any order when they are remote. */
+export async function collectDecryptionProofs(
+  run: CeremonyContext,
+  issued: readonly (Omit<ShareAwaitingProof, 'taken'> & { readonly ssh?: string | undefined })[],
+  /** The proofs so far. */
+  proofs: () => ReadonlyMap<string, RecordedShareProof>,
+): Promise<void> {
+  const taken = (): ReadonlyMap<string, string> => new Map([...proofs()].map(([who, { x }]) => [x, who]));
+  const left = issued.filter(({ name }) => !proofs().has(name));
+  if (run.remote === undefined) {
+    const canGoRemote = issued.every(({ ssh }) => ssh !== undefined);
+    for (const one of left) await proveShare(run, { ...one, taken: taken() }, canGoRemote);
+    return;
+  }
+  const messages = await Promise.all(
+    left.map(async (one) => ({ ...one, ciphertext: await readFileWithLimit(join(run.folder, one.file)) })),
+  );
+  await collectRemoteShareProofs(run, run.remote, messages, async ({ custodian, x, fingerprint, proof }) => {
+    const other = taken().get(x);
+    if (other !== undefined) throw wrongOwnerError(custodian, other);
+    const generation = left[0]?.generation ?? 0;
+    const how = 'on their own machine, with a signed receipt';
+    await run.record({ event: 'share.proved', who: custodian, x, salt: proof.salt, fingerprint, generation, how });
+  });
+  const missing = left.filter(({ name }) => !proofs().has(name)).map(({ name }) => name);
+  if (missing.length > 0) {
+    throw new QuorateError(
+      'ceremony-interrupted',
+      `${missing.join(', ')} did not confirm that they can decrypt their share`,
+      { hint: 'Resume the ceremony when they are available.' },
+    );
+  }
+}
+
+/** The proofs of a ceremony so far, the latest of each custodian. */
+export function readRecordedShareProofs(events: readonly RecordLine[]): ReadonlyMap<string, RecordedShareProof> {
+  const proofs = new Map<string, RecordedShareProof>();
+  for (const event of events) {
+    if (event.event === 'share.proved' && event.who !== undefined) proofs.set(event.who, event);
+  }
+  return proofs;
+}
+
+/** The roster's entries of custodians who have all proved their share. @throws QuorateError `bug` when one has not. */
+export function buildRosterEntries(
+  custodians: readonly Custodian[],
+  proofs: ReadonlyMap<string, RecordedShareProof>,
+): readonly RosterEntry[] {
+  return custodians.map(({ name, pgp, ssh }): RosterEntry => {
+    const proof = proofs.get(name);
+    if (proof === undefined) throw new QuorateError('bug', `no decryption proof is recorded for ${name}`);
+    return {
+      'holder': name,
+      'x': proof.x,
+      'fingerprint': { salt: proof.salt, sha256: proof.fingerprint.slice('sha256:'.length) },
+      ...(pgp === undefined ? {} : { pgp: pgp.fingerprint }),
+      ...(ssh === undefined ? {} : { ssh: ssh.fingerprint }),
+      'status': 'proved',
+      'proved-at': proof.time,
+    };
+  });
+}

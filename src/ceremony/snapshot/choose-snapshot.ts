@@ -1,0 +1,127 @@
+import { basename, resolve } from 'node:path';
+import * as v from 'valibot';
+import { QuorateError } from '../../core/errors.ts';
+import { formatUtcMinute } from '../../core/text-layout.ts';
+import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
+import { findRecordedChecks } from '../record/events.ts';
+import { loadRoster } from '../roster/roster.ts';
+import type { Roster } from '../roster/schema.ts';
+import { scriptFilePathSchema } from '../engine/script-schema.ts';
+import { findSnapshotRoster } from './share-generation.ts';
+import { describeQuorum, type SnapshotMetadata } from './inspect.ts';
+import { loadSnapshot, type SnapshotFile } from './load.ts';
+
+/** The entries by which a script names a snapshot and its shares. */
+export const SNAPSHOT_SCRIPT_FIELDS = {
+  file: scriptFilePathSchema,
+  /** Either of these, where the snapshot has no manifest and several generations fit. */
+  generation: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
+  roster: v.optional(scriptFilePathSchema),
+} as const;
+
+type SnapshotScript = v.InferOutput<v.ObjectSchema<typeof SNAPSHOT_SCRIPT_FIELDS, undefined>>;
+type Reader = Pick<PreflightContext, 'scriptFolder' | 'roster' | 'cluster'>;
+
+export interface ChosenSnapshot {
+  readonly snapshot: SnapshotFile;
+  /** Of the shares that belong to it; undefined where no roster is kept. */
+  readonly roster: Roster | undefined;
+  /** Only the number of shares and the date speak for that roster. */
+  readonly isAssumed: boolean;
+}
+
+const SNAPSHOT = 'snapshot';
+
+/** A large file is read once in a session, although the preflight and several steps need it. */
+const loaded = new WeakMap<SnapshotScript, SnapshotFile>();
+
+/**
+ * Reads the script's snapshot, and finds its roster.
+ * @param live the running cluster's own state, for a restore in place.
+ * @throws QuorateError `cluster-mismatch` for another cluster's snapshot; as `loadSnapshot` and `findSnapshotRoster`.
+ */
+export async function chooseSnapshot(
+  run: Reader,
+  script: SnapshotScript,
+  live?: SnapshotMetadata,
+): Promise<ChosenSnapshot> {
+  const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
+  loaded.set(script, snapshot);
+  const { manifest, lineage, keyId } = snapshot;
+  const named = script.roster === undefined ? undefined : await loadRoster(resolve(run.scriptFolder, script.roster));
+  const ids = [manifest?.['cluster-id'], named?.['cluster-id'], run.roster?.['cluster-id']];
+  const isForeign =
+    new Set(ids.filter((id) => id !== undefined)).size > 1 ||
+    (live !== undefined && !live.lineage.some((one) => lineage.includes(one)));
+  if (isForeign) {
+    const origin =
+      manifest === undefined
+        ? ''
+        : ` Its manifest names ${manifest.cluster}, id ${manifest['cluster-id'] ?? 'unknown'}.`;
+    throw new QuorateError(
+      'cluster-mismatch',
+      `${snapshot.path} is a snapshot of a cluster other than ${run.cluster.name}`,
+      {
+        hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace one cluster with another, empty its peers and move its roster away first.`,
+      },
+    );
+  }
+  const isInDoubt = manifest?.['roster-in-doubt'] === true;
+  const clues = {
+    named,
+    generation: script.generation,
+    hasCurrentKeys: live?.keyId === keyId ? true : undefined,
+    fromManifest: isInDoubt ? undefined : manifest?.roster,
+  };
+  const roster = findSnapshotRoster(snapshot, {
+    ...clues,
+    doubted: isInDoubt ? manifest.roster : undefined,
+    current: run.roster,
+  });
+  const isAssumed = Object.values(clues).every((clue) => clue === undefined);
+  // New machines may have another name in quorate.yaml.
+  return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name }, isAssumed };
+}
+
+export function describeChosenSnapshot({ snapshot, roster, isAssumed }: ChosenSnapshot): string {
+  const { path, taken, entries, seal, quorum } = snapshot;
+  const shares = `${describeQuorum(quorum)} ${seal === 'shamir' ? 'unseal' : 'recovery'} shares`;
+  const generation =
+    roster === undefined ? 'no roster' : `${isAssumed ? 'presumably ' : ''}generation ${roster.generation}`;
+  return `${basename(path).slice(0, 200)} is intact: ${entries} entries, taken ${formatUtcMinute(taken)} UTC; ${shares}, ${generation}`;
+}
+
+/** Binds the ceremony to this file and generation. */
+export async function recordChosenSnapshot(
+  run: CeremonyContext,
+  choice: ChosenSnapshot,
+  more: Readonly<Record<string, boolean>> = {},
+): Promise<void> {
+  const { digest, size, taken, raftIndex } = choice.snapshot;
+  const finding = describeChosenSnapshot(choice);
+  const generation = choice.roster?.generation ?? null;
+  const facts = { digest, size, taken, 'raft index': raftIndex, generation, ...more };
+  await run.record({ event: 'check', code: SNAPSHOT, ok: true, finding, facts });
+  run.people.say(`  ${finding}`);
+}
+
+/** Returns the facts that `recordChosenSnapshot` has recorded last. */
+export const getRecordedSnapshotFacts = ({
+  events,
+}: Pick<CeremonyContext, 'events'>): Readonly<Record<string, unknown>> | undefined =>
+  findRecordedChecks(events, SNAPSHOT).findLast(({ facts }) => facts !== undefined)?.facts;
+
+/** Returns the choice that `recordChosenSnapshot` has recorded. @throws QuorateError `record-invalid` if the file is another. */
+export async function reloadChosenSnapshot(run: CeremonyContext, script: SnapshotScript): Promise<ChosenSnapshot> {
+  const { digest, generation } = getRecordedSnapshotFacts(run) ?? {};
+  const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
+  if (snapshot.digest !== digest) {
+    throw new QuorateError('record-invalid', `${snapshot.path} is not the snapshot that this ceremony began with`, {
+      hint: 'Put the original snapshot file back, and resume the ceremony.',
+    });
+  }
+  loaded.set(script, snapshot);
+  const fixed = { ...script, generation: typeof generation === 'number' ? generation : undefined };
+  loaded.set(fixed, snapshot);
+  return chooseSnapshot(run, fixed);
+}

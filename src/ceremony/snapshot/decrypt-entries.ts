@@ -1,0 +1,82 @@
+import { rethrowUnexpected, type QuorateError } from '../../core/errors.ts';
+import { readPath } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { readSnapshotArchive } from './archive.ts';
+import type { StorageEntry } from './storage-entries.ts';
+import { readFileChunks } from './inspect.ts';
+
+const CONCURRENT_READS = 8;
+const MAX_LISTED_FAILURES = 10;
+/** The server refuses to show these. It has decrypted the keyring, or it could read no other entry. */
+const PROTECTED = /^core\/(?:keyring|cluster\/local\/info)/;
+/** A key term (4 bytes), a format version (1), a nonce (12) and a tag (16) surround each encrypted value. */
+const BARRIER_OVERHEAD_BYTES = 33;
+
+export interface SnapshotDecryptionResult {
+  /** Entries that the server has decrypted and authenticated. */
+  decrypted: number;
+  /** Entries that hold no data for `sys/raw`: the keyring, locks, the seal's own entries, and empty values. */
+  internal: number;
+  /** Entries of namespaces with their own seal. */
+  sealed: number;
+  failed: number;
+  /** The first failures. */
+  readonly failures: string[];
+}
+
+/**
+ * Has a server in recovery mode decrypt every entry that the snapshot file lists. The plaintext is overwritten as it
+ * arrives, and is never parsed.
+ * @throws QuorateError `cancelled`, and the errors of a server that does not answer.
+ */
+export async function decryptEverySnapshotEntry(
+  session: PeerSession,
+  path: string,
+  signal: AbortSignal,
+  onProgress: (done: number) => void,
+): Promise<SnapshotDecryptionResult> {
+  const result: SnapshotDecryptionResult = { decrypted: 0, internal: 0, sealed: 0, failed: 0, failures: [] };
+  const entries = readSnapshotArchive(readFileChunks(path), path);
+  let done = 0;
+  const work = async (): Promise<void> => {
+    for await (const entry of entries) {
+      const error = await read(session, entry.key, signal);
+      const outcome = error === undefined ? 'decrypted' : classify(entry, error);
+      result[outcome] += 1;
+      if (outcome === 'failed' && result.failures.length < MAX_LISTED_FAILURES) {
+        result.failures.push(
+          error?.code === 'usage' ? 'the name of a storage entry cannot be used in a URL' : (error?.message ?? ''),
+        );
+      }
+      onProgress((done += 1));
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_READS }, work));
+  return result;
+}
+
+async function read(session: PeerSession, key: string, signal: AbortSignal): Promise<QuorateError | undefined> {
+  const discard = (chunk: Uint8Array): Promise<void> => {
+    chunk.fill(0);
+    return Promise.resolve();
+  };
+  try {
+    // Without `compressed=false`, a value that happens to start like a compressed one would fail.
+    const path = readPath('readRawEntry', { key });
+    await session.download(path, discard, { signal, query: { compressed: 'false', encoding: 'base64' } });
+    return undefined;
+  } catch (error) {
+    rethrowUnexpected(error);
+    if (['server-error', 'sealed', 'usage'].includes(error.code)) return error;
+    throw error;
+  }
+}
+
+function classify({ key, value }: StorageEntry, { code, message }: QuorateError): 'internal' | 'sealed' | 'failed' {
+  if (code === 'sealed' && key.startsWith('namespaces/')) return 'sealed';
+  if (PROTECTED.test(key)) return 'internal';
+  const isEncrypted = value.length >= BARRIER_OVERHEAD_BYTES && value[0] === 0;
+  if (!isEncrypted) return /^(?:namespaces\/[^/]+\/)?core\//.test(key) ? 'internal' : 'failed';
+  const isEmpty = value.length === BARRIER_OVERHEAD_BYTES && !/decrypt|authentication failed/.test(message);
+  return isEmpty ? 'internal' : 'failed';
+}

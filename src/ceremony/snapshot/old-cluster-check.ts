@@ -1,0 +1,97 @@
+import { connect } from 'node:net';
+import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
+import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
+import type { PeerStatus } from '../cluster/peer-status.ts';
+import type { SnapshotFile } from './load.ts';
+
+/*
+ * A restored copy has the original's cluster id, tokens and leases. While both run, each revokes the other's database
+ * users, and writes to one are forwarded to the other.
+ */
+
+export const OLD_CLUSTER_CHECK_CODE = 'old-cluster';
+const OLD_CLUSTER_UNKNOWN = 'old-cluster-unknown';
+const CONNECT_TIMEOUT_MS = 5000;
+
+interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+/**
+ * Checks that the servers which wrote the snapshot are off: their Raft ports, which only an unsealed server opens, and
+ * the API addresses in the manifest. Only a refused connection counts as off.
+ * @param surveys of the peers that the snapshot is restored onto, which may have the old addresses.
+ */
+export async function checkOldClusterStopped(
+  { raftAddresses, manifest }: SnapshotFile,
+  { peers }: CeremonyCluster,
+  surveys: readonly PeerStatus[],
+): Promise<PreflightFinding> {
+  const current = new Set(peers.map(({ address }) => address));
+  const urls = [
+    ...raftAddresses.map((address) => `tcp://${address}`),
+    ...(manifest?.addresses ?? []).filter((address) => !current.has(address)),
+  ];
+  const replaced = surveys.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
+  // A pod's name proves nothing: the old pods may run under the same names in another Kubernetes cluster.
+  const isReplaced = ({ host }: Endpoint): boolean =>
+    replaced.some(({ peer }) => peer.settings.pod === undefined && parseEndpoint(peer.address)?.host === host);
+  // This machine's own network says nothing about the servers behind a proxy or in Kubernetes.
+  const isDirect = peers.every(({ settings }) => settings.proxy === undefined && settings.pod === undefined);
+  const results = await Promise.all(
+    urls
+      .flatMap((url) => parseEndpoint(url) ?? [])
+      .map(async (endpoint) => {
+        const state = isDirect ? await probe(endpoint) : 'unknown';
+        return {
+          name: `${endpoint.host}:${endpoint.port}`,
+          state: state === 'unknown' && isReplaced(endpoint) ? 'off' : state,
+        };
+      }),
+  );
+  const list = (wanted: string): string =>
+    results.flatMap(({ name, state }) => (state === wanted ? [name] : [])).join(', ');
+  if (list('answers') !== '') {
+    return failedCheck(
+      OLD_CLUSTER_CHECK_CODE,
+      `the snapshot's original cluster is still running at ${list('answers')}`,
+      'Stop its servers first: a second copy revokes its leases and changes its database passwords. To test a snapshot, use quorate snapshot verify --open.',
+    );
+  }
+  if (list('unknown') !== '' || results.length === 0) {
+    return failedCheck(
+      OLD_CLUSTER_UNKNOWN,
+      `cannot determine whether the snapshot's original cluster is still running: ${list('unknown') || 'no address is known'}`,
+      `Make sure that those servers are off and stay off. Then add --accept ${OLD_CLUSTER_UNKNOWN} --reason TEXT.`,
+    );
+  }
+  return passedCheck(OLD_CLUSTER_CHECK_CODE, `no server of the old cluster is unsealed: ${list('off')}`);
+}
+
+function parseEndpoint(address: string): Endpoint | undefined {
+  const url = URL.parse(address);
+  if (url === null || url.hostname === '') return undefined;
+  const port = url.port === '' ? (url.protocol === 'http:' ? 80 : 443) : Number(url.port);
+  return { host: url.hostname.replaceAll(/^\[|\]$/g, ''), port };
+}
+
+/** Opens a TCP connection, and sends nothing. */
+function probe(endpoint: Endpoint): Promise<'answers' | 'off' | 'unknown'> {
+  return new Promise((resolve) => {
+    const socket = connect({ ...endpoint, timeout: CONNECT_TIMEOUT_MS });
+    const finish = (state: 'answers' | 'off' | 'unknown'): void => {
+      socket.destroy();
+      resolve(state);
+    };
+    socket.once('connect', () => {
+      finish('answers');
+    });
+    socket.once('timeout', () => {
+      finish('unknown');
+    });
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => {
+      finish(code === 'ECONNREFUSED' ? 'off' : 'unknown');
+    });
+  });
+}

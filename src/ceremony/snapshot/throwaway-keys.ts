@@ -1,0 +1,60 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { Secret } from '../../core/secret.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { INIT_TIMEOUT_MS } from '../kinds/init/initialise.ts';
+import { requireActivePeer } from '../cluster/active-node.ts';
+import type { Quorum } from './inspect.ts';
+
+/**
+ * Returns the number of throwaway shares, which is also their threshold. It differs from the snapshot's number, because
+ * a sealed peer tells no more about its seal than how many shares it wants.
+ */
+export const chooseThrowawayShareCount = (snapshot: Quorum | undefined): number => (snapshot?.shares === 1 ? 2 : 1);
+
+/** A root session, the unseal shares (none with auto-unseal) and the cluster id. */
+export interface ThrowawayKeys {
+  readonly session: PeerSession;
+  readonly shares: readonly Secret[];
+  readonly clusterId: string;
+}
+
+/**
+ * The keys of a cluster that exists for some seconds, because only an unsealed server restores a snapshot. They live in
+ * memory alone, and open nothing once the snapshot is applied.
+ */
+export class ThrowawayInitialisation {
+  held: ThrowawayKeys | undefined;
+
+  /** Initialises and unseals an empty server, and waits until it is active. @throws QuorateError as `Peer.initialise`. */
+  async initialise(
+    { signal }: Pick<CeremonyContext, 'signal'>,
+    peer: Peer,
+    { size, opensItself }: { readonly size: number; readonly opensItself: boolean },
+  ): Promise<ThrowawayKeys> {
+    const request = { shares: size, threshold: size, recovery: opensItself };
+    const reply = await peer.initialise(request, { timeout: INIT_TIMEOUT_MS });
+    try {
+      if (reply.shares.length !== size || reply.rootToken.length === 0) {
+        throw new QuorateError('server-response', `${peer.name} sent an unexpected response to the init request`, {
+          hint: 'Nothing is lost. Resume the ceremony, and start the peer with an empty data folder again.',
+        });
+      }
+      const shares = opensItself ? [] : reply.shares;
+      for (const share of shares) await peer.unseal(share);
+      await requireActivePeer({ cluster: { name: peer.name, peers: [peer] }, signal });
+      const { clusterId = '' } = await peer.sealStatus({ signal });
+      this.close();
+      this.held = { session: peer.session(reply.rootToken), shares: shares.map((share) => share.clone()), clusterId };
+      return this.held;
+    } finally {
+      for (const secret of [reply.raw, reply.rootToken, ...reply.shares]) secret.wipe();
+    }
+  }
+
+  close(): void {
+    this.held?.session.close();
+    for (const share of this.held?.shares ?? []) share.wipe();
+    this.held = undefined;
+  }
+}

@@ -1,0 +1,74 @@
+import type { SubmittedShare } from '../shares/share-prompt.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { submitShare } from '../quorum/submit-share.ts';
+import type { ShareResponse } from '../quorum/operation.ts';
+import { prefixWithPeerName, type UnsealTarget } from './target-state.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
+
+/**
+ * Gives one share to one peer, and takes over what came of it: a peer that fails does not stop the others.
+ * @returns whether the set turned out wrong.
+ */
+export async function submitShareToPeer(
+  run: CeremonyContext,
+  target: UnsealTarget,
+  given: SubmittedShare,
+): Promise<boolean> {
+  const { unseal, counted } = target;
+  const { share, admission } = given;
+  if (counted.has(share.x) || target.dead.has(admission.fingerprint ?? '')) return false;
+  const { nonce } = unseal.seal;
+  let answer: ShareResponse;
+  try {
+    answer = await submitShare(run, unseal, unseal.standing, given);
+  } catch (error) {
+    rethrowUnexpected(error);
+    await run.record({ event: 'share.refused', reason: error.code, peer: unseal.peer });
+    target.state = 'away';
+    target.why = error.message;
+    if (error instanceof AutoUnsealError) target.cause = 'seal-failure';
+    run.people.say(`  ${prefixWithPeerName(unseal.peer, error.message)}. Continuing with the other peers.`);
+    return false;
+  }
+  target.why = undefined;
+  switch (answer.kind) {
+    case 'complete':
+      target.state = 'unsealed';
+      break;
+    case 'opening':
+      target.state = 'opening';
+      target.answered = answer.isSure;
+      if (answer.why !== undefined) run.people.say(`  ${prefixWithPeerName(unseal.peer, answer.why)}`);
+      break;
+    case 'wrong set':
+      counted.clear();
+      return true;
+    case 'unclear':
+      run.people.say(`${prefixWithPeerName(unseal.peer, answer.why)}. The share was not counted on that peer.`);
+      break;
+    case 'again':
+      run.people.say(
+        `${unseal.peer} already had ${admission.holder === undefined ? 'that' : `${admission.holder}'s`} share.`,
+      );
+      counted.set(share.x, admission);
+      break;
+    default:
+      if (nonce !== '' && unseal.seal.nonce !== nonce) await recordReset(run, target);
+      if (answer.kind === 'counted') counted.set(share.x, admission);
+  }
+  return false;
+}
+
+async function recordReset(run: CeremonyContext, { unseal, counted }: UnsealTarget): Promise<void> {
+  counted.clear();
+  const text = `the unseal attempt on ${unseal.peer} was reset by another client or by a restart`;
+  run.people.say(`${text}; its shares must be submitted again.`);
+  await run.record({
+    event: 'exception',
+    expected: 'a single unseal attempt, with an unchanged nonce',
+    happened: text,
+    decision: 'unseal progress restarted from zero',
+    by: 'quorate',
+  });
+}

@@ -1,0 +1,100 @@
+import { rethrowUnexpected } from '../../core/errors.ts';
+import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
+import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
+import type { ShareResponse, QuorumOperation, QuorumStatus } from '../quorum/operation.ts';
+import { type Share, encodeShareAsHex } from '../shares/share.ts';
+
+/** What counts of a peer's status. */
+export type UnsealProgress = Pick<SealStatus, 'initialised' | 'sealed' | 'shares' | 'threshold' | 'progress' | 'nonce'>;
+
+/** Of a peer that has not answered yet. */
+export const UNKNOWN_UNSEAL_PROGRESS: UnsealProgress = {
+  initialised: false,
+  sealed: true,
+  shares: 0,
+  threshold: 0,
+  progress: 0,
+  nonce: '',
+};
+
+export interface UnsealRequestOptions {
+  readonly migrate?: boolean | undefined;
+  /** Cuts calls short: a peer knows a share again that it has. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The unseal of one peer, which is an operation of its own on each. It begins with its first share. */
+export class PeerUnsealOperation implements QuorumOperation {
+  readonly peer: string;
+  readonly request: string;
+  readonly knowsShares = true;
+  readonly vanishes = false;
+  /** What the peer last said. */
+  seal: UnsealProgress;
+  readonly #peer: Peer;
+  readonly #options: UnsealRequestOptions;
+  #hadLast = false;
+
+  constructor(peer: Peer, seal: UnsealProgress, options: UnsealRequestOptions = {}) {
+    this.peer = peer.name;
+    this.request = `POST ${peer.unsealPath}`;
+    this.seal = seal;
+    this.#peer = peer;
+    this.#options = options;
+  }
+
+  async status(): Promise<QuorumStatus> {
+    const { signal } = this.#options;
+    this.seal = await this.#peer.sealStatus({ signal });
+    return this.standing;
+  }
+
+  /** By what the peer last said. */
+  get standing(): QuorumStatus {
+    const { sealed, nonce, progress, threshold } = this.seal;
+    const state = !sealed ? 'complete' : this.#hadLast && progress === 0 ? 'opening' : 'collecting';
+    return { state, nonce, progress, required: threshold };
+  }
+
+  async give(share: Share): Promise<ShareResponse> {
+    const before = this.seal;
+    const last = before.progress + 1 >= before.threshold;
+    // With one share needed, its progress is 0 before as well.
+    this.#hadLast = last && before.progress > 0;
+    const { migrate, signal } = this.#options;
+    const text = encodeShareAsHex(share);
+    try {
+      this.seal = await this.#peer.unseal(text, {
+        signal,
+        ...(migrate === true ? { migrate } : {}),
+      });
+    } catch (error) {
+      rethrowUnexpected(error);
+      // The progress is back at 0 then, which would be taken for wrong shares.
+      if (error instanceof AutoUnsealError) throw error;
+      if (error.code !== 'shares-wrong') {
+        // It may say why it cannot open though the shares are right.
+        const hint = error.code === 'server-error' && error.hint !== undefined ? `. ${error.hint}` : '';
+        return { kind: 'unclear', code: error.code, why: `${error.message}${hint}` };
+      }
+      this.#hadLast = false;
+      this.seal = { ...before, progress: 0, nonce: '' };
+      return { kind: 'wrong set' };
+    } finally {
+      text.wipe();
+    }
+    const { sealed, progress, nonce } = this.seal;
+    if (!sealed) return { kind: 'complete', made: {} };
+    // A Raft follower that joins answers like a reset (OpenBao 2.7.2, Vault 1.14.0) and unseals some seconds later.
+    if (last && progress === 0) return { kind: 'opening', isSure: true };
+    // The server counts equal shares once.
+    if (nonce === before.nonce && progress === before.progress) return { kind: 'again' };
+    return { kind: 'counted', progress, nonce };
+  }
+
+  async cancel(): Promise<void> {
+    const { signal } = this.#options;
+    this.seal = await this.#peer.resetUnseal({ signal });
+    this.#hadLast = false;
+  }
+}

@@ -1,0 +1,198 @@
+import { rethrowUnexpected, isQuorateError } from '../../core/errors.ts';
+import { promptForShare, type SubmittedShare, type SharePrompt } from '../shares/share-prompt.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { formatShareProgress, createWrongSharesError } from '../quorum/collection-options.ts';
+import { listAcceptedShares } from '../quorum/operation-ownership.ts';
+import { withShareSetPrompts } from '../quorum/share-set.ts';
+import { unsealRemotely } from '../remote/unseal.ts';
+import { findRejectedFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';
+import { submitShareToPeer } from './submit-share.ts';
+import { UNKNOWN_UNSEAL_PROGRESS } from './unseal-operation.ts';
+import {
+  findSharesAcceptedByAll,
+  describeUnsealTarget,
+  resetUnsealProgress,
+  type UnsealFailure,
+  joinPeerNames,
+  createUnsealTarget,
+  findSharesRejectedByAll,
+  type SealedPeer,
+  type UnsealTarget,
+  type UnsealOptions,
+} from './target-state.ts';
+import { recheckUnreachablePeer, waitUntilPeersJoined, waitUntilPeersUnsealed } from './wait-for-peers.ts';
+
+/** What one run of `unsealPeers` keeps while it goes on. */
+interface Attempt {
+  readonly options: UnsealOptions;
+  readonly targets: readonly UnsealTarget[];
+  readonly held: SubmittedShare[];
+}
+
+/**
+ * Gives each share to every sealed peer side by side until all are unsealed or nobody gives another: each peer is an
+ * operation of its own, and one that fails does not stop the others.
+ * @returns the peers that are still sealed or gave no answer, and why.
+ * @throws QuorateError what `People` throws, and what the record's writing throws.
+ */
+export async function unsealPeers(
+  whole: CeremonyContext,
+  peers: readonly SealedPeer[],
+  options: UnsealOptions,
+): Promise<readonly UnsealFailure[]> {
+  const { kept, absent = [], migrate, set } = options;
+  if (whole.remote !== undefined && kept === undefined) return unsealRemotely(whole, whole.remote, peers, options);
+  const run = withShareSetPrompts(whole, set);
+  const call = { migrate, signal: run.signal };
+  const targets = [
+    ...peers.map(({ peer, seal }) => createUnsealTarget(peer, seal, call)),
+    ...absent.map(({ peer, ...why }): UnsealTarget => ({
+      ...createUnsealTarget(peer, UNKNOWN_UNSEAL_PROGRESS, call),
+      ...why,
+      state: 'away',
+    })),
+  ];
+  const attempt: Attempt = { options, targets, held: kept ?? [] };
+  for (const target of targets) await settleEarlierProgress(run, target);
+  try {
+    await collect(run, attempt);
+  } catch (error) {
+    if (isQuorateError(error, 'deadline-passed')) {
+      const given = targets.filter(({ state, counted }) => state === 'sealed' && counted.size > 0);
+      await resetUnsealProgress(run, given);
+    }
+    throw error;
+  } finally {
+    if (kept === undefined) wipeHeld(attempt);
+  }
+  return targets
+    .filter(({ state }) => state !== 'unsealed')
+    .map((one) => ({
+      peer: one.peer.name,
+      why: one.why ?? `sealed ${describeUnsealTarget(one)}`,
+      otherShares: one.otherShares,
+      cause: one.cause,
+    }));
+}
+
+async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
+  const { targets, held, options } = attempt;
+  const giveHeld = async (to: readonly UnsealTarget[]): Promise<void> => {
+    for (const given of [...held]) await giveToAll(run, attempt, to, given);
+  };
+  await giveHeld(targets);
+  for (;;) {
+    // Peers that were away may be there now; they get what is held, and all that follows.
+    const back = await Promise.all(targets.map((target) => recheckUnreachablePeer(run, target, options.wants)));
+    const fresh = targets.filter((_, index) => back[index]);
+    for (const target of fresh) await settleEarlierProgress(run, target);
+    await giveHeld(fresh);
+    const waiting = targets.filter(({ state }) => state === 'sealed');
+    if (waiting.length === 0) {
+      const joining = targets.filter(({ state }) => state === 'joining');
+      if (joining.length === 0) return;
+      await waitUntilPeersJoined(run, joining);
+      await giveHeld(joining);
+      continue;
+    }
+    const given = await promptForShare(run, buildSharePrompt(run, targets, waiting), {
+      unlistedShare: options.unlistedShare ?? false,
+      roster: options.set.roster,
+      dead: findSharesRejectedByAll(waiting),
+    });
+    if (given === null) return;
+    held.push(given);
+    run.people.say(`  ${acceptedLine(given)}`);
+    await giveToAll(run, attempt, waiting, given);
+    if (options.hold !== true && options.kept === undefined) wipeHeld(attempt);
+  }
+}
+
+/** What the next custodian is asked, while these peers wait for a share. */
+function buildSharePrompt(
+  run: CeremonyContext,
+  targets: readonly UnsealTarget[],
+  waiting: readonly UnsealTarget[],
+): SharePrompt {
+  const taken = findSharesAcceptedByAll(waiting);
+  const seal = waiting[0]?.unseal.seal;
+  const order = run.cluster.peers.map(({ name }) => name);
+  return {
+    needed: seal?.threshold ?? 0,
+    given: Math.min(...waiting.map(({ unseal }) => unseal.seal.progress)),
+    shares: seal?.shares ?? 0,
+    present: [...taken].map(([x, { holder }]) => holder ?? `x ${x}`),
+    peers: targets
+      .map((target) => ({ name: target.peer.name, status: describeUnsealTarget(target) }))
+      .sort((one, other) => order.indexOf(one.name) - order.indexOf(other.name)),
+    single: seal?.shares === 1,
+    taken: new Set(taken.keys()),
+  };
+}
+
+function acceptedLine({ share, admission }: SubmittedShare): string {
+  const { holder, generation } = admission;
+  if (holder === undefined) return `accepted: a share with x ${share.x}, which is not in any roster`;
+  return `accepted from ${holder} (share ${share.x}, generation ${generation})`;
+}
+
+/** One share to several peers; a set that turns out wrong is told once, and starts again from zero. */
+async function giveToAll(
+  run: CeremonyContext,
+  attempt: Attempt,
+  waiting: readonly UnsealTarget[],
+  given: SubmittedShare,
+): Promise<void> {
+  const { roster } = attempt.options.set;
+  const sealed = waiting.filter(({ state }) => state === 'sealed');
+  const sets = sealed.map(({ counted }) => [...new Map([...counted, [given.share.x, given.admission]]).values()]);
+  const refusals = await Promise.all(sealed.map((target) => submitShareToPeer(run, target, given)));
+  await waitUntilPeersUnsealed(run, sealed);
+  const wrong = sealed.filter((_, index) => refusals[index]);
+  if (wrong.length === 0) return;
+  // Held shares are of the wrong set too.
+  wipeHeld(attempt);
+  for (const [index, target] of sealed.entries()) {
+    if (refusals[index] !== true) continue;
+    target.dead = new Set([
+      ...target.dead,
+      ...findRejectedFingerprints(roster, sets[index] ?? [], target.unseal.seal.threshold),
+    ]);
+  }
+  const listed = wrong.every(({ dead }) => dead.has(given.admission.fingerprint ?? ''));
+  await run.people.refused(
+    listed ? createOutdatedRosterError(joinPeerNames(wrong)) : createWrongSharesError(joinPeerNames(wrong)),
+  );
+}
+
+/** Shares that a peer had before: given by this ceremony, before it was interrupted, or by somebody else. */
+async function settleEarlierProgress(run: CeremonyContext, target: UnsealTarget): Promise<void> {
+  const { counted, unseal } = target;
+  const { progress, threshold, nonce } = unseal.seal;
+  if (target.state !== 'sealed' || progress === 0) return;
+  // An attempt's nonce is its own: what was accepted under it is still there.
+  for (const [x, admission] of listAcceptedShares(run.events, nonce, unseal.peer)) counted.set(x, admission);
+  if (counted.size >= progress) return;
+  const choice = await run.people.foreignProgress(unseal.peer, unseal.seal);
+  await run.record({
+    event: 'exception',
+    expected: `no unseal attempt in progress on ${unseal.peer}`,
+    happened: `unseal progress was already ${formatShareProgress(progress, threshold)} before this ceremony`,
+    decision: choice,
+    by: 'administrator',
+  });
+  if (choice !== 'reset') return;
+  counted.clear();
+  try {
+    await unseal.cancel();
+  } catch (error) {
+    rethrowUnexpected(error);
+    // It may be gone, or unsealed by now: `recheckUnreachablePeer` finds out.
+    target.state = 'away';
+    target.why = error.message;
+  }
+}
+
+function wipeHeld({ held }: Attempt): void {
+  for (const { share } of held.splice(0)) share.bytes.wipe();
+}

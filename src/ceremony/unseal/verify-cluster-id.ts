@@ -1,0 +1,61 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { Peer } from '../../vault/cluster/peer.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { computeClockSkewMs, isPeerUnsealed, fetchPeerStatuses } from '../cluster/peer-status.ts';
+
+/**
+ * Records every peer as it is now, and requires that all unsealed ones show one cluster id
+ * (a sealed peer does not tell its id), which is `expected` where that is known.
+ * @throws QuorateError `cluster-mismatch`.
+ */
+export async function assertSameClusterId(
+  run: CeremonyContext,
+  peers: readonly Peer[],
+  expected?: string,
+): Promise<void> {
+  const surveys = await fetchPeerStatuses(peers, { signal: run.signal });
+  for (const { peer, state, seal, health } of surveys) {
+    await run.record({
+      event: 'peer',
+      peer: peer.name,
+      address: peer.address,
+      flavour: seal?.flavour ?? 'unknown',
+      version: seal?.version === '' ? 'not reported' : (seal?.version ?? 'unknown'),
+      seal: seal?.type ?? 'unknown',
+      state,
+      certificate: peer.certificate && `sha256:${peer.certificate}`,
+      skew: computeClockSkewMs(health),
+      clusterId: seal?.clusterId,
+      shares: seal?.shares,
+      threshold: seal?.threshold,
+    });
+  }
+  const anonymous = surveys.filter((one) => isPeerUnsealed(one) && one.seal?.clusterId === undefined);
+  if (anonymous.length > 0) {
+    const names = anonymous.map(({ peer }) => peer.name).join(', ');
+    await recordAndShowNote(
+      run,
+      `Not checked whether the peers are one cluster: no cluster id is reported by ${names}.`,
+    );
+  }
+  const ids = new Map<string, string[]>();
+  for (const { peer, seal } of surveys) {
+    if (seal?.clusterId !== undefined) ids.set(seal.clusterId, [...(ids.get(seal.clusterId) ?? []), peer.name]);
+  }
+  const list = [...ids].map(([id, names]) => `${id} (${names.join(', ')})`).join('; ');
+  if (ids.size > 1) {
+    throw new QuorateError('cluster-mismatch', `the peers belong to ${ids.size} clusters: ${list}`, {
+      hint: 'They were initialised separately. Keep the correct cluster, wipe the storage of the other peers, and let them join it.',
+    });
+  }
+  if (expected !== undefined && ids.size === 1 && !ids.has(expected)) {
+    throw new QuorateError(
+      'cluster-mismatch',
+      `the roster is for cluster ${expected}, but the peers belong to ${list}`,
+      {
+        hint: 'Check the addresses and the roster in quorate.yaml.',
+      },
+    );
+  }
+}

@@ -1,0 +1,134 @@
+import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { REMOVED_FROM_RAFT_MESSAGE, tryFetchSealStatus } from '../cluster/peer-status.ts';
+import { joinPeerNames, type UnsealTarget, type ShareCountCheck } from './target-state.ts';
+import { pollUntil } from '../../core/retry.ts';
+
+/** Milliseconds that a Raft peer may take to join once the first is unsealed; a slow disk may need them. */
+export const RAFT_JOIN_TIMEOUT_MS = 60_000;
+const POLL_INTERVAL_MS = 250;
+const RECHECK_TIMEOUT_MS = 2000;
+/** How long a peer is given whose answer to the last share was lost: it may be joining, or the set was wrong. */
+const LOST_RESPONSE_TIMEOUT_MS = 15_000;
+
+/**
+ * The diagnosis of a joining peer that does not unseal. Given again, the right shares would be refused as wrong (OpenBao
+ * 2.7.2). After a mere restart, the peer never answers its last share (OpenBao 2.7.2, Vault 2.0.1).
+ */
+export const RAFT_JOIN_STALLED_MESSAGE = `received its shares but is still sealed after ${RAFT_JOIN_TIMEOUT_MS / 1000} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
+
+/** Asks a peer again that was away. @returns whether it is there, sealed, and needs its shares from the start. */
+export async function recheckUnreachablePeer(
+  run: CeremonyContext,
+  target: UnsealTarget,
+  wants: ShareCountCheck = () => undefined,
+): Promise<boolean> {
+  const isStalled = target.cause === 'join-stalled';
+  if (target.state !== 'away' || (target.cause !== undefined && !isStalled)) return false;
+  const seal = await probeSealStatus(run, target.peer);
+  if (isStalled) {
+    // It gets no further share, unless it has started again with an empty data folder.
+    if (seal === undefined || (seal.initialised && seal.sealed)) return false;
+    target.cause = undefined;
+    target.why = 'has not joined yet';
+  }
+  if (seal?.initialised !== true) return false;
+  if (seal.removed === true) {
+    target.why = REMOVED_FROM_RAFT_MESSAGE;
+    target.cause = 'removed';
+    return false;
+  }
+  const odd = seal.sealed ? wants(seal) : undefined;
+  if (odd !== undefined) {
+    target.why = odd;
+    target.otherShares = true;
+    return false;
+  }
+  const { nonce, progress } = target.unseal.seal;
+  const same = nonce !== '' && seal.nonce === nonce && seal.progress === progress;
+  target.why = undefined;
+  target.otherShares = undefined;
+  target.unseal.seal = seal;
+  target.state = seal.sealed ? 'sealed' : 'unsealed';
+  const how = !seal.sealed ? 'unsealed' : same ? 'and has kept its unseal progress' : 'and needs all shares again';
+  run.people.say(`${target.peer.name} is reachable now, ${how}.`);
+  if (same) return false;
+  target.counted.clear();
+  return seal.sealed;
+}
+
+/** Waits for the peers that had their last share. */
+export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: readonly UnsealTarget[]): Promise<void> {
+  const opening = targets.filter(({ state }) => state === 'opening');
+  if (opening.length === 0) return;
+  const [verb, whose] = opening.length === 1 ? ['has', 'its'] : ['have', 'their'];
+  await run.people.progress(
+    `${joinPeerNames(opening)} ${verb} ${whose} shares and ${opening.length === 1 ? 'is' : 'are'} joining`,
+    (update) =>
+      Promise.all(
+        opening.map(async (target) => {
+          const timeout = target.answered === false ? LOST_RESPONSE_TIMEOUT_MS : RAFT_JOIN_TIMEOUT_MS;
+          const seal = await pollSeal(run, target.peer, timeout, (one) => !one.sealed);
+          settleOpening(run, target, seal);
+          const left = opening.filter(({ state }) => state === 'opening');
+          if (left.length > 0) update(`waiting for ${joinPeerNames(left)}`);
+        }),
+      ),
+  );
+}
+
+function settleOpening(run: CeremonyContext, target: UnsealTarget, seal: SealStatus | undefined): void {
+  if (seal !== undefined) {
+    target.unseal.seal = seal;
+    target.state = 'unsealed';
+  } else if (target.answered === true) {
+    target.state = 'away';
+    target.cause = 'join-stalled';
+    target.why = RAFT_JOIN_STALLED_MESSAGE;
+  } else {
+    // Progress 0 and no nonce: that is what a wrong set, a reset and a joining follower all look like.
+    target.state = 'sealed';
+    target.counted.clear();
+    run.people.say(
+      `${target.peer.name} did not unseal with these shares (its last response was lost); its progress restarts from zero.`,
+    );
+  }
+}
+
+/** Waits until Raft peers have heard of the initialised cluster; each is `sealed` then, or `away` when that takes too long. */
+export async function waitUntilPeersJoined(run: CeremonyContext, targets: readonly UnsealTarget[]): Promise<void> {
+  await run.people.progress(`waiting for ${joinPeerNames(targets)} to join`, () =>
+    Promise.all(
+      targets.map(async (target) => {
+        const seal = await pollSeal(run, target.peer, RAFT_JOIN_TIMEOUT_MS, (one) => one.initialised);
+        if (seal === undefined) {
+          target.state = 'away';
+          target.why = `has not joined after ${RAFT_JOIN_TIMEOUT_MS / 1000} s; check retry_join in its configuration`;
+          return;
+        }
+        target.unseal.seal = seal;
+        target.state = seal.sealed ? 'sealed' : 'unsealed';
+      }),
+    ),
+  );
+}
+
+function probeSealStatus(run: CeremonyContext, peer: Peer): Promise<SealStatus | undefined> {
+  return tryFetchSealStatus(peer, { signal: run.signal, timeout: RECHECK_TIMEOUT_MS });
+}
+
+/** The first status that `wanted` accepts, or undefined when none came in time. */
+async function pollSeal(
+  run: CeremonyContext,
+  peer: Peer,
+  within: number,
+  wanted: (seal: SealStatus) => boolean,
+): Promise<SealStatus | undefined> {
+  const isWanted = (seal: SealStatus | undefined): boolean => seal !== undefined && wanted(seal);
+  const seal = await pollUntil(() => probeSealStatus(run, peer), isWanted, {
+    timeoutMs: within,
+    intervalMs: POLL_INTERVAL_MS,
+    signal: run.signal,
+  });
+  return isWanted(seal) ? seal : undefined;
+}

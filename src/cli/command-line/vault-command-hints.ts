@@ -1,0 +1,63 @@
+import { QuorateError } from '../../core/errors.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+
+/**
+ * What people type who know `bao` and `vault`, and what does that here: the words after `quorate`, or a sentence where
+ * quorate has nothing of the kind.
+ */
+const VAULT_COMMAND_EQUIVALENTS: Readonly<Record<string, readonly [instead: string, meaning: string]>> = {
+  'operator init': ['quorate init', 'initialises a new cluster'],
+  'operator unseal': ['quorate unseal', 'unseals every sealed peer'],
+  'operator seal': ['quorate seal', 'seals every peer, after checking that enough unseal key shares are available'],
+  'operator rekey': ['quorate rotate-root-key', 'issues new unseal key shares'],
+  'operator rotate-keys': ['quorate rotate-root-key', 'issues new unseal key shares'],
+  'operator generate-root': ['quorate root-token', 'uses a root token for one reviewed plan, then revokes it'],
+  'operator rotate': ['quorate rotate-keyring', 'rotates the encryption key for new writes'],
+  'operator key-status': ['bao operator key-status', 'shows the encryption key; quorate rotate-keyring rotates it'],
+  'operator members': ['quorate status', 'shows every peer'],
+  'operator step-down': ['bao operator step-down', 'makes the active node step down; quorate has no equivalent'],
+  'operator raft': ['bao operator raft', 'manages peers and snapshots; quorate recover restores a failed rotation'],
+  'operator': ['quorate status', 'shows every peer; quorate help lists the commands'],
+  'version': ['quorate --version', 'prints the version'],
+  'login': ['bao login', 'saves a token that quorate uses; or configure an auth method under auth in quorate.yaml'],
+  'read': ['bao read', 'reads a path; quorate db creds gets database credentials'],
+  'lease': ['quorate db leases', 'lists database credentials; quorate db renew and quorate db revoke change them'],
+  'ssh': ['bao ssh', 'opens an SSH session; quorate has no equivalent'],
+  'server': ['bao server', 'starts a server; quorate rehearse starts a temporary cluster'],
+};
+
+/** They may also stand without `operator`. */
+const OPERATOR_SUBCOMMANDS = [
+  'rekey',
+  'rotate-keys',
+  'generate-root',
+  'rotate',
+  'key-status',
+  'members',
+  'step-down',
+  'raft',
+];
+
+/** Commands of `bao` and `vault` for which quorate has nothing. */
+const VAULT_ONLY_COMMANDS = [
+  ...['agent', 'audit', 'auth', 'delete', 'events', 'kv', 'list', 'monitor', 'namespace', 'patch', 'path-help', 'pki'],
+  ...['plugin', 'policy', 'print', 'proxy', 'secrets', 'token', 'transit', 'unwrap', 'version-history', 'write'],
+];
+
+/** The refusal of a command of `bao` and `vault` that quorate does not know by that name, and what does the same. */
+export function suggestForVaultCommand(argv: readonly string[]): QuorateError | undefined {
+  const [first = '', second = ''] = argv.filter((word) => !word.startsWith('-'));
+  const name = OPERATOR_SUBCOMMANDS.includes(first) ? `operator ${first}` : first;
+  const known = [`${name} ${second}`, name].find((one) => Object.hasOwn(VAULT_COMMAND_EQUIVALENTS, one));
+  const typed = known?.endsWith(` ${second}`) === true ? `${first} ${second}` : first;
+  if (known !== undefined) {
+    const [instead, meaning] = VAULT_COMMAND_EQUIVALENTS[known] ?? ['', ''];
+    return new QuorateError('usage', `quorate has no command '${typed}'`, {
+      hint: `Use: ${instead.replace(/^bao/, getVaultCliName())}, which ${meaning}.`,
+    });
+  }
+  if (!VAULT_ONLY_COMMANDS.includes(first)) return undefined;
+  return new QuorateError('usage', `quorate has no command '${first}'`, {
+    hint: `Use the server's CLI: bao ${first}, or vault ${first}.`,
+  });
+}

@@ -1,0 +1,100 @@
+import { resolve } from 'node:path';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { CONFIG_FILE, type ClusterConfig } from '../../config/config.ts';
+import type { KubernetesConfig } from '../../config/kubernetes.ts';
+import {
+  connectCluster,
+  DEFAULT_CEREMONY_POLICY,
+  resolveServerSettings,
+  type ClusterSelection,
+  type ConnectedCluster,
+} from '../connect-cluster.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { readTlsVariables, readVaultVariable } from '../../vault/cluster/environment-variables.ts';
+import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
+import { parseCertificatePin } from '../../vault/http/tls.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+/** A `quorate.yaml` that is still to be written, and clusters that it does not describe yet. */
+export interface ConfigDraft {
+  /** Where the file is, or is to be. */
+  readonly file: string;
+  /**
+   * The servers at `choice.address`, else at the environment's, as the file would describe them, with absolute paths;
+   * undefined for none. @throws QuorateError `usage`, `environment-hostile`.
+   */
+  servers(choice: ClusterSelection): ClusterConfig | undefined;
+  /** The same for a cluster in Kubernetes. @throws QuorateError `usage`, `environment-hostile`. */
+  pods(kubernetes: KubernetesConfig, ca: string | undefined): ClusterConfig;
+  /** Connects to a described cluster. Nothing is sent to its servers yet. @throws QuorateError as `connectCluster`. */
+  cluster(name: string, described: ClusterConfig, login?: string): Promise<ConnectedCluster>;
+}
+
+/** @param keep told of every cluster, so that its connections end with the command. */
+export function createConfigDraft(
+  env: Env,
+  cwd: string,
+  named: string | undefined,
+  keep: (cluster: ConnectedCluster) => ConnectedCluster,
+  signal?: AbortSignal,
+): ConfigDraft {
+  const file = resolve(cwd, named ?? CONFIG_FILE);
+  return {
+    file,
+    servers: (choice) => describeServers(choice, env, cwd),
+    pods(kubernetes, ca) {
+      const tls =
+        kubernetes['accept-plaintext'] === true
+          ? {}
+          : describeTls({ ...readTlsVariables(env), ...omitUndefined({ ca }) }, cwd);
+      return { kubernetes, ...tls, peers: [], auth: { method: 'token' }, namespaces: [] };
+    },
+    async cluster(name, described, login) {
+      const config = { clusters: { [name]: described }, policy: DEFAULT_CEREMONY_POLICY, file };
+      return keep(await connectCluster({ cluster: name, ...omitUndefined({ login }) }, config, env, cwd, signal));
+    },
+  };
+}
+
+function describeServers(choice: ClusterSelection, env: Env, cwd: string): ClusterConfig | undefined {
+  const addresses = [choice.address ?? readVaultVariable(env, 'ADDR') ?? []].flat();
+  const settings = addresses.map((address) => resolveServerSettings(address, choice, env, cwd));
+  const [first] = settings;
+  if (first === undefined) return undefined;
+  return {
+    ...describeTls(first, cwd),
+    peers: settings.map(({ address, pin, serverName }, index) => ({
+      name: `address-${index + 1}`,
+      address: withScheme(address),
+      ...(pin === undefined ? {} : { pin: `sha256:${parseCertificatePin(pin)}` }),
+      ...omitUndefined({ 'server-name': serverName }),
+    })),
+    auth: { method: 'token' },
+    namespaces: [],
+  };
+}
+
+function describeTls(
+  settings: Partial<PeerSettings>,
+  cwd: string,
+): Pick<ClusterConfig, 'ca' | 'client-certificate' | 'client-key'> {
+  if (settings.ca === undefined && settings.authorities !== undefined) {
+    throw new QuorateError(
+      'usage',
+      'the CA certificate is in BAO_CACERT_BYTES or VAULT_CACERT_BYTES, but quorate.yaml needs a file',
+      { hint: 'Save it to a file: printenv VAULT_CACERT_BYTES > ca.pem. Then pass --ca ca.pem.' },
+    );
+  }
+  const path = (name: string | undefined): string | undefined => (name === undefined ? undefined : resolve(cwd, name));
+  return omitUndefined({
+    'ca': path(settings.ca),
+    'client-certificate': path(settings.clientCertificate),
+    'client-key': path(settings.clientKey),
+  });
+}
+
+/** As `bao` takes it, in the form that quorate.yaml has. */
+function withScheme(address: string): string {
+  return (/^[a-z]+:\/\//i.test(address) ? address : `https://${address}`).replace(/\/+$/, '');
+}

@@ -1,0 +1,20 @@
+import type { Finding } from '../core/finding.ts';
+import { wrapWithHangingIndent, wrapLines } from '../core/text-layout.ts';
+import type { TextColours } from './terminal/terminal.ts';
+
+const INDENT = ' '.repeat(9);
+
+/** Findings as people read them: what is wrong first to catch the eye, then how to mend it. */
+export function renderFindings(findings: readonly Finding[], paint: TextColours): string[] {
+  const words = {
+    ok: paint.good('ok     '),
+    note: paint.dim('note   '),
+    unchecked: paint.warn('skipped'),
+    warning: paint.warn('warning'),
+    error: paint.bad('FAULT  '),
+  };
+  return findings.flatMap(({ severity, code, subject = code, message, fix }) => {
+    const fixLines = fix === undefined ? [] : wrapLines(fix, 80, INDENT);
+    return [...wrapWithHangingIndent(`${words[severity]}  `, `${subject}: ${message}`), ...fixLines];
+  });
+}

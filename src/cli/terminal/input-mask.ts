@@ -1,0 +1,124 @@
+import { createHmac, randomBytes } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { mayContainSecret } from '../../core/secret-detection.ts';
+import { expandPath, type ShellVariables } from './shell-path.ts';
+import type { ExpectedAnswer } from './terminal.ts';
+
+/**
+ * What of an answer may be seen. People paste shares, tokens and passwords one question too early or too late, so that
+ * at every question what is typed is hidden until it is known to be none of these.
+ */
+
+/** How much of a text, from its beginning on, is known to be no secret. */
+type SafePrefixMeasure = (text: string) => number;
+
+/** Too little to tell a name from the beginning of a share. */
+const MIN_PREFIX_LENGTH = 3;
+
+/** What is known of an answer to a question that expects this. */
+export function createSafePrefixMeasure(expected: ExpectedAnswer, env: ShellVariables = {}): SafePrefixMeasure {
+  if (expected === 'words') return plainWords;
+  if ('path' in expected) return shellPathFrom(expected.path, env);
+  const fits =
+    'start' in expected
+      ? (text: string) => text.startsWith(expected.start) || expected.start.startsWith(text)
+      : (text: string) => expected.answers.some((one) => one.startsWith(text.trim().toLowerCase()));
+  return (text) => (fits(text) ? text.length : 0);
+}
+
+/** `text` with a star in place of every character that is not known. Its length stays, as the cursor's place needs it. */
+export function maskInput(text: string, known: SafePrefixMeasure): string {
+  const seen = Math.min(known(text), text.length);
+  return `${text.slice(0, seen)}${'*'.repeat(text.length - seen)}`;
+}
+
+/** The part of a path that leads to an existing file, read literally or as a shell would. */
+function shellPathFrom(folder: string, env: ShellVariables): SafePrefixMeasure {
+  const literal = pathFrom(folder);
+  const leadsToFile = (text: string): boolean => {
+    const path = expandPath(text, env);
+    return path !== '' && literal(path) === path.length;
+  };
+  return (text) => {
+    const known = [text, text.slice(0, text.lastIndexOf('/') + 1)].find(leadsToFile) ?? '';
+    return Math.max(literal(text), known.length);
+  };
+}
+
+/** As much as leads to something that is there. */
+function pathFrom(folder: string): SafePrefixMeasure {
+  const listed = new Map<string, readonly string[]>();
+  const namesIn = (place: string): readonly string[] => {
+    let names = listed.get(place);
+    if (names === undefined) {
+      try {
+        names = readdirSync(place);
+      } catch {
+        names = [];
+      }
+      listed.set(place, names);
+    }
+    return names;
+  };
+  return (text) => {
+    const end = text.lastIndexOf('/') + 1;
+    const last = text.slice(end);
+    const names = ['.', '..', ...namesIn(resolve(folder, text.slice(0, end)))];
+    if (names.includes(last) || (last.length >= MIN_PREFIX_LENGTH && names.some((name) => name.startsWith(last)))) {
+      return text.length;
+    }
+    return names.length > 2 ? end : 0;
+  };
+}
+
+/** Of names, places and words: small letters after at most one capital, an abbreviation, or a short number. */
+const PART = String.raw`(?:\p{Lu}?[\p{Ll}\p{Lo}\p{M}]*|\p{Lu}{1,4}|\d{1,3})`;
+/** Parts of random text are longer, or have no signs between them. A longer number could be a PIN. */
+const WORD = new RegExp(String.raw`^\p{P}*${PART}(?:[-./_:'’]${PART})*\p{P}*$`, 'u');
+const DATE = /^\d{1,4}(?:[-:./]\d{0,4})+[\p{P}TZ]*$/u;
+const MAX_WORD_PART_LENGTH = 24;
+
+/** Up to the first word that could be a part of a secret. */
+function plainWords(text: string): number {
+  for (const { 0: word, index } of text.matchAll(/\S+/g)) {
+    const isShort = word.split(/[-./_:'’]/).every((part) => part.length <= MAX_WORD_PART_LENGTH);
+    if (!(isShort && WORD.test(word)) && !DATE.test(word)) return index;
+  }
+  return text.length;
+}
+
+const MIN_PASSWORD_LENGTH = 8;
+const WORDS_IN_IT = /\p{Lu}?\p{Ll}{3,}/gu;
+
+/** One word of capitals, small letters and digits in no order, as password managers make them. */
+export function looksLikePassword(text: string): boolean {
+  if (text.length < MIN_PASSWORD_LENGTH || /[\s/]/.test(text)) return false;
+  if (![/\p{Lu}/u, /\p{Ll}/u, /\d/].every((one) => one.test(text))) return false;
+  return text.replaceAll(WORDS_IN_IT, '').length * 2 >= text.length;
+}
+
+/** Knows again what was given at hidden questions, without keeping it. */
+interface HiddenAnswerHistory {
+  add(text: string): void;
+  has(text: string): boolean;
+}
+
+export function createHiddenAnswerHistory(): HiddenAnswerHistory {
+  const key = randomBytes(32);
+  const seen = new Set<string>();
+  const digest = (text: string): string => createHmac('sha256', key).update(text.trim()).digest('base64');
+  return {
+    add: (text) => {
+      if (text.trim().length >= MIN_PREFIX_LENGTH) seen.add(digest(text));
+    },
+    has: (text) => [text, ...text.split(/\s+/)].some((one) => seen.has(digest(one))),
+  };
+}
+
+/** Why an answer in free words is not taken at once: it may be a secret that went astray. */
+export function checkAnswerForSecret(text: string, hidden: HiddenAnswerHistory): string | undefined {
+  if (hidden.has(text)) return 'Not accepted: you entered that at a hidden prompt. Answer this question instead.';
+  if (mayContainSecret(text)) return 'Not accepted: that looks like a share or a token. Rephrase your answer.';
+  return undefined;
+}

@@ -1,0 +1,59 @@
+import { isCollection, isMap, isNode, isPair, isScalar, parseDocument as parse } from 'yaml';
+import { renderYaml } from './yaml.ts';
+import { QuorateError } from '../errors.ts';
+
+/**
+ * `text`, a document that `parseYamlDocument` takes, with the entries of `addition` at the end of the map or list at `path`.
+ * Every line that was there stays as its author wrote it, unless the collection is written inside { } or [ ].
+ */
+export function appendYaml(text: string, path: readonly string[], addition: object): string {
+  const appended = appendEntries(text, path, addition);
+  const hasOnlyCrlf = text.includes('\r\n') && !/(?<!\r)\n/.test(text);
+  return hasOnlyCrlf ? appended.replaceAll(/\r?\n/g, '\r\n') : appended;
+}
+
+function appendEntries(text: string, path: readonly string[], addition: object): string {
+  const document = parse(text, { version: '1.2', schema: 'core' });
+  const at = path.length === 0 ? document.contents : document.getIn(path, true);
+  if (!isCollection(at) || at.range === null || at.range === undefined) {
+    throw new QuorateError('bug', `no YAML map or list to append to at ${path.join('.')}`);
+  }
+  const last = at.items.at(-1);
+  const end = endOf(isPair(last) ? (endOf(last.value) === undefined ? last.key : last.value) : last);
+  if (at.flow === true || end === undefined) {
+    const more = document.createNode(addition);
+    if (isCollection(more)) for (const item of more.items) at.add(item);
+    return document.toString({ lineWidth: 0 });
+  }
+  const start = at.range[0];
+  const indent = ' '.repeat(start - (text.lastIndexOf('\n', start - 1) + 1));
+  const lines = renderYaml(addition)
+    .trimEnd()
+    .split('\n')
+    .map((line) => (line === '' ? '' : `${indent}${line}`));
+  // The last value may have a comment behind it.
+  const whole = text.slice(0, end).trimEnd().length;
+  const newline = text.indexOf('\n', whole);
+  const [before, after] = newline < 0 ? [`${text}\n`, ''] : [text.slice(0, newline + 1), text.slice(newline + 1)];
+  return `${before}${lines.join('\n')}\n${after}`;
+}
+
+/** `text` with another string at `path`, and every other byte unchanged; undefined where no plain value is there. */
+export function replaceYamlString(text: string, path: readonly string[], value: string): string | undefined {
+  const at = parse(text, { version: '1.2', schema: 'core' }).getIn(path, true);
+  if (!isScalar(at) || at.range === null || at.range === undefined) return undefined;
+  const [start] = at.range;
+  const end = start + text.slice(start, at.range[1]).trimEnd().length;
+  return `${text.slice(0, start)}'${value.replaceAll("'", "''")}'${text.slice(end)}`;
+}
+
+/** Whether the document says anything at `path`. */
+export function hasYamlEntry(text: string, path: readonly string[]): boolean {
+  return parse(text, { version: '1.2', schema: 'core' }).hasIn(path);
+}
+
+function endOf(node: unknown): number | undefined {
+  if (!isNode(node)) return undefined;
+  if (isMap(node) && node.items.length === 0 && node.flow !== true) return undefined;
+  return node.range?.[1];
+}

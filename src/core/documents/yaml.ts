@@ -1,0 +1,258 @@
+import type { Pair } from 'yaml';
+import { Document, LineCounter, isAlias, isMap, isNode, isScalar, isSeq, parseDocument as parse, visit } from 'yaml';
+import * as v from 'valibot';
+import {
+  describeSchemaIssue,
+  type SchemaIssue,
+  isUnknownKey,
+  quoteKeyForMessage,
+  describeInvalidNumber,
+  explainLookalikeErrors,
+  YAML_ERROR_MESSAGES,
+} from './yaml-errors.ts';
+import { type DocumentIssue, QuorateError } from '../errors.ts';
+import { describeCharacter } from '../text-encoding.ts';
+
+/** Scripts, rosters and configurations are small; a larger file is not one of them. */
+export const MAX_DOCUMENT_BYTES = 256 << 10;
+
+const MAX_DEPTH = 32;
+const MAX_ERRORS = 100;
+/** Control characters, and those that make text look different from what it is (bidirectional, line and paragraph separators, BOM). */
+const DECEPTIVE = /[^\P{Cc}\t\n\r]|[\u200e\u200f\u202a-\u202e\u2066-\u2069\u2028\u2029\ufeff]|\p{Cs}/u;
+const PLAIN_NUMBER = /^-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?$/;
+
+interface SourcePosition {
+  readonly line: number;
+  readonly column: number;
+}
+
+/**
+ * Reads one YAML document that a person wrote and checks it against `schema`.
+ * Stricter than YAML: no anchors, aliases, tags, merge keys, directives or second document, keys are text and
+ * unique, numbers are plain decimals, and no character deceives the reader. Nothing is repaired.
+ * @param options.file the name that messages use.
+ * @throws QuorateError `document-invalid` that carries every fault, in the order of the file.
+ */
+export function parseYamlDocument<S extends v.GenericSchema>(
+  given: string,
+  schema: S,
+  options: { readonly file: string },
+): v.InferOutput<S> {
+  // The line ends of old Macs are none for the library.
+  const text = given.includes('\n') ? given : given.replaceAll('\r', '\n');
+  const faults: DocumentIssue[] = [];
+  const fault = (message: string, place?: SourcePosition): void => {
+    faults.push(place === undefined ? { message } : { message, line: place.line, column: place.column });
+  };
+  if (text.length > MAX_DOCUMENT_BYTES || Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) {
+    fault(`larger than ${MAX_DOCUMENT_BYTES >> 10} KiB`);
+    throw invalid(options.file, faults);
+  }
+  findDeceptive(text, fault);
+  const fence = /^\s*(?=```)/.exec(text)?.[0];
+  if (fence !== undefined)
+    fault('remove the Markdown code fence lines (```)', { line: fence.split('\n').length, column: 1 });
+  if (faults.length > 0) throw invalid(options.file, faults);
+
+  const lines = new LineCounter();
+  const document = compose(text, lines);
+  if (document === undefined) {
+    fault('nested too deeply');
+    throw invalid(options.file, faults);
+  }
+  const placeAt = (offset: number | undefined): SourcePosition | undefined => {
+    if (offset === undefined) return undefined;
+    const { line, col } = lines.linePos(offset);
+    return { line: Math.max(line, 1), column: Math.max(col, 1) };
+  };
+  const errors = [...document.errors, ...document.warnings];
+  // What comes after a tab is read otherwise than it was meant.
+  const tabs = errors.filter(({ code }) => code === 'TAB_AS_INDENT');
+  for (const error of tabs.length > 0 ? tabs : errors)
+    fault(YAML_ERROR_MESSAGES[error.code] ?? 'not valid YAML', placeAt(error.pos[0]));
+  if (tabs.length > 0) throw invalid(options.file, faults);
+  const { directives } = document;
+  if (directives.yaml.explicit === true || Object.keys(directives.tags).length > 1)
+    fault('YAML directives (%) are not allowed', { line: 1, column: 1 });
+  const place = (node: unknown): SourcePosition | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
+  inspect(document.contents, 0, place, fault);
+  // What could not be read as meant cannot be checked against the schema either.
+  if (faults.length > 0) throw invalid(options.file, explainLookalikeErrors(text, faults));
+
+  const checked = check(schema, document.toJS({ maxAliasCount: 0 }));
+  if (checked.issues === undefined) return checked.output;
+  for (const issue of checked.issues)
+    fault(describeSchemaIssue(issue), place(locate(document.contents, issue)) ?? { line: 1, column: 1 });
+  throw invalid(options.file, explainLookalikeErrors(text, faults));
+}
+
+/**
+ * `value` (what JSON can hold; undefined members are left out) as YAML that `parseYamlDocument` reads back unchanged.
+ * Text that any YAML reader could take for a number, a date or a yes is quoted, deceptive characters are escaped.
+ * @param options.comment put above it, each line after `# `.
+ */
+export function renderYaml(value: unknown, options: { readonly comment?: string } = {}): string {
+  const document = new Document(value, { aliasDuplicateObjects: false, version: '1.2', compat: 'yaml-1.1' });
+  visit(document, {
+    Scalar: (_, node) => {
+      if (typeof node.value === 'string' && DECEPTIVE.test(node.value)) node.type = 'QUOTE_DOUBLE';
+    },
+  });
+  const body = document
+    .toString({ lineWidth: 0 })
+    .replace(new RegExp(DECEPTIVE, 'gu'), (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  if (options.comment === undefined) return body;
+  const comment = options.comment.split('\n').map((line) => `# ${line}`.trimEnd());
+  return `${comment.join('\n')}\n${body}`;
+}
+
+function compose(text: string, lineCounter: LineCounter): Document.Parsed | undefined {
+  try {
+    return parse(text, {
+      lineCounter,
+      version: '1.2',
+      schema: 'core',
+      merge: false,
+      strict: true,
+      stringKeys: true,
+      // Ours is linear in the number of keys; the library's is not.
+      uniqueKeys: false,
+      prettyErrors: false,
+      // 'silent' would also hide a second document; nothing is printed at this level either.
+      logLevel: 'error',
+    });
+  } catch {
+    // The library throws for nothing but exhausted recursion.
+    return undefined;
+  }
+}
+
+function findDeceptive(text: string, fault: (message: string, place: SourcePosition) => void): void {
+  if (!DECEPTIVE.test(text)) return;
+  let reported = 0;
+  for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
+    const match = DECEPTIVE.exec(line);
+    if (match === null || reported >= MAX_ERRORS) continue;
+    reported += 1;
+    fault(`the invisible character ${describeCharacter(match[0])} is not allowed`, {
+      line: index + 1,
+      column: match.index + 1,
+    });
+  }
+}
+
+/** Refuses what YAML allows and this does not. */
+function inspect(
+  node: unknown,
+  depth: number,
+  place: (node: unknown) => SourcePosition | undefined,
+  fault: (message: string, place?: SourcePosition) => void,
+): void {
+  if (depth > MAX_DEPTH) {
+    fault('nested too deeply', place(node));
+    return;
+  }
+  if (isAlias(node)) {
+    fault('YAML aliases (*) are not allowed: repeat the value', place(node));
+    return;
+  }
+  if (!isNode(node)) return;
+  if (node.anchor !== undefined) fault('YAML anchors (&) are not allowed', place(node));
+  if (node.tag !== undefined) fault('YAML tags (!) are not allowed', place(node));
+  if (isScalar(node)) {
+    inspectScalar(node.value, node.source, place(node), fault);
+  } else if (isSeq(node)) {
+    for (const item of node.items) inspect(item, depth + 1, place, fault);
+  } else if (isMap(node)) {
+    const seen = new Map<string, number | undefined>();
+    for (const pair of node.items) inspectPair(pair, seen, depth, place, fault);
+  }
+}
+
+function inspectPair(
+  pair: Pair,
+  /** The line of each key. */
+  seen: Map<string, number | undefined>,
+  depth: number,
+  place: (node: unknown) => SourcePosition | undefined,
+  fault: (message: string, place?: SourcePosition) => void,
+): void {
+  const at = place(pair.key) ?? place(pair.value);
+  if (!isScalar(pair.key) || typeof pair.key.value !== 'string') {
+    fault('a key must be text; put it in quotes', at);
+  } else {
+    const key = pair.key.value;
+    if (key === '<<') fault('YAML merge keys (<<) are not allowed', at);
+    else if (key === '__proto__' || key === '') fault('this key is not allowed', at);
+    else if (seen.has(key))
+      fault(`${quoteKeyForMessage(key)} is set twice, first on line ${String(seen.get(key))}`, at);
+    seen.set(key, at?.line);
+    inspect(pair.key, depth + 1, place, fault);
+  }
+  inspect(pair.value, depth + 1, place, fault);
+}
+
+function inspectScalar(
+  value: unknown,
+  source: string | undefined,
+  at: SourcePosition | undefined,
+  fault: (message: string, place?: SourcePosition) => void,
+): void {
+  if (typeof value === 'string' && DECEPTIVE.test(value)) fault('escaped control characters are not allowed', at);
+  if (typeof value !== 'number') return;
+  if (!PLAIN_NUMBER.test(source ?? '')) fault(describeInvalidNumber(source ?? ''), at);
+  else if (!Number.isFinite(value) || Math.abs(value) > Number.MAX_SAFE_INTEGER)
+    fault('this number is too large; put it in quotes if it is text', at);
+}
+
+/** Every issue: valibot names one unknown key of a map at a time, so each is set aside and the rest looked at again. */
+function check<S extends v.GenericSchema>(
+  schema: S,
+  value: unknown,
+): { readonly output: v.InferOutput<S>; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] } {
+  const unknown: SchemaIssue[] = [];
+  let result = v.safeParse(schema, value);
+  while (!result.success && unknown.length < MAX_ERRORS) {
+    const extra = result.issues.filter(isUnknownKey);
+    if (extra.length === 0) break;
+    for (const issue of extra) {
+      const last = issue.path?.at(-1);
+      if (last === undefined || !Reflect.deleteProperty(last.input as object, last.key as string)) continue;
+      unknown.push(issue);
+    }
+    result = v.safeParse(schema, value);
+  }
+  if (result.success && unknown.length === 0) return { output: result.output };
+  return { issues: [...unknown, ...(result.issues ?? []).filter((issue) => !isUnknownKey(issue))] };
+}
+
+/** The node that an issue is about: the key itself when it is unknown, its map when it is missing. */
+function locate(contents: unknown, issue: SchemaIssue): unknown {
+  let node = contents;
+  const path = issue.path ?? [];
+  for (const [index, item] of path.entries()) {
+    const isLast = index === path.length - 1;
+    if (isMap(node)) {
+      const pair = node.items.find(({ key }) => isScalar(key) && key.value === item.key);
+      if (pair === undefined) return node;
+      if (isLast && isUnknownKey(issue)) return pair.key;
+      node = isNode(pair.value) ? pair.value : pair.key;
+    } else if (isSeq(node) && typeof item.key === 'number') {
+      node = node.items[item.key] ?? node;
+    }
+  }
+  return node;
+}
+
+function invalid(file: string, faults: readonly DocumentIssue[]): QuorateError {
+  const sorted = faults
+    .toSorted((a, b) => (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0))
+    .slice(0, MAX_ERRORS);
+  const [first] = sorted;
+  const message =
+    sorted.length === 1 && first !== undefined
+      ? `${file}${first.line === undefined ? '' : `:${first.line}:${first.column ?? 1}`}: ${first.message}`
+      : `${file} has ${faults.length} errors`;
+  return new QuorateError('document-invalid', message, { faults: sorted });
+}

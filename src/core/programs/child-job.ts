@@ -1,0 +1,137 @@
+import { spawn } from 'node:child_process';
+import { constants } from 'node:os';
+import type { Readable, Writable } from 'node:stream';
+import { omitUndefined } from '../omit-undefined.ts';
+import { QuorateError } from '../errors.ts';
+import type { Secret } from '../secret.ts';
+import { OutputCapture } from './output-capture.ts';
+import type { OrphanGuard } from './orphan-guard.ts';
+import { hasControllingTerminal, ProcessGroup } from './process-group.ts';
+
+export interface ChildJobOptions {
+  /** The program, looked up on its own PATH, and its arguments. Never a line for a shell. */
+  readonly command: readonly string[];
+  /** All that it gets. */
+  readonly env: Readonly<Record<string, string>>;
+  readonly cwd: string;
+  /** Given on a descriptor, which it may read once; 0 is its standard input. */
+  readonly input?: { readonly descriptor: number; readonly text: Secret };
+  /** Keeps so many bytes of its standard output, in place of passing it on; 0 drops it. */
+  readonly capture?: number;
+  /** Open descriptors above 2 that it inherits under the same numbers. */
+  readonly descriptors?: readonly number[];
+  /** With a guard, the program also gets its own session if there is no terminal: see `ProcessGroup`. */
+  readonly guard?: OrphanGuard;
+}
+
+/** How a job ended: with a status, or by a signal. */
+export interface ChildJobExit {
+  readonly status: number | null;
+  readonly signal: NodeJS.Signals | null;
+}
+
+/** A program that runs with this one's standard streams. */
+export interface ChildJob {
+  /** Passes a signal on; a job that has ended gets none. */
+  kill(signal: NodeJS.Signals): void;
+  readonly group: ProcessGroup;
+  /** Resolves when the program itself has ended, whatever it left running. */
+  readonly ended: Promise<ChildJobExit>;
+  /**
+   * What was captured, once all that it started have closed its standard output, or a signal came after its end. Whoever
+   * gets it wipes it.
+   */
+  readonly output?: Promise<Uint8Array>;
+}
+
+/**
+ * @throws QuorateError `program-missing`, with the exit status that env(1) has for it: 127 not found, 126 cannot be run.
+ */
+export async function startChildJob(request: ChildJobOptions): Promise<ChildJob> {
+  const { command, env, cwd, input, capture, descriptors = [], guard } = request;
+  const [program = '', ...args] = command;
+  const stdio: ('inherit' | 'ignore' | 'pipe' | number)[] = ['inherit', 'inherit', 'inherit'];
+  if (capture !== undefined) stdio[1] = capture === 0 ? 'ignore' : 'pipe';
+  const assign = (descriptor: number, source: 'pipe' | number): void => {
+    while (stdio.length < descriptor) stdio.push('ignore');
+    stdio[descriptor] = source;
+  };
+  for (const descriptor of descriptors) assign(descriptor, descriptor);
+  if (input !== undefined) assign(input.descriptor, 'pipe');
+  const detached = guard !== undefined && !hasControllingTerminal();
+  const child = (() => {
+    try {
+      return spawn(program, args, { env, cwd, stdio, detached, shell: false });
+    } catch (error) {
+      // Node's error would quote the argument or variable that cannot be passed on.
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (code === 'E2BIG') throw tooLarge(program, env);
+      const cause = code.startsWith('ERR_') ? 'an argument or variable contains a NUL byte' : code;
+      throw missing(program, `cannot be run: ${cause}`, 126);
+    }
+  })();
+  if (child.pid !== undefined) guard?.watch(detached ? -child.pid : child.pid);
+  const output = child.stdout === null ? undefined : captureOutput(child.stdout, capture ?? 0);
+  const ended = new Promise<ChildJobExit>((resolve) => {
+    // Not `close`: what it left running in the background may hold the standard streams open.
+    child.once('exit', (status, signal) => {
+      resolve({ status, signal });
+    });
+  });
+  await new Promise<void>((resolve, reject) => {
+    child.once('spawn', resolve);
+    child.once('error', (error: NodeJS.ErrnoException) => {
+      reject(error.code === 'ENOENT' ? missing(program, 'was not found', 127) : missing(program, 'cannot be run', 126));
+    });
+  });
+  child.on('error', () => undefined);
+  if (input !== undefined) writeSecretToPipe(child.stdio[input.descriptor] as Writable | null, input.text);
+  return {
+    ended,
+    group: new ProcessGroup(Number(child.pid), detached, () => child.exitCode === null && child.signalCode === null),
+    ...omitUndefined({ output }),
+    kill(signal) {
+      if (!child.kill(signal)) child.stdout?.destroy();
+    },
+  };
+}
+
+function captureOutput(stream: Readable, limit: number): Promise<Uint8Array> {
+  const captured = new OutputCapture(limit);
+  return new Promise((resolve) => {
+    stream.on('error', () => undefined);
+    stream.on('data', (chunk: Buffer) => captured.add(chunk));
+    stream.once('close', () => {
+      resolve(captured.bytes());
+      captured.wipe();
+    });
+  });
+}
+
+/** A job that never reads it, or closes it, is none the worse for it. */
+function writeSecretToPipe(pipe: Writable | null, text: Secret): void {
+  if (pipe === null) return;
+  pipe.on('error', () => undefined);
+  const copy = text.expose((bytes) => Uint8Array.from(bytes));
+  pipe.end(copy, () => copy.fill(0));
+}
+
+function tooLarge(program: string, env: ChildJobOptions['env']): QuorateError {
+  const bytes = Object.entries(env).reduce((sum, [name, value]) => sum + Buffer.byteLength(name + value) + 2, 0);
+  const message = `${program} cannot be run: its arguments and ${bytes} bytes of variables exceed the system's limit`;
+  return new QuorateError('program-missing', message, {
+    hint: 'getconf ARG_MAX shows the limit. Pass large values in files.',
+    exit: 126,
+  });
+}
+
+/** Returns the status that a shell reports for a job. */
+export const toShellExitStatus = ({ status, signal }: ChildJobExit): number =>
+  status ?? 128 + constants.signals[signal ?? 'SIGKILL'];
+
+function missing(program: string, what: string, exit: number): QuorateError {
+  return new QuorateError('program-missing', `${program} ${what}`, {
+    hint: 'After --, pass a program and its arguments, not a shell command line.',
+    exit,
+  });
+}

@@ -1,0 +1,158 @@
+import { resolve } from 'node:path';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { parseDurationOption } from '../../core/duration.ts';
+import { QuorateError, rethrowBug } from '../../core/errors.ts';
+import { createFileSink } from '../../core/files/secret-sink.ts';
+import { toShellExitStatus } from '../../core/programs/child-job.ts';
+import { listInheritedDescriptors } from '../../core/programs/program-environment.ts';
+import { Secret } from '../../core/secret.ts';
+import type { CredentialProvider } from '../credential.ts';
+import { buildEnvironment } from '../environment.ts';
+import { JobAuthenticator } from '../login.ts';
+import { PrivateFolder } from '../private-folder.ts';
+import type { ProviderContext } from '../provider-context.ts';
+import { type CredentialRunRequest, type CredentialRunResult, runWithCredentials } from '../runner.ts';
+import { listFailedRevocations, type CredentialReplacementPolicy } from '../credential-slot.ts';
+import type { ClusterSelection } from '../../cli/connect-cluster.ts';
+import type { CommandContext } from '../../cli/context.ts';
+
+/** The options that the commands which run a program have in common. */
+export interface ExecCommandOptions extends ClusterSelection {
+  readonly 'drain'?: string;
+  readonly 'token-ttl'?: string;
+  readonly 'revoke-timeout'?: string;
+  readonly 'watch-interval'?: string;
+  readonly 'idempotency-key'?: string;
+  readonly 'receipt'?: string;
+  readonly 'mask'?: boolean;
+  readonly 'keep-token'?: boolean;
+  readonly 'pristine'?: boolean;
+}
+
+/** The context of providers that a command creates. */
+export interface ExecProviderContext extends ProviderContext {
+  /** Aborted when the run is cancelled or over. */
+  readonly signal: AbortSignal;
+  /** Registers work for the time after all credentials are revoked. */
+  readonly atEnd: (work: () => Promise<void>) => void;
+}
+
+interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
+  readonly command: readonly string[];
+  /** Called after the login. */
+  readonly providers: readonly ((context: ExecProviderContext) => CredentialProvider | Promise<CredentialProvider>)[];
+  /** Variables that hold no credential. */
+  readonly plain?: ReadonlyMap<string, string>;
+  readonly receipt?: (result: CredentialRunResult) => object;
+  /** As in `ChildJobOptions`. */
+  readonly capture?: number;
+  /** Runs after the program has exited, with its environment. */
+  readonly afterExit?: (
+    ...run: [...Parameters<NonNullable<CredentialRunRequest['afterExit']>>, Record<string, string>]
+  ) => Promise<void>;
+}
+
+/** quorate's own failure, as env(1) has it. */
+const EXEC_FAILED = 125;
+
+/** GitHub's runner sends SIGINT, then SIGTERM after 7.5 s, and kills the step after 10 s. */
+const GITHUB_KILL_AFTER_MS = 4_000;
+
+/**
+ * Logs in, runs a program with credentials, revokes them, and writes the receipt.
+ * @returns the program's exit status, or 125 if a revocation was not confirmed.
+ * @throws QuorateError `usage`; as the login and `runWithCredentials`.
+ */
+export async function runProgram(
+  context: CommandContext,
+  options: ExecCommandOptions,
+  request: ProgramRequest,
+): Promise<number> {
+  const { command, plain, capture, afterExit } = request;
+  const { warn, say } = context.output;
+  const durationMs = (name: 'drain' | 'token-ttl' | 'revoke-timeout' | 'watch-interval'): number | undefined =>
+    options[name] === undefined ? undefined : parseDurationOption(name, options[name], '30s or 2m', 1) * 1000;
+  const policy = {
+    onExpiry: request.onExpiry,
+    reloadSignal: request.reloadSignal,
+    drainMs: durationMs('drain'),
+    checkIntervalMs: durationMs('watch-interval') ?? 30_000,
+  };
+  const [tokenTtlMs, revokeTimeoutMs = 60_000] = [durationMs('token-ttl'), durationMs('revoke-timeout')];
+  if (command.length === 0) throw new QuorateError('usage', 'no program to run was given after --');
+
+  const sink = options.receipt === undefined ? undefined : await createFileSink(resolve(context.cwd, options.receipt));
+  const cancelling = new AbortController();
+  const cleanUps: (() => Promise<void>)[] = [];
+  let hasReceipt = false;
+  try {
+    const login = await openLogin(context, options);
+    cleanUps.push(() => login.close());
+    let folder: Promise<PrivateFolder> | undefined;
+    cleanUps.push(async () => (await folder?.catch(() => undefined))?.remove());
+    const run: ExecProviderContext = {
+      login,
+      folder: () => (folder ??= PrivateFolder.make(context.env, warn)),
+      idempotencyKey: options['idempotency-key'],
+      tokenTtlMs,
+      revokeTimeoutMs,
+      warn,
+      say,
+      signal: cancelling.signal,
+      atEnd: (work) => cleanUps.push(work),
+    };
+    const providers = await Promise.all(request.providers.map(async (create) => create(run)));
+    const mask = options.mask === true ? (await import('./mask-secrets.ts')).createMasker(context) : undefined;
+    if (context.signal.aborted) cancelling.abort();
+    let env: Record<string, string> = {};
+    const ignored = new Set<string>();
+    const result = await runWithCredentials({
+      providers,
+      policy,
+      async prepare(credentials) {
+        // The variables that quorate logs in with are known only after the login.
+        const callers = await context.programEnvironment(options['keep-token'] === true);
+        const inherited = options.pristine === true ? { PATH: callers['PATH'] ?? '' } : callers;
+        env = buildEnvironment(inherited, credentials, plain, (name) => {
+          if (!ignored.has(name)) warn(`${name} in the env file is ignored, because it would override a credential`);
+          ignored.add(name);
+        });
+        const input = credentials.find((credential) => credential.input !== undefined)?.input;
+        const descriptors = listInheritedDescriptors(context.env, options.login);
+        const job = { command, env, cwd: context.cwd, descriptors, ...omitUndefined({ input, capture }) };
+        return (guard) => context.startJob({ ...job, guard });
+      },
+      mask: async (secrets) => mask?.(secrets),
+      afterExit: afterExit && ((job, end) => afterExit(job, end, env)),
+      takeSignals: context.takeSignals,
+      cancelling,
+      killAfterMs: context.env['GITHUB_ACTIONS'] === 'true' ? GITHUB_KILL_AFTER_MS : undefined,
+      warn,
+      say,
+    });
+    const failed = listFailedRevocations(result.reports);
+    for (const line of failed.flatMap(({ left }) => left)) warn(line);
+    hasReceipt = true;
+    await sink
+      ?.write(Secret.fromText(`${JSON.stringify(request.receipt?.(result), null, 2)}\n`))
+      .catch((error: unknown) => {
+        rethrowBug(error);
+        // The program's result and the revocations stand.
+        warn(`the receipt could not be written: ${error.message}`);
+      });
+    return failed.length === 0 ? toShellExitStatus(result.program) : EXEC_FAILED;
+  } finally {
+    cancelling.abort();
+    for (const cleanUp of cleanUps.toReversed()) await cleanUp();
+    await sink?.end(!hasReceipt);
+  }
+}
+
+/** All logins of a run share the cluster's connections, and `JobAuthenticator` revokes them. */
+async function openLogin(context: CommandContext, choice: ClusterSelection): Promise<JobAuthenticator> {
+  const { peers, auth } = await context.cluster(choice);
+  const options = { unchecked: true, lasting: true, refusals: new Map() };
+  const logIn = (signal?: AbortSignal): ReturnType<CommandContext['atLeader']> =>
+    context.atLeader(peers, (peer) => context.login(peer, auth, { ...options, signal }), signal);
+  return new JobAuthenticator(await logIn(), logIn, context.output.warn);
+}

@@ -1,0 +1,270 @@
+import { formatDuration } from '../core/duration.ts';
+import { EXIT, rethrowBug } from '../core/errors.ts';
+import type { ChildJobExit } from '../core/programs/child-job.ts';
+import { computeBackoffMs, type Clock } from '../core/retry.ts';
+import {
+  type CredentialState,
+  type JobCredential,
+  OrphanedLeaseError,
+  type CredentialProvider,
+  type RevocationResult,
+} from './credential.ts';
+
+/** The user's choices for credentials that change or expire. */
+export interface CredentialReplacementPolicy {
+  readonly onExpiry: 'term' | 'ignore' | 'restart' | 'replace';
+  /** Sent to the program after a credential was replaced in place. */
+  readonly reloadSignal?: NodeJS.Signals | undefined;
+  readonly drainMs?: number | undefined;
+  /** The interval at which the server is asked for changes and revocations. */
+  readonly checkIntervalMs: number;
+}
+
+/** The revocations of one provider's credentials, oldest first. */
+export interface CredentialSlotReport extends Pick<JobCredential, 'kind' | 'name' | 'delivery'> {
+  readonly revocations: readonly RevocationResult[];
+  readonly replaced: number;
+  /** The number of old revocations that were dropped to keep memory constant. */
+  readonly omitted: number;
+}
+
+export const listFailedRevocations = (reports: readonly CredentialSlotReport[]): readonly RevocationResult[] =>
+  reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
+
+interface SlotOptions {
+  readonly policy: CredentialReplacementPolicy;
+  readonly clock: Clock;
+  readonly warn: (text: string) => void;
+  /** Called when the credential needs attention ahead of its schedule. */
+  readonly wake: () => void;
+}
+
+const MAX_DEFAULT_DRAIN_MS = 30_000;
+const MAX_REPORTED_REVOCATIONS = 100;
+const BACKOFF = { firstDelayMs: 1_000, maxDelayMs: 30_000 };
+/** The program has no valid credential, so the end of an outage has to be noticed soon. */
+const EXPIRED_BACKOFF = { ...BACKOFF, maxDelayMs: 5_000 };
+/** Limits the rate of issuance, whatever lifetimes a server hands out. */
+const MIN_REPLACEMENT_INTERVAL_MS = 1_000;
+const SLOW_ATTEMPT_MS = 5_000;
+/** Leaves time to revoke a lease before the server does. */
+const EXPIRY_MARGIN_MS = 1_000;
+
+/** One provider's current credential, its schedule for replacement, and its predecessors. */
+export class CredentialSlot {
+  credential: JobCredential;
+  state: CredentialState = 'current';
+
+  readonly #provider: CredentialProvider;
+  readonly #options: SlotOptions;
+  readonly #ending = new AbortController();
+  readonly #retiring = new Set<Promise<void>>();
+  readonly #revocations: RevocationResult[] = [];
+  #checking = new AbortController();
+  /** Consecutive attempts that did not produce a replacement. */
+  #failures = 0;
+  #attemptStartedAt = Infinity;
+  #notBefore = 0;
+  #reported = '';
+  #replaced = 0;
+  #omitted = 0;
+
+  constructor(provider: CredentialProvider, credential: JobCredential, options: SlotOptions) {
+    this.#provider = provider;
+    this.credential = credential;
+    this.#options = options;
+    this.#begin();
+  }
+
+  get expiresAt(): number {
+    return this.state === 'revoked' ? 0 : this.credential.lifetime.expiresAt;
+  }
+
+  /** The way in which an expiring credential is replaced, if it is. */
+  get replacement(): 'in-place' | 'restart' | undefined {
+    const { onExpiry, reloadSignal } = this.#options.policy;
+    const { delivery } = this.credential;
+    if (delivery === 'refreshed') return 'in-place';
+    if (delivery === 'files' && (onExpiry === 'replace' || reloadSignal !== undefined)) return 'in-place';
+    return onExpiry === 'restart' ? 'restart' : undefined;
+  }
+
+  /** The time at which the program is told that the credential will expire without a replacement. */
+  get drainsAt(): number {
+    const { ttlMs } = this.credential.lifetime;
+    // A credential that is renewed at half of its TTL never has much less than that left.
+    const drainMs = Math.min(this.#options.policy.drainMs ?? Math.min(MAX_DEFAULT_DRAIN_MS, ttlMs / 4), 0.4 * ttlMs);
+    return this.#before(drainMs);
+  }
+
+  /** The time of the next attempt to replace the credential; Infinity if none is planned. */
+  get dueAt(): number {
+    if (this.state === 'changed') return this.#notBefore;
+    return this.replacement === undefined ? Infinity : Math.max(this.#notBefore, this.#before(this.#leadMs));
+  }
+
+  /** Whether the credential would cause another restart soon, so that it joins a restart that happens now. */
+  get isNearlyDue(): boolean {
+    const nearMs = this.#leadMs + 0.1 * this.credential.lifetime.ttlMs;
+    return this.replacement === 'restart' && this.#options.clock.now() >= this.#before(nearMs);
+  }
+
+  /** Whether the last attempt to replace the credential has failed, or the current one hangs. */
+  get isReplacementFailing(): boolean {
+    return this.#failures > 0 || this.#options.clock.now() - this.#attemptStartedAt > SLOW_ATTEMPT_MS;
+  }
+
+  get #leadMs(): number {
+    const { delivery, lifetime } = this.credential;
+    if (delivery === 'refreshed') return lifetime.ttlMs / 3;
+    return Math.min(this.#options.policy.drainMs ?? Infinity, 0.4 * lifetime.ttlMs);
+  }
+
+  #before(ms: number): number {
+    if (this.expiresAt === Infinity) return Infinity;
+    return this.expiresAt - (ms === Infinity ? 0 : ms);
+  }
+
+  /** Describes the credential's state for a warning. */
+  describe(): string {
+    const { name } = this.credential;
+    if (this.state === 'changed') return `${name} has changed`;
+    if (this.state === 'revoked') return `the credential for ${name} is no longer valid`;
+    const remainingMs = this.expiresAt - this.#options.clock.now();
+    return `the credential for ${name} ${remainingMs > 0 ? `expires in ${formatDuration(remainingMs / 1000)}` : 'has expired or was revoked'}`;
+  }
+
+  /** Issues the replacement. @returns undefined if none is needed or available. Throws only bugs. */
+  async issueNext(signal: AbortSignal): Promise<JobCredential | undefined> {
+    this.#attemptStartedAt = this.#options.clock.now();
+    try {
+      return await this.#renewOrIssue(signal);
+    } finally {
+      this.#attemptStartedAt = Infinity;
+    }
+  }
+
+  async #renewOrIssue(signal: AbortSignal): Promise<JobCredential | undefined> {
+    const { clock } = this.#options;
+    if (this.state === 'current') {
+      // After an outage a renewal may succeed, and make the replacement needless.
+      await this.credential.lifetime.renew?.();
+      if (clock.now() < this.#before(this.#leadMs) && !this.isNearlyDue) {
+        this.#failures = 0;
+        return undefined;
+      }
+    }
+    try {
+      // A server that hangs must not use up the time in which another one becomes active.
+      const timeout = Math.max(2_000, Math.min(10_000, this.#leadMs / 3));
+      const next = await this.#provider({ signal, timeout, previous: { expiresAt: this.expiresAt } });
+      if (this.state === 'changed' || next.lifetime.expiresAt > Math.max(this.expiresAt, clock.now())) return next;
+      this.reject(next, 'the server does not issue a credential that expires later');
+      // The limit is that of a CA or a role, which an immediate retry would not change.
+      this.#notBefore = Math.max(this.#notBefore, (clock.now() + this.expiresAt) / 2);
+    } catch (error) {
+      rethrowBug(error);
+      if (error instanceof OrphanedLeaseError) {
+        this.#record({ state: 'expires', facts: { lease: 'unknown', revoked: 'unknown' }, left: [error.message] });
+      }
+      if (!signal.aborted)
+        this.#fail(
+          error.exit === EXIT.denied && error.hint !== undefined ? `${error.message}. ${error.hint}` : error.message,
+        );
+    }
+    return undefined;
+  }
+
+  /** Revokes a replacement that the program did not get. @param cause schedules a retry. */
+  reject(next: JobCredential, cause?: string): void {
+    this.#retire(next, 0);
+    if (cause !== undefined) this.#fail(cause);
+  }
+
+  #fail(cause: string): void {
+    const { clock, warn } = this.#options;
+    if (cause !== this.#reported) warn(`${this.describe()}, and no replacement is available yet: ${cause}`);
+    this.#reported = cause;
+    this.#failures += 1;
+    const remainingMs = this.expiresAt - clock.now();
+    const limitMs = remainingMs > 0 ? Math.max(MIN_REPLACEMENT_INTERVAL_MS / 2, remainingMs / 4) : Infinity;
+    const delayMs = computeBackoffMs(remainingMs > 0 ? BACKOFF : EXPIRED_BACKOFF, this.#failures);
+    this.#notBefore = clock.now() + Math.min(limitMs, delayMs);
+  }
+
+  /** Makes `next` the current credential. @param overlaps whether the running program may still use the old one. */
+  replace(next: JobCredential, overlaps: boolean): void {
+    const { credential: old, expiresAt } = this;
+    // Revoking each certificate just before it expires would only lengthen the CRL.
+    const retireAt = old.delivery === 'refreshed' ? expiresAt + 1 : expiresAt - EXPIRY_MARGIN_MS;
+    this.#retire(old, overlaps && expiresAt !== Infinity ? retireAt : 0);
+    this.credential = next;
+    this.#replaced += 1;
+    this.#begin();
+  }
+
+  #begin(): void {
+    [this.state, this.#failures, this.#reported] = ['current', 0, ''];
+    this.#notBefore = this.#options.clock.now() + MIN_REPLACEMENT_INTERVAL_MS;
+    this.#checking.abort();
+    this.#checking = new AbortController();
+    void this.#check(this.credential, this.#checking.signal);
+  }
+
+  async #check({ name, check, changesAt = Infinity }: JobCredential, signal: AbortSignal): Promise<void> {
+    if (check === undefined) return;
+    const { clock, policy, warn, wake } = this.#options;
+    const isOver = (): boolean => signal.aborted;
+    for (let reported = '', overdue = 0; ;) {
+      const untilChange = changesAt - clock.now();
+      const delayMs = untilChange > 0 ? untilChange : computeBackoffMs(BACKOFF, (overdue += 1));
+      await clock.sleep(Math.min(policy.checkIntervalMs, delayMs), signal);
+      if (isOver()) return;
+      try {
+        const state = await check(signal);
+        if (isOver()) return;
+        reported = '';
+        if (state === 'current') continue;
+        this.state = state;
+        wake();
+        return;
+      } catch (error) {
+        rethrowBug(error);
+        if (isOver()) return;
+        if (error.message !== reported)
+          warn(`could not check ${name}; the program keeps its current credential: ${error.message}`);
+        reported = error.message;
+      }
+    }
+  }
+
+  #retire(credential: JobCredential, at: number): void {
+    const { clock } = this.#options;
+    const { signal } = this.#ending;
+    const retire = async (): Promise<void> => {
+      while (clock.now() < at && !signal.aborted) await clock.sleep(at - clock.now(), signal);
+      this.#record(await credential.revoke({ isLast: false }));
+    };
+    const retiring = retire().finally(() => this.#retiring.delete(retiring));
+    this.#retiring.add(retiring);
+  }
+
+  #record(revocation: RevocationResult): void {
+    if (this.#revocations.push(revocation) <= MAX_REPORTED_REVOCATIONS) return;
+    // Failures are kept. Of credentials that only expire, at least the latest are, so the receipt stays unproved.
+    const oldest = (wanted: RevocationResult['state']): number =>
+      this.#revocations.findIndex(({ state }) => state === wanted);
+    const index = oldest('proved') >= 0 ? oldest('proved') : oldest('expires');
+    if (index >= 0) this.#omitted += this.#revocations.splice(index, 1).length;
+  }
+
+  /** Revokes the current credential and all earlier ones. Throws only bugs. */
+  async end(program: ChildJobExit | undefined): Promise<CredentialSlotReport> {
+    this.#checking.abort();
+    this.#ending.abort();
+    const { kind, name, delivery } = this.credential;
+    const [last] = await Promise.all([this.credential.revoke({ isLast: true, program }), ...this.#retiring]);
+    const earlier = await Promise.all(this.#revocations.map(async (one) => (await one.recheck?.()) ?? one));
+    return { kind, name, delivery, revocations: [...earlier, last], replaced: this.#replaced, omitted: this.#omitted };
+  }
+}

@@ -1,0 +1,22 @@
+import type { QuorateError } from '../../core/errors.ts';
+import type { VaultResponse } from '../../vault/cluster/peer.ts';
+import { isNoRouteResponse, toResponseError } from '../../vault/responses/errors.ts';
+import type { EngineRoleRequest } from '../role-request.ts';
+
+/**
+ * Describes a request that a secrets engine refused, or that found no engine.
+ * @param request such as `POST pki/issue/web`. @param hint for a refusal.
+ */
+export function secretsEngineError(
+  { mount, role }: Pick<EngineRoleRequest, 'mount' | 'role'>,
+  request: string,
+  reply: VaultResponse,
+  hint?: string,
+): QuorateError {
+  const missing = `No secrets engine is mounted at ${mount}. Enable it (see docs/exec.md), or prefix the role with the correct mount, such as team/${mount}/${role}.`;
+  return toResponseError('the server', request, reply, isNoRouteResponse(reply) ? missing : hint);
+}
+
+/** Returns the hint that names the policy rule for a request. */
+export const missingCapabilityHint = (path: string, capability: 'read' | 'update'): string =>
+  `The token needs: path "${path}" { capabilities = ["${capability}"] }`;

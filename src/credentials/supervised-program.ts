@@ -1,0 +1,83 @@
+import { setImmediate } from 'node:timers/promises';
+import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
+import type { OrphanGuard } from '../core/programs/orphan-guard.ts';
+import { isForeground } from '../core/programs/process-group.ts';
+import { systemClock } from '../core/retry.ts';
+
+/** The time that a program gets to exit, unless its credential expires sooner. */
+export const STOP_GRACE_MS = 30_000;
+const POLL_INTERVAL_MS = 50;
+/** A process in uninterruptible sleep, or another user's, survives SIGKILL. */
+const KILL_WAIT_MS = 1_000;
+
+/** A terminal sends these to its whole foreground group. */
+const TERMINAL_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGQUIT']);
+export const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...TERMINAL_SIGNALS, 'SIGTERM']);
+
+/** One start of the user's program, with the processes that it creates. */
+export class SupervisedProgram {
+  readonly job: ChildJob;
+  /** Resolves when the program has exited, and after a stop request or a fatal signal, when its other processes have too. */
+  readonly ended: Promise<ChildJobExit>;
+  readonly #warn: (text: string) => void;
+  readonly #gone = new AbortController();
+  #isStopping = false;
+  #isTerminated = false;
+  #killedAt = Infinity;
+
+  constructor(job: ChildJob, guard: OrphanGuard, warn: (text: string) => void) {
+    this.job = job;
+    this.#warn = warn;
+    this.ended = job.ended.then(async (end) => {
+      // After Ctrl-C, the program's exit may be seen before quorate's own SIGINT.
+      await setImmediate();
+      if (this.#isStopping || end.signal !== null) await this.#awaitOthers();
+      guard.dismiss();
+      this.#gone.abort();
+      return end;
+    });
+  }
+
+  /**
+   * Passes on a signal that quorate received. A request to stop goes to all of the program's processes. Other signals go to
+   * the program alone, because SIGHUP or SIGUSR1 would kill its workers.
+   */
+  forward(signal: NodeJS.Signals): void {
+    if (!STOP_SIGNALS.has(signal) || this.#gone.signal.aborted) {
+      this.job.kill(signal);
+      return;
+    }
+    this.#isStopping = true;
+    this.#isTerminated ||= signal === 'SIGTERM';
+    // The search also records the members, before their parents exit.
+    if (TERMINAL_SIGNALS.has(signal) && isForeground()) this.job.group.isRunning();
+    else this.job.group.signal(signal);
+  }
+
+  /** Sends SIGTERM to all processes, unless they have had it, and SIGKILL at `killAt`. */
+  stop(killAt: number, killWarning: string): void {
+    if (this.#gone.signal.aborted) return;
+    if (!this.#isTerminated) this.forward('SIGTERM');
+    void this.after(killAt - Date.now(), () => {
+      if (this.#killedAt !== Infinity) return;
+      this.#warn(killWarning);
+      this.#killedAt = Date.now();
+      this.job.group.signal('SIGKILL');
+    });
+  }
+
+  /** Runs `action` after a delay, unless the program has ended by then. */
+  async after(delayMs: number, action: () => void): Promise<void> {
+    await systemClock.sleep(delayMs, this.#gone.signal);
+    if (!this.#gone.signal.aborted) action();
+  }
+
+  async #awaitOthers(): Promise<void> {
+    const { group } = this.job;
+    if (!group.isRunning()) return;
+    // A shell's background processes ignore SIGINT.
+    this.stop(Date.now() + STOP_GRACE_MS, "the program's child processes have not exited: killing them");
+    while (group.isRunning() && Date.now() < this.#killedAt + KILL_WAIT_MS) await systemClock.sleep(POLL_INTERVAL_MS);
+    if (group.isRunning()) this.#warn("the program's child processes could not be killed, and are still running");
+  }
+}

@@ -1,0 +1,114 @@
+import { parseDurationOption } from '../../core/duration.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { isTokenLike } from '../../core/secret-detection.ts';
+import type { DatabaseTarget } from '../drivers/database.ts';
+import type { VariableMapping, VariablePresetName, CredentialFieldName } from '../output/fields.ts';
+
+export const databaseCaOption = {
+  'database-ca': {
+    value: 'FILE',
+    description: "a PEM file with the database's CA certificate (default: the CAs that this machine trusts)",
+  },
+} as const;
+
+export const databaseMountOption = {
+  mount: { value: 'PATH', description: 'mount path of the database engine (default: database)' },
+} as const;
+
+/** Options that say which variables hold what, and where the database is. */
+export const databaseVariableOptions = {
+  preset: {
+    value: 'NAME',
+    repeat: true,
+    choices: ['pg', 'mysql', 'redis', 'mongodb', 'url', 'prisma', 'spring', 'flyway', 'plain'],
+    description:
+      'use these variable names: PGUSER..., MYSQL_USER..., REDIS_URL..., MONGODB_URI..., DATABASE_URL, SPRING_DATASOURCE_..., FLYWAY_..., DB_USERNAME...',
+  },
+  env: {
+    value: 'NAME=FIELD',
+    repeat: true,
+    description:
+      'set a custom variable; FIELD is username, password, host, port, database, url, jdbc-url, sslmode or lease',
+  },
+  target: {
+    value: 'URL',
+    description: 'database address as seen from this machine, without credentials',
+  },
+  ...databaseCaOption,
+} as const;
+
+/** The options of a database credential that a program gets. */
+export const databaseJobOptions = {
+  'file': {
+    value: 'KIND',
+    choices: ['pgpass', 'pg-service', 'my.cnf', 'json'],
+    description: 'pass the credential in a 0600 file instead of variables; it is deleted when the program exits',
+  },
+  'prove': { description: 'afterwards, verify that the database rejects the user and no session is left' },
+  'prove-at': {
+    value: 'URL',
+    description: 'with --prove: verify at this address, if --target is a connection pooler or a tunnel',
+  },
+} as const;
+
+/** The seconds that an option was given. @throws QuorateError `usage`. */
+export function parseDurationSeconds(option: string, text: string, least = 0): number {
+  return parseDurationOption(option, text, '30s or 2m', least);
+}
+
+/** A path segment, so that no role or mount names something else, and no token: messages name roles. @throws QuorateError `usage`. */
+export function parseDatabaseRoleName(role: string): string {
+  if (/^[A-Za-z0-9_][A-Za-z0-9_.-]*$/.test(role) && !isTokenLike(role)) return role;
+  throw new QuorateError('usage', 'a role name may contain only letters, digits, dots, - and _');
+}
+
+/** A lease's id, and nothing else that may be secret: messages name leases. @throws QuorateError `usage`. */
+export function parseLeaseId(id: string): string {
+  const [, mount] = /^(.+)\/creds\/[A-Za-z0-9_.-]+\/[A-Za-z0-9_.-]+$/.exec(id) ?? [];
+  if (mount !== undefined && isMount(mount)) return id;
+  throw new QuorateError('usage', 'invalid lease ID; expected one such as database/creds/app-read/Q0ur8tE');
+}
+
+/** Servers take nearly anything in the path of a mount, blanks and letters of all languages too. */
+function isMount(path: string): boolean {
+  return path
+    .split('/')
+    .every((part) => /^[^\p{C}\p{Z}](?:[^\p{C}]*[^\p{C}\p{Z}])?$/u.test(part) && !/^\.\.?$/.test(part));
+}
+
+/** @throws QuorateError `usage`. */
+export function parseDatabaseMount(mount = 'database'): string {
+  if (isMount(mount)) return mount;
+  throw new QuorateError('usage', '--mount must be a path such as database or team/database');
+}
+
+/** Undefined where neither presets nor names were given: the database's own kind decides. @throws QuorateError `usage`. */
+export async function parseVariableMapping(values: {
+  readonly preset?: readonly string[];
+  readonly env?: readonly string[];
+}): Promise<VariableMapping | undefined> {
+  const { preset = [], env = [] } = values;
+  if (preset.length === 0 && env.length === 0) return undefined;
+  const { VARIABLE_PRESETS, CREDENTIAL_FIELD_NAMES } = await import('../output/fields.ts');
+  const mapping: Record<string, CredentialFieldName> = {};
+  for (const name of preset) Object.assign(mapping, VARIABLE_PRESETS[name as VariablePresetName]);
+  for (const one of env) {
+    const [, name, field] = /^([A-Za-z_][A-Za-z0-9_]*)=([a-z-]+)$/.exec(one) ?? [];
+    const source = CREDENTIAL_FIELD_NAMES.find((known) => known === field);
+    if (name === undefined || source === undefined) {
+      throw new QuorateError('usage', '--env takes NAME=FIELD, such as PGUSER=username', {
+        hint: `Use one of these fields: ${CREDENTIAL_FIELD_NAMES.join(', ')}.`,
+      });
+    }
+    mapping[name] = source;
+  }
+  return mapping;
+}
+
+/** What programs of a kind of database read; nothing where the database is not known. */
+export async function getDefaultVariableMapping(target: DatabaseTarget | undefined): Promise<VariableMapping> {
+  if (target === undefined) return {};
+  const { VARIABLE_PRESETS } = await import('../output/fields.ts');
+  const { pg: postgresql, mysql, redis, mongodb } = VARIABLE_PRESETS;
+  return { postgresql, mysql, redis, mongodb }[target.engine];
+}

@@ -1,0 +1,110 @@
+import { QuorateError } from '../core/errors.ts';
+import { apiCall, type ApiCall } from '../vault/api/commands.ts';
+import { isInvalidTokenResponse } from '../vault/responses/errors.ts';
+import type { VaultRequestOptions, VaultResponse } from '../vault/cluster/peer.ts';
+import type { VaultSession } from './vault-session.ts';
+import { getListKeys, getResponseData } from '../vault/responses/parse.ts';
+import { getVaultCliName } from '../vault/cluster/cli-name.ts';
+
+/**
+ * Why the server gave no credential, where its own words do not say it: the mount is another engine's, no policy of the
+ * login has the path, or as `diagnoseMissingRole`. Undefined for everything else. Servers answer alike for what is not there and
+ * what somebody may not see (OpenBao 2.7.2, Vault 1.14.0).
+ * @returns `server-error`, `denied`.
+ */
+export async function diagnoseIssueFailure(
+  caller: VaultSession,
+  at: { readonly mount: string; readonly role: string },
+  reply: VaultResponse,
+  options: VaultRequestOptions,
+): Promise<QuorateError | undefined> {
+  const { mount, role } = at;
+  const isDenied = reply.status === 403 && !isInvalidTokenResponse(reply);
+  const isUnknown = reply.status === 404 || reply.errors.some((line) => /unknown role/i.test(line));
+  if (!isDenied && !isUnknown) return undefined;
+  const ask = (call: ApiCall): Promise<VaultResponse | undefined> =>
+    caller.request(...call, undefined, options).catch(() => undefined);
+  const { type } = getResponseData(await ask(apiCall('readMountOfPath', { path: mount })));
+  if (typeof type === 'string' && type !== 'database') {
+    return new QuorateError('server-error', `the secrets engine at ${mount} is of type ${type}, not database`, {
+      hint: "Pass the database secrets engine's mount path with --mount.",
+    });
+  }
+  if (isDenied) {
+    const policies = await policiesOf(caller, options);
+    return (await forOthers(policies, role)) ?? denied(mount, role, type !== undefined, policies);
+  }
+  return diagnoseMissingRole(caller, at, reply, options.signal ?? new AbortController().signal);
+}
+
+/** Those of the login, as far as it may see them. */
+async function policiesOf(caller: VaultSession, options: VaultRequestOptions): Promise<readonly string[]> {
+  const self = await caller.request(...apiCall('tokenLookupSelf'), undefined, options).catch(() => undefined);
+  const data = getResponseData(self);
+  return [data['policies'], data['identity_policies']]
+    .flatMap((list) => (Array.isArray(list) ? list.map(String) : []))
+    .filter((name) => /^[\w ./-]{1,80}$/.test(name));
+}
+
+/** `denied` where `quorate db setup` made the login, and for other roles only. Never throws. */
+export async function detectTokenForOtherRoles(
+  caller: VaultSession,
+  role: string,
+  options: VaultRequestOptions,
+): Promise<QuorateError | undefined> {
+  return forOthers(await policiesOf(caller, options), role);
+}
+
+async function forOthers(policies: readonly string[], role: string): Promise<QuorateError | undefined> {
+  const { parseRoleFromPolicyName } = await import('./setup/policies.ts');
+  const roles = policies.filter((name) => name !== 'default').map(parseRoleFromPolicyName);
+  if (roles.length === 0 || roles.includes(undefined) || roles.includes(role)) return undefined;
+  return new QuorateError('denied', `this token grants access to ${roles.join(', ')}, but not to ${role}`, {
+    hint: 'Check the role name. If it is correct, add it to the roles under login in the setup file, then run quorate db setup FILE.',
+  });
+}
+
+function denied(mount: string, role: string, isThere: boolean, names: readonly string[]): QuorateError {
+  const policies = names.length === 0 ? 'of this token' : `of this token (${names.join(', ')})`;
+  const rule = `path "${mount}/creds/${role}" { capabilities = ["read"] }`;
+  return new QuorateError('denied', `no policy ${policies} allows reading ${mount}/creds/${role}`, {
+    hint: isThere
+      ? `Add to a policy: ${rule}`
+      : `Check that the database secrets engine is mounted at ${mount} (--mount). If so, add to a policy: ${rule}`,
+  });
+}
+
+/** The server answers a path that no engine serves with a text, and one that is empty without (OpenBao 2.7.2, Vault 1.14.0). */
+export function isEngineNotMounted({ status, errors }: VaultResponse): boolean {
+  return status === 404 && errors.length > 0;
+}
+
+export function engineNotMountedError(mount: string): QuorateError {
+  return new QuorateError('server-error', `no database secrets engine is mounted at ${mount}`, {
+    hint: `Check the namespace, or pass another path with --mount. ${getVaultCliName()} secrets list shows the mounts.`,
+  });
+}
+
+/** Why there is no such role; `reply` is what the server said when it was read. Never throws. */
+export async function diagnoseMissingRole(
+  caller: VaultSession,
+  { mount, role }: { readonly mount: string; readonly role: string },
+  reply: VaultResponse,
+  signal: AbortSignal,
+): Promise<QuorateError> {
+  if (isEngineNotMounted(reply)) return engineNotMountedError(mount);
+  const ask = (method: 'GET' | 'LIST', path: string): Promise<VaultResponse | undefined> =>
+    caller.request(method, `${mount}/${path}`, undefined, { signal }).catch(() => undefined);
+  if ((await ask('GET', `static-roles/${role}`))?.status === 200) {
+    return new QuorateError('server-error', `${role} is a static role, whose database user is permanent`, {
+      hint: `Use a dynamic role. To read this static role's password: ${getVaultCliName()} read ${mount}/static-creds/${role}`,
+    });
+  }
+  const names = getListKeys(await ask('LIST', 'roles')).slice(0, 10);
+  return new QuorateError('server-error', `the server has no role ${role} at ${mount}`, {
+    hint:
+      names.length > 0
+        ? `Available roles: ${names.join(', ')}. Use --mount for another mount.`
+        : 'Check that the role is in the file that quorate db setup applied. Use --mount for another mount.',
+  });
+}

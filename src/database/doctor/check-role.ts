@@ -1,0 +1,294 @@
+import { isQuorateError } from '../../core/errors.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import type { DatabaseSession, DatabaseTarget, DatabaseEngine } from '../drivers/database.ts';
+import { requiresClientCertificate, withMongodbUserDatabase } from '../target.ts';
+import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
+import { openSessionMonitor } from '../verify-revoked.ts';
+import { revocationKeepsDefiners } from '../mysql-accounts.ts';
+import { type DatabaseCredential, issueDatabaseCredential, listDatabaseLeases, revokeDatabaseLease } from '../lease.ts';
+import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls, measureOwnTokenLifetime } from './ttl-checks.ts';
+import {
+  findDynamicUsers,
+  reportOrphanedUsers,
+  type DynamicDatabaseUser,
+  getConnectionUsernamePattern,
+  filterOrphanedUsers,
+} from './orphaned-users.ts';
+import { checkRevocationOfTableOwner, buildPostgresqlChecks } from './postgresql.ts';
+import { checkDefinerAfterRevocation, buildMysqlChecks } from './mysql.ts';
+import { checkMongodbPrivileges } from './mongodb.ts';
+import { checkRedisPrivileges } from './redis.ts';
+import {
+  type DatabaseDoctorRequest,
+  type TestUserContext,
+  readDatabaseRole,
+  TEST_REVOKE_TIMEOUT_MS,
+} from './check-helpers.ts';
+import { evaluateSqlPrivileges, probeSqlPrivileges } from './privileges.ts';
+
+interface DatabaseRoleReport {
+  readonly findings: readonly Finding[];
+  /** Those that have neither a lease nor a session: they can be dropped. */
+  readonly droppable: readonly DynamicDatabaseUser[];
+  readonly target: DatabaseTarget;
+}
+
+/**
+ * Makes a credential of the role, logs in with it, tries what it can do, revokes it and sees that it is gone; then looks
+ * for what earlier ones have left.
+ * @throws QuorateError as `readDatabaseRole` and `readDatabaseConnection`; `database-denied`, `database-failed` and
+ *   `database-unreachable` where trying it ended early, `lease-unrevoked` when the credential then stayed;
+ *   `cancelled`, or `credential-reply-lost` when that came while one was made. What is wrong with the role is in the
+ *   findings.
+ */
+export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise<DatabaseRoleReport> {
+  const { caller, mount, role, jobLength, signal } = request;
+  const live = await readDatabaseRole(caller, mount, role, signal);
+  const connection = await readDatabaseConnection(caller, mount, live.connection, { signal });
+  const target = await request.target(connection);
+  const place = withMongodbUserDatabase(target, live.creation);
+  const own = await measureOwnTokenLifetime(caller, jobLength ?? live.defaultTtl, { signal });
+  const findings: Finding[] = [
+    ...checkRoleTtls(live, jobLength),
+    ...checkTokenLifetimes([own, ...request.logins], live, jobLength),
+  ];
+  const hiding = getEnableScramCommand(connection);
+  if (hiding !== undefined) {
+    const text = "the database receives new users' passwords in plaintext and may log them";
+    findings.push(warningFinding('password-log', text, hiding));
+  }
+  // Before anything is made: an administrator's password may be mistyped.
+  let users = await listDynamicUsers(request, connection, target);
+  const credential = await issueTestCredential(request, findings);
+  if (credential !== undefined) {
+    try {
+      const session = await logInAsTestUser(request, { live, target: place, credential }, findings);
+      if (session !== undefined) {
+        try {
+          if (target.engine === 'redis') {
+            findings.push(...(await checkRedisPrivileges(session, request.expectation)));
+          } else if (target.engine === 'mongodb') {
+            findings.push(...(await checkMongodbPrivileges(session, place.database, request.expectation)));
+          } else {
+            const rights = await probeSqlPrivileges(session, target.engine);
+            findings.push(...evaluateSqlPrivileges(rights, request.expectation));
+            users ??= await listDynamicUsers(request, connection, target, session);
+            findings.push(...(await checkDatabaseServer(request, connection, { live, target, credential, session })));
+            const leaveOwn = target.engine === 'postgresql' ? checkRevocationOfTableOwner : checkDefinerAfterRevocation;
+            await leaveOwn(request, { live, target, credential, session, rights }, findings);
+          }
+        } finally {
+          await session.close();
+        }
+      }
+      await checkRevocation(request, { target: place, credential, hasEntered: session !== undefined }, findings);
+    } catch (error) {
+      // Whatever could not be found out: the credential goes before anything is said.
+      await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+      throw error;
+    } finally {
+      credential.password.wipe();
+    }
+  }
+  const droppable = await checkLeasesAndOrphans(request, connection, users, findings);
+  return { findings, droppable, target };
+}
+
+async function issueTestCredential(
+  { caller, mount, role, signal }: DatabaseDoctorRequest,
+  findings: Finding[],
+): Promise<DatabaseCredential | undefined> {
+  try {
+    const credential = await issueDatabaseCredential(caller, mount, role, { signal });
+    findings.push(okFinding('issue', `the server created ${credential.username}`));
+    return credential;
+  } catch (error) {
+    if (!isQuorateError(error) || error.code === 'denied' || signal.aborted) throw error;
+    findings.push(errorFinding('issue', error.message, error.hint));
+    return undefined;
+  }
+}
+
+async function logInAsTestUser(
+  { databases }: DatabaseDoctorRequest,
+  { live, target, credential: { username, password } }: Omit<TestUserContext, 'session' | 'rights'>,
+  findings: Finding[],
+): Promise<DatabaseSession | undefined> {
+  try {
+    const session = await databases.open(target, username, password);
+    findings.push(okFinding('login', 'the test user can log in to the database'));
+    return session;
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    if (error.code === 'database-denied' && requiresClientCertificate(live.creation)) {
+      const text = "the role's users need a client certificate, and quorate has none: skipped the remaining checks";
+      findings.push(warningFinding('login', text, 'For programs, set ssl-cert and ssl-key in ~/.my.cnf.'));
+      return undefined;
+    }
+    const fix =
+      `${error.hint ?? ''} If this machine reaches the database at another address, pass it with --target.`.trim();
+    findings.push(errorFinding('login', error.message, fix));
+    return undefined;
+  }
+}
+
+/**
+ * What could keep the role's users from being revoked, and what earlier ones have left. Changes nothing. Managed databases
+ * do not show everything to everybody: then that is a warning.
+ * @throws QuorateError `database-unreachable`, `database-timeout`.
+ */
+async function checkDatabaseServer(
+  { databases, admin, expectation }: DatabaseDoctorRequest,
+  connection: DatabaseConnectionConfig,
+  { live, target, credential, session }: Omit<TestUserContext, 'rights'>,
+): Promise<readonly Finding[]> {
+  const administrator = await admin?.(target);
+  const checks = (target.engine === 'postgresql' ? buildPostgresqlChecks : buildMysqlChecks)({
+    session,
+    admin: administrator,
+    migrates: expectation === 'migration',
+    keepsDefiners: revocationKeepsDefiners(live.revocation),
+    openOther: (database) => databases.open({ ...target, database }, credential.username, credential.password),
+    pattern: getConnectionUsernamePattern(connection, target.engine),
+  });
+  const findings: Finding[] = [];
+  try {
+    for (const [what, check] of Object.entries(checks)) {
+      try {
+        findings.push(...(await check()));
+      } catch (error) {
+        if (!isQuorateError(error, 'database-denied') && !isQuorateError(error, 'database-failed')) throw error;
+        findings.push(
+          warningFinding(
+            'unseen',
+            `${what} could not be checked: ${error.message}`,
+            'Name a database administrator with --admin.',
+          ),
+        );
+      }
+    }
+    return findings;
+  } finally {
+    await administrator?.close();
+  }
+}
+
+/** What ends sessions, which no engine does by itself when their user is dropped. */
+const TERMINATE_SESSION_HINTS: Readonly<Record<DatabaseEngine, string>> = {
+  postgresql:
+    "The revocation statements need SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}' before DROP ROLE, like those of quorate db setup.",
+  mysql:
+    "In MariaDB, the revocation statements need KILL HARD CONNECTION USER '{{name}}'@'%', like those of quorate db setup. In MySQL, the connection's account also needs CONNECTION_ADMIN: see quorate db setup FILE --account-sql.",
+  redis: "Check whether this database version closes a deleted user's sessions.",
+  // Observed on MongoDB 8.0: sessions and logins alike.
+  mongodb:
+    'Another mongos accepts a dropped user for up to 30 s: lower its userCacheInvalidationIntervalSecs, or use the same mongos as the Vault server.',
+};
+
+interface Ending {
+  readonly target: DatabaseTarget;
+  readonly credential: DatabaseCredential;
+  /** Without that a refusal proves nothing. */
+  readonly hasEntered: boolean;
+}
+
+async function checkRevocation(
+  { caller, databases }: DatabaseDoctorRequest,
+  { target, credential, hasEntered }: Ending,
+  findings: Finding[],
+): Promise<void> {
+  const witness = await openSessionMonitor(databases, target, credential);
+  try {
+    const { tries } = await revokeDatabaseLease(caller, credential.lease.id, { timeoutMs: TEST_REVOKE_TIMEOUT_MS });
+    findings.push(
+      okFinding('revoke', tries === 1 ? 'the lease is revoked' : `the lease is revoked, after ${tries} attempts`),
+    );
+  } catch (error) {
+    if (!isQuorateError(error, 'lease-unrevoked')) throw error;
+    findings.push(
+      errorFinding(
+        'revoke',
+        error.message,
+        `${error.hint ?? ''} Check that the role's revocation statements undo its creation statements.`,
+      ),
+    );
+  }
+  const { login, session } = await witness.ask();
+  if (login === 'accepted') {
+    findings.push(
+      errorFinding('gone', 'the revoked user can still log in', "Make the role's revocation statements drop the user."),
+    );
+  } else if (login === 'unknown' && hasEntered) {
+    findings.push(
+      warningFinding('gone', 'could not determine whether the database rejects the revoked user', 'Try again.'),
+    );
+  } else if (hasEntered) {
+    findings.push(okFinding('gone', 'the database rejects the revoked user'));
+  }
+  if (session === 'open') {
+    findings.push(
+      errorFinding(
+        'session',
+        'an existing session stays open after the revocation',
+        TERMINATE_SESSION_HINTS[target.engine],
+      ),
+    );
+  }
+}
+
+/** Undefined where nobody may look, or the names tell nothing. Every user of PostgreSQL sees the names of all. */
+async function listDynamicUsers(
+  { admin }: DatabaseDoctorRequest,
+  connection: DatabaseConnectionConfig,
+  target: DatabaseTarget,
+  session?: DatabaseSession,
+): Promise<readonly DynamicDatabaseUser[] | undefined> {
+  const pattern = getConnectionUsernamePattern(connection, target.engine);
+  if (pattern === undefined) return undefined;
+  if (session !== undefined && target.engine === 'postgresql') return findDynamicUsers(session, target.engine, pattern);
+  if (admin === undefined) return undefined;
+  const own = await admin(target);
+  try {
+    return await findDynamicUsers(own, target.engine, pattern);
+  } finally {
+    await own.close();
+  }
+}
+
+/** The users were listed before the leases are: one whose lease was just issued has it by now. */
+async function checkLeasesAndOrphans(
+  { caller, mount, admin, signal }: DatabaseDoctorRequest,
+  connection: DatabaseConnectionConfig,
+  users: readonly DynamicDatabaseUser[] | undefined,
+  findings: Finding[],
+): Promise<readonly DynamicDatabaseUser[]> {
+  const leases = await listDatabaseLeases(caller, mount, [], { signal }).catch((error: unknown) => {
+    if (!isQuorateError(error, 'denied')) throw error;
+    findings.push(
+      warningFinding(
+        'lease',
+        'this token may not list leases, so overdue leases and orphaned users were not checked',
+        error.hint,
+      ),
+    );
+    return undefined;
+  });
+  if (leases === undefined) return [];
+  findings.push(...checkLeaseBacklog(leases));
+  if (users === undefined) {
+    const { engine = 'postgresql' } = connection.target ?? {};
+    findings.push(
+      warningFinding(
+        'user',
+        'users without a lease were not checked',
+        admin === undefined && (engine === 'mysql' || getConnectionUsernamePattern(connection, engine) !== undefined)
+          ? 'Use --admin to name a database administrator who can list users.'
+          : "This connection's user names contain no creation time. Run quorate db setup to set a username template that does.",
+      ),
+    );
+    return [];
+  }
+  const orphans = filterOrphanedUsers(users, leases, Date.now() / 1000);
+  findings.push(...reportOrphanedUsers(orphans, connection));
+  return orphans.filter(({ hasSession }) => !hasSession);
+}

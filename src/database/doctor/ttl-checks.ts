@@ -1,0 +1,171 @@
+import { formatDuration } from '../../core/duration.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import { isQuorateError } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
+import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
+import type { DatabaseLeaseSummary } from '../lease.ts';
+import type { VaultSession } from '../vault-session.ts';
+import { getResponseSection } from '../../vault/responses/parse.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { lookUpOwnToken } from '../../vault/auth/token-lifecycle.ts';
+
+/** A role as the server has it, as far as a look at it goes. Times in seconds; 0 stands for the mount's own. */
+export interface RoleTtls {
+  readonly defaultTtl: number;
+  readonly maxTtl: number;
+}
+
+/** Whether a job of `jobLength` seconds and the role's times fit each other. */
+export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: number | undefined): readonly Finding[] {
+  const shown = `${formatDuration(defaultTtl)}, at most ${formatDuration(maxTtl)}`;
+  if (defaultTtl === 0 || maxTtl === 0) {
+    return [
+      warningFinding(
+        'ttl',
+        "the role sets no TTLs, so the mount's apply (32 days by default)",
+        'Set ttl and max-ttl for the role in the setup file.',
+      ),
+    ];
+  }
+  if (jobLength === undefined)
+    return [okFinding('ttl', `${shown}; use --job-length to check whether that is enough for a job`)];
+  const job = formatDuration(jobLength);
+  const findings: Finding[] = [];
+  if (defaultTtl > jobLength) {
+    findings.push(
+      warningFinding(
+        'ttl',
+        `the TTL (${formatDuration(defaultTtl)}) is longer than a job (${job}): a crashed job's credential stays valid`,
+        'Set a shorter ttl: quorate db exec renews the credential for as long as the job runs.',
+      ),
+    );
+  }
+  if (maxTtl < jobLength) {
+    findings.push(
+      errorFinding(
+        'max-ttl',
+        `the maximum TTL (${formatDuration(maxTtl)}) is shorter than a job (${job}): the job will lose its access`,
+        'Set a longer max-ttl, or split the job.',
+      ),
+    );
+  }
+  return findings.length === 0 ? [okFinding('ttl', `${shown}: suitable for a job of ${job}`)] : findings;
+}
+
+/** About so many leases a second does a server revoke (measured with PostgreSQL on two cores, OpenBao 2.7.2). */
+const REVOKED_PER_SECOND = 9;
+const EXPIRY_WINDOW_SECONDS = 60;
+
+/** Leases of the mount that the server does not get revoked, or will not in time. */
+export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): readonly Finding[] {
+  const findings: Finding[] = [];
+  const stuck = leases.filter((one) => one.stuck);
+  const [first] = stuck;
+  if (first !== undefined) {
+    const longest = formatDuration(Math.max(...stuck.map(({ ttl }) => -ttl)));
+    findings.push(
+      errorFinding(
+        'lease',
+        `${formatCount(stuck.length, 'lease is', 'leases are')} overdue for revocation, by up to ${longest} (such as ${first.id})`,
+        `Check that the database is up and that the revocation statements handle owned objects. quorate db revoke LEASE shows the error. If the database is permanently gone: ${getVaultCliName()} lease revoke -force -prefix, and drop the users if it is ever restored.`,
+      ),
+    );
+  }
+  const ends = leases
+    .filter((one) => !one.stuck)
+    .map(({ ttl }) => ttl)
+    .sort((a, b) => a - b);
+  let most = 0;
+  for (let from = 0, to = 0; to < ends.length; to += 1) {
+    while ((ends[to] ?? 0) - (ends[from] ?? 0) > EXPIRY_WINDOW_SECONDS) from += 1;
+    most = Math.max(most, to - from + 1);
+  }
+  if (most > REVOKED_PER_SECOND * EXPIRY_WINDOW_SECONDS) {
+    findings.push(
+      warningFinding(
+        'revocation-rate',
+        `${most} leases expire within one minute, but a server revokes only about ${REVOKED_PER_SECOND} per second: credentials will outlive their leases`,
+        'Have jobs revoke their own credentials (quorate db exec does), request fewer, or set a longer ttl.',
+      ),
+    );
+  }
+  if (findings.length === 0) findings.push(okFinding('lease', `${leases.length} active on this mount, none overdue`));
+  return findings;
+}
+
+/** A login by which jobs get credentials of a role. */
+export interface TokenLifetime {
+  /** As the setup names it; undefined for the one that this command has. */
+  readonly name: string | undefined;
+  /** Seconds that it can live at most, as far as was asked; Infinity where nothing ends it. */
+  readonly seconds: number;
+}
+
+/**
+ * How long the caller's own login lives, of `wanted` seconds. One that can be renewed is, for that long, as `db exec`
+ * does: only the server knows its maximum. Undefined where it may not ask.
+ */
+export async function measureOwnTokenLifetime(
+  caller: VaultSession,
+  wanted: number,
+  options: VaultRequestOptions,
+): Promise<TokenLifetime | undefined> {
+  try {
+    const data = await lookUpOwnToken(caller, options);
+    const ttl = Number(data['ttl'] ?? 0);
+    if (ttl === 0) return { name: undefined, seconds: Infinity };
+    if (ttl >= wanted || data['renewable'] !== true) return { name: undefined, seconds: ttl };
+    const body = { increment: `${Math.ceil(wanted)}s` };
+    const reply = await caller.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
+    const { lease_duration: renewed = ttl } = getResponseSection(reply, 'auth');
+    return { name: undefined, seconds: reply.status === 200 ? Number(renewed) : ttl };
+  } catch (error) {
+    if (isQuorateError(error, 'denied')) return undefined;
+    throw error;
+  }
+}
+
+/** A credential ends with the login that asked for it, whatever times its role has. */
+export function checkTokenLifetimes(
+  logins: readonly (TokenLifetime | undefined)[],
+  { defaultTtl }: RoleTtls,
+  jobLength: number | undefined,
+): readonly Finding[] {
+  // This command's own may be one of those that the setup has.
+  const named = logins.filter((one) => one?.name !== undefined);
+  const isNamed = ({ seconds }: TokenLifetime): boolean =>
+    named.some((one) => one !== undefined && Math.abs(one.seconds - seconds) <= TTL_TOLERANCE_SECONDS);
+  const judged = logins.filter((one) => one === undefined || one.name !== undefined || !isNamed(one));
+  const findings = judged.flatMap((login): readonly Finding[] => {
+    if (login === undefined) {
+      return [
+        warningFinding(
+          'login-ttl',
+          'this token may not look up its own TTL; its credentials are revoked when it expires',
+        ),
+      ];
+    }
+    const about = login.name === undefined ? 'login-ttl' : namedCheck('login-ttl', login.name);
+    const life = formatDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
+    if (jobLength !== undefined && login.seconds + TTL_TOLERANCE_SECONDS < jobLength) {
+      const text = `the token expires after ${life}, revoking its credentials, but a job takes ${formatDuration(jobLength)}`;
+      return [errorFinding(about, text, 'Set a longer ttl under login in the setup file, or split the job.')];
+    }
+    if (jobLength === undefined && login.seconds + TTL_TOLERANCE_SECONDS < defaultTtl) {
+      const text = `the token expires after ${life}, revoking its credentials before the role's TTL of ${formatDuration(defaultTtl)}`;
+      return [
+        warningFinding(
+          about,
+          text,
+          'If jobs take longer than that, set a longer ttl under login in the setup file. Check with --job-length.',
+        ),
+      ];
+    }
+    return [];
+  });
+  return findings.length > 0 ? findings : [okFinding('login-ttl', 'no token expires before its credentials')];
+}
+
+/** The server counts in whole seconds, and some have passed since the login. */
+const TTL_TOLERANCE_SECONDS = 3;

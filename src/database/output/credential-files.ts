@@ -1,0 +1,77 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { join } from 'node:path';
+import { replaceFile, writeExclusive } from '../../core/files/files.ts';
+import { Secret } from '../../core/secret.ts';
+import { PrivateFolder } from '../../credentials/private-folder.ts';
+import { type CredentialFields, VARIABLE_PRESETS, buildCredentialVariables } from './fields.ts';
+import { renderCredentialText } from './formats.ts';
+
+export type CredentialFileKind = 'pgpass' | 'pg-service' | 'my.cnf' | 'json';
+
+/** A private folder for a job's files, which is removed also when quorate is killed. */
+export interface CredentialFolder {
+  /** Returns the variables by which programs find the credential's file. None holds the password. */
+  variables(kind: CredentialFileKind, fields: CredentialFields): ReadonlyMap<string, string>;
+  /** Writes the credential's file, and replaces an earlier one in one step. */
+  write(kind: CredentialFileKind, fields: CredentialFields): Promise<void>;
+  /** Writes the certificates of an authority, in PEM, and returns the file. */
+  writeAuthority(pem: string): Promise<string>;
+  remove(): Promise<void>;
+}
+
+export async function createCredentialFolder(
+  env: Readonly<Record<string, string | undefined>>,
+  warn?: (message: string) => void,
+): Promise<CredentialFolder> {
+  const place = await PrivateFolder.make(env, warn);
+  const folder = place.path;
+  // MySQL's and MariaDB's clients look for this very name in the folder that MYSQL_HOME names.
+  const pathFor = (kind: CredentialFileKind): string => join(folder, kind === 'my.cnf' ? 'my.cnf' : 'login');
+  return {
+    variables(kind, fields) {
+      if (kind === 'json') return new Map([['DATABASE_LOGIN_FILE', pathFor(kind)]]);
+      return new Map(
+        Object.entries(kind === 'my.cnf' ? mysqlVariables(folder, fields) : pgVariables(kind, pathFor(kind), fields)),
+      );
+    },
+    async write(kind, fields) {
+      const text = Secret.fromText(
+        kind === 'json' ? renderCredentialJson(fields) : renderCredentialText(kind, fields, {}),
+      );
+      try {
+        await text.expose((bytes) => replaceFile(pathFor(kind), bytes));
+      } finally {
+        text.wipe();
+      }
+    },
+    async writeAuthority(pem) {
+      const file = join(folder, 'ca.pem');
+      await writeExclusive(file, Buffer.from(pem));
+      return file;
+    },
+    remove: () => place.remove(),
+  };
+}
+
+/** For programs that read it themselves. */
+export const renderCredentialJson = ({ username, password, target }: CredentialFields): string =>
+  `${JSON.stringify({ username, password, ...omitUndefined({ target }) })}\n`;
+
+/**
+ * MariaDB's clients look at MARIADB_HOME in place of MYSQL_HOME; MySQL's read `~/.mylogin.cnf` last, if no other is named.
+ * Some of them refuse a file that names a database.
+ */
+function mysqlVariables(folder: string, { target }: CredentialFields): Readonly<Record<string, string>> {
+  const database = target === undefined ? {} : { MYSQL_DATABASE: target.database };
+  return { MYSQL_HOME: folder, MARIADB_HOME: folder, MYSQL_TEST_LOGIN_FILE: join(folder, 'none'), ...database };
+}
+
+function pgVariables(
+  kind: 'pgpass' | 'pg-service',
+  file: string,
+  fields: CredentialFields,
+): Readonly<Record<string, string>> {
+  if (kind === 'pg-service') return { PGSERVICEFILE: file, PGSERVICE: 'quorate' };
+  const { PGPASSWORD: _inFile, ...mapping } = VARIABLE_PRESETS.pg;
+  return { PGPASSFILE: file, ...Object.fromEntries(buildCredentialVariables(fields, mapping)) };
+}

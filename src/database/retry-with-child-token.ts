@@ -1,0 +1,45 @@
+import { isQuorateError } from '../core/errors.ts';
+import { createChildToken, MAX_TOKEN_TTL_MS } from '../credentials/child-token.ts';
+import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
+import { lookUpOwnToken } from '../vault/auth/token-lifecycle.ts';
+import type { VaultSession } from './vault-session.ts';
+import { type DatabaseCredential, issueDatabaseCredential } from './lease.ts';
+import { databaseTokenRoleName } from './token-role.ts';
+
+/** The characters that every database accepts in a user name, whatever quotes the role's statements use. */
+const PLAIN_NAME = /^[A-Za-z0-9_.@-]*$/;
+
+/**
+ * Repeats a failed `issue` on a child token. The server puts the token's display name into user names, and that of an
+ * identity provider's login may contain spaces or quotes, which the database refuses.
+ * @throws `error` if that is not its cause; as `issue`.
+ */
+export async function retryIssueWithChildToken(
+  caller: VaultSession,
+  mount: string,
+  role: string,
+  options: VaultRequestOptions,
+  error: unknown,
+): Promise<DatabaseCredential> {
+  if (!isQuorateError(error, 'server-error') || (await hasPlainName(caller, options))) throw error;
+  const request = { tokenRole: databaseTokenRoleName(role), ttlMs: MAX_TOKEN_TTL_MS };
+  const child = await createChildToken(caller, request, options).catch(() => {
+    throw error;
+  });
+  try {
+    return await issueDatabaseCredential(child.session, mount, role, options);
+  } catch (again) {
+    await child.revoke?.();
+    throw again;
+  } finally {
+    await child.close();
+  }
+}
+
+async function hasPlainName(caller: VaultSession, options: VaultRequestOptions): Promise<boolean> {
+  try {
+    return PLAIN_NAME.test(String((await lookUpOwnToken(caller, options))['display_name']));
+  } catch {
+    return true;
+  }
+}

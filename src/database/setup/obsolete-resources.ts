@@ -1,0 +1,69 @@
+import { listPath, readPath } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { ResponseFields } from '../../vault/responses/parse.ts';
+import { type StaleResource, findStaleAuthRoles } from '../../vault/setup/stale-resources.ts';
+import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
+import { databaseTokenRoleName } from '../token-role.ts';
+import { leasePolicyName, loginPolicyName, parseRoleFromPolicyName } from './policies.ts';
+import type { DatabaseSetup } from './schema.ts';
+
+/**
+ * Roles are known by the policy that the setup made for whoever asks for them: its text names the mount, the connection
+ * and the role. A login is taken for the setup's own if it gives access to roles of this connection and to nothing else,
+ * with the settings that a setup writes. What has any other policy was made by somebody else, and so was everything of
+ * another connection.
+ * @returns in the order in which it is to be removed: what the others are known by is last.
+ * @throws QuorateError `denied`, `server-error`, and as a request does.
+ */
+export async function findObsoleteDatabaseResources(
+  session: PeerSession,
+  setup: DatabaseSetup,
+  signal: AbortSignal,
+): Promise<readonly StaleResource[]> {
+  const wanted = new Set(setup.roles.map(({ name }) => name));
+  const made = await rolesMade(session, setup, signal);
+  const gone = made.filter((role) => !wanted.has(role));
+  const own = new Set(made.map(loginPolicyName));
+  const described = new Set(setup.login.map(getAuthRolePath));
+  const logins = await findStaleAuthRoles(session, (live) => isOurs(live, own), described, signal);
+  const roles: StaleResource[] = [];
+  for (const role of gone) {
+    const { mount, connection } = setup;
+    const live = (await session.read(`${mount}/roles/${role}`, { signal })) as ResponseFields | null;
+    if (live?.['db_name'] === connection.name) {
+      roles.push({ path: `${mount}/roles/${role}`, lines: [`- db_name: ${connection.name}`] });
+    }
+    const tokenRole = readPath('getTokenRole', { role_name: databaseTokenRoleName(role) });
+    for (const path of [tokenRole, readPath('readAclPolicy', { name: leasePolicyName(role) })]) {
+      if ((await session.read(path, { signal })) !== null) roles.push({ path, lines: [] });
+    }
+    roles.push({ path: `sys/policies/acl/${loginPolicyName(role)}`, lines: [] });
+  }
+  return [...logins, ...roles];
+}
+
+async function rolesMade(session: PeerSession, setup: DatabaseSetup, signal: AbortSignal): Promise<readonly string[]> {
+  const made: string[] = [];
+  for (const name of await session.list(listPath('listAclPolicies'), { signal })) {
+    const role = parseRoleFromPolicyName(name);
+    if (role === undefined) continue;
+    const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as ResponseFields | null;
+    const text = String(live?.['policy']);
+    const names = (path: string): boolean => text.includes(`path "${path}"`);
+    if (names(`${setup.mount}/creds/${role}`) && names(`${setup.mount}/config/${setup.connection.name}`)) {
+      made.push(role);
+    }
+  }
+  return made;
+}
+
+function isOurs(login: ResponseFields, own: ReadonlySet<string>): boolean {
+  const policies = login['token_policies'];
+  return (
+    Array.isArray(policies) &&
+    policies.length > 0 &&
+    policies.every((one) => own.has(String(one))) &&
+    login['token_no_default_policy'] === true &&
+    login['token_ttl'] === login['token_max_ttl']
+  );
+}

@@ -1,0 +1,13 @@
+import type { QuorateError } from '../core/errors.ts';
+import { toResponseError as serverRefusal } from '../vault/responses/errors.ts';
+import type { VaultResponse } from '../vault/cluster/peer.ts';
+import type { TokenSession } from '../vault/auth/token-lifecycle.ts';
+
+/** A login on a cluster, as far as databases need one. */
+export type VaultSession = TokenSession;
+
+const NO_POLICY = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
+
+/** What a refusal means, for requests whose statuses mean nothing more: see `refusal` of vault. */
+export const databaseEngineError = (asked: string, reply: VaultResponse, hint?: string): QuorateError =>
+  serverRefusal('the server', asked, reply, hint ?? (reply.status === 403 ? NO_POLICY : undefined));

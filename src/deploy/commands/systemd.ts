@@ -1,0 +1,113 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { parseDuration } from '../../core/duration.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { renderNodeUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../systemd.ts';
+import { resolveAppRoleId, resolveNodeAuth } from '../../config/wallets.ts';
+import { defineCommand } from '../../cli/command.ts';
+import { parseReloadSignal } from '../../cli/reload-signal.ts';
+import { renderWatchSystemdUnit } from './watch-unit.ts';
+import { deployOptions, loadNodeDeployments } from './deployment.ts';
+
+/** `quorate deploy systemd WALLET -- COMMAND`: the hardened unit of one node, or with `--watch` that of the watch. */
+export const command = defineCommand({
+  arguments: [
+    { name: 'WALLET', optional: true, description: 'name of a wallet in quorate.yaml' },
+    {
+      name: 'COMMAND',
+      variadic: true,
+      optional: true,
+      description: "the node's program, after --; with --watch, arguments for quorate watch",
+    },
+  ],
+  options: {
+    ...deployOptions,
+    'node': { value: 'NAME', description: 'node to generate the unit for' },
+    'watch': { value: 'USER', description: 'generate a unit for quorate watch, run as a user who can read the logs' },
+    'quorate': { value: 'PATH', description: 'path of quorate on the target host (default: /usr/bin/quorate)' },
+    'unit': {
+      value: 'UNIT',
+      description: 'unit to generate: node (default), or with --tls also renewal or timer',
+    },
+    'reload': {
+      value: 'SIGNAL',
+      description:
+        'with --tls, for the node and renewal units: signal to send to the program when its certificate is renewed',
+    },
+    'program-notifies': { description: 'the program notifies systemd itself when it is ready (sd_notify)' },
+  },
+  examples: [
+    {
+      command: 'quorate deploy systemd treasury --node north -- /usr/bin/mpc-node > quorate-node.service',
+      text: 'generate a unit for /etc/systemd/system; review it before you install it',
+    },
+    {
+      command: 'quorate deploy systemd treasury --node north --tls --unit timer > quorate-node-tls.timer',
+      text: 'generate the renewal timer; --unit renewal generates quorate-node-tls.service',
+    },
+    {
+      command: 'quorate deploy systemd --watch openbao -- /var/log/openbao/audit.log > quorate-watch.service',
+      text: 'generate a unit that monitors the audit logs as the user openbao',
+    },
+  ],
+  async run(context, values, given) {
+    const quorate = values.quorate ?? '/usr/bin/quorate';
+    if (!/^\/[\w./@+-]+$/.test(quorate))
+      throw new QuorateError('usage', '--quorate takes an absolute path without spaces');
+    if (values.watch !== undefined) {
+      const foreign = (
+        ['node', 'wait', 'tls', 'unit', 'reload', 'program-notifies', 'accept-shared-root'] as const
+      ).find((one) => values[one] !== undefined);
+      if (foreign !== undefined) throw new QuorateError('usage', `--${foreign} cannot be combined with --watch`);
+      const watching = await renderWatchSystemdUnit(context, values.watch, quorate, given);
+      context.output.result({ unit: watching.join('\n') }, () => watching);
+      return undefined;
+    }
+    const [name, ...program] = given;
+    if (name === undefined)
+      throw new QuorateError('usage', 'specify a wallet, or --watch USER to generate the unit for quorate watch');
+    const { unit: wanted = 'node' } = values;
+    if (wanted !== 'node' && (values.tls !== true || !['renewal', 'timer'].includes(wanted))) {
+      throw new QuorateError('usage', '--unit takes node, or with --tls also renewal or timer');
+    }
+    if (values.reload !== undefined && values.tls !== true) throw new QuorateError('usage', '--reload requires --tls');
+    const reload = values.reload === undefined ? undefined : parseReloadSignal(values.reload);
+    const { known, all } = await loadNodeDeployments(context, name, wanted === 'node' ? program : undefined, values);
+    const deployment = all.find(({ node }) => node === values.node);
+    if (deployment === undefined) {
+      const names = all.map(({ node }) => node).join(', ');
+      throw new QuorateError('usage', 'no node specified: use --node NAME', {
+        hint: `Nodes of this wallet: ${names}.`,
+      });
+    }
+    const print = (unit: string): void => {
+      context.output.result({ unit }, () => unit.trimEnd().split('\n'));
+    };
+    if (wanted !== 'node') {
+      print(
+        wanted === 'timer'
+          ? renderTlsRenewalTimer(deployment)
+          : renderTlsRenewalUnit(deployment, quorate, reload !== undefined),
+      );
+      return undefined;
+    }
+    const described = known.config.nodes[deployment.node];
+    const login = resolveNodeAuth(name, deployment.node, described ?? {});
+    if (login !== undefined && login.method !== 'approle') {
+      throw new QuorateError('usage', `cannot generate a unit for a node that uses the ${login.method} auth method`, {
+        hint: 'Generate a unit for AppRole, and edit its QUORATE_LOGIN variable.',
+      });
+    }
+    const role = described?.role?.method === 'approle' ? described.role : undefined;
+    if (role?.['secret-id-uses'] !== 0 || parseDuration(role['secret-id-ttl']) !== 0) {
+      context.output.warn(
+        'the node cannot restart after its secret id expires (exit 4): set ' +
+          'role: { method: approle, secret-id-uses: 0, secret-id-ttl: 0s }, and run quorate shares setup',
+      );
+    }
+    const roleId = resolveAppRoleId(name, deployment.node, described?.auth);
+    const byAppRole = `approle,mount=${login?.mount ?? 'approle'},role-id=${roleId},secret-id-file=%d/secret-id`;
+    const programNotifies = values['program-notifies'] === true;
+    print(renderNodeUnit(deployment, { quorate, login: byAppRole, programNotifies, ...omitUndefined({ reload }) }));
+    return undefined;
+  },
+});

@@ -1,0 +1,182 @@
+import {
+  type NodeDeployment,
+  buildNodeEnvironment,
+  NODE_TLS_FOLDER,
+  buildBootTlsArguments,
+} from './node-environment.ts';
+
+interface UnitOptions {
+  /** The absolute path of quorate. */
+  readonly quorate: string;
+  /** As `--login` takes it; `%d` is the folder of the unit's credentials. */
+  readonly login: string;
+  /** Whether the program tells systemd itself that it is ready (sd_notify); else quorate does when it hands over. */
+  readonly programNotifies: boolean;
+  /** Tells the program that its certificate was renewed. */
+  readonly reload?: NodeJS.Signals;
+}
+
+/**
+ * No core dump, no swap, no debugger: what is in the process's memory stays there. MemoryDenyWriteExecute is not there, as
+ * Node compiles into memory; PrivateDevices is not, as a token may be a device.
+ */
+export const SYSTEMD_HARDENING_DIRECTIVES: readonly string[] = [
+  'LimitCORE=0',
+  'MemorySwapMax=0',
+  'SystemCallFilter=@system-service',
+  'SystemCallFilter=~@debug process_vm_readv process_vm_writev kcmp pidfd_getfd userfaultfd',
+  'SystemCallErrorNumber=EPERM',
+  'SystemCallArchitectures=native',
+  'CapabilityBoundingSet=',
+  'AmbientCapabilities=',
+  'NoNewPrivileges=yes',
+  'UMask=0077',
+  'ProtectSystem=strict',
+  'ProtectHome=yes',
+  'PrivateTmp=yes',
+  'PrivateMounts=yes',
+  'ProtectProc=invisible',
+  'ProtectClock=yes',
+  'ProtectHostname=yes',
+  'ProtectKernelLogs=yes',
+  'ProtectKernelModules=yes',
+  'ProtectKernelTunables=yes',
+  'ProtectControlGroups=yes',
+  'RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6',
+  'RestrictNamespaces=yes',
+  'RestrictRealtime=yes',
+  'RestrictSUIDSGID=yes',
+  'LockPersonality=yes',
+  'KeyringMode=private',
+  'RemoveIPC=yes',
+];
+
+/**
+ * The unit of a node. `node boot` becomes the program (the process stays the same), so systemd watches the program
+ * itself; the unit is started once the program, or quorate for it, says READY=1, and what depends on it waits for that.
+ */
+export function renderNodeUnit(
+  deployment: NodeDeployment,
+  { quorate, login, programNotifies, reload }: UnitOptions,
+): string {
+  const { wallet, node, wait, program } = deployment;
+  const environment = { ...buildNodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate', QUORATE_LOGIN: login };
+  const ready = programNotifies ? [] : ['--ready'];
+  const options = ['--wait', wait.toString(), ...buildBootTlsArguments(deployment), ...ready];
+  const command = [quorate, 'node', 'boot', wallet, ...options, '--exec', '--', ...program];
+  return [
+    '[Unit]',
+    `Description=Node ${node} of the wallet ${wallet}`,
+    'Wants=network-online.target',
+    'After=network-online.target',
+    ...(deployment.tlsRoots === undefined ? [] : [`Wants=${RENEWAL_UNIT_NAME}.timer`]),
+    '',
+    '[Service]',
+    '# READY=1 is sent by the program, or by systemd-notify, which quorate runs just before it starts the program.',
+    'Type=notify',
+    `NotifyAccess=${programNotifies ? 'main' : 'all'}`,
+    `TimeoutStartSec=${wait + 60}`,
+    "# Restart on any failure: the program's exit status cannot be distinguished from quorate's.",
+    'Restart=on-failure',
+    'RestartSec=10',
+    ...STATE_DIRECTIVES,
+    ...(deployment.tlsRoots === undefined ? [] : TLS_DIRECTIVES),
+    '# Owned by root, and only readable by root. This unit gets copies in memory.',
+    'LoadCredential=secret-id:/etc/quorate/secret-id',
+    'LoadCredential=ca.pem:/etc/quorate/ca.pem',
+    ...CREDENTIAL_DIRECTIVES,
+    ...environmentLines({ ...environment, BAO_CACERT: '%d/ca.pem' }),
+    startLine(command),
+    ...(reload === undefined ? [] : [`ExecReload=/bin/kill -s ${reload.slice('SIG'.length)} $MAINPID`]),
+    '',
+    ...SYSTEMD_HARDENING_DIRECTIVES,
+    '',
+    '[Install]',
+    'WantedBy=multi-user.target',
+    '',
+  ].join('\n');
+}
+
+/** The node's unit starts the timer, which is named like the service that it starts. */
+const RENEWAL_UNIT_NAME = 'quorate-node-tls';
+const STATE_DIRECTIVES = [
+  'User=quorate-node',
+  "# The node's keys and state. Run quorate shares enroll as the same user, with this folder.",
+  'StateDirectory=quorate',
+  'StateDirectoryMode=0700',
+  'WorkingDirectory=%S/quorate',
+];
+const TLS_DIRECTIVES = [
+  "# The node's TLS certificate, in memory. The folder is kept when either of the two units that write it stops.",
+  `RuntimeDirectory=${NODE_TLS_FOLDER.slice('/run/'.length)}`,
+  'RuntimeDirectoryMode=0700',
+  'RuntimeDirectoryPreserve=yes',
+];
+const CREDENTIAL_DIRECTIVES = [
+  '# The signing key, if /etc/credstore has it under this name. Otherwise it is in the state directory, or in an HSM.',
+  'LoadCredential=quorate-signing-key',
+  "# The HSM's PIN, also from /etc/credstore.",
+  'LoadCredential=quorate-pin',
+];
+
+/**
+ * What renews the certificate of a node. It talks to no server, so it has no login.
+ * @param reloads whether the node is then reloaded, which its unit must be able to.
+ */
+export function renderTlsRenewalUnit(deployment: NodeDeployment, quorate: string, reloads = false): string {
+  const { wallet, node } = deployment;
+  return [
+    '[Unit]',
+    `Description=Renew the TLS certificate of node ${node} of the wallet ${wallet}`,
+    '',
+    '[Service]',
+    'Type=oneshot',
+    ...STATE_DIRECTIVES,
+    ...TLS_DIRECTIVES,
+    ...CREDENTIAL_DIRECTIVES,
+    ...environmentLines({ ...buildNodeEnvironment(deployment), QUORATE_NODE_HOME: '%S/quorate' }),
+    startLine([quorate, 'node', 'tls', wallet, '--output', NODE_TLS_FOLDER]),
+    ...(reloads
+      ? [
+          '# Runs as root: reloads the program, if it is running.',
+          'ExecStartPost=+/usr/bin/systemctl try-reload-or-restart quorate-node.service',
+        ]
+      : []),
+    '',
+    ...SYSTEMD_HARDENING_DIRECTIVES,
+    '',
+  ].join('\n');
+}
+
+/** A certificate is valid for a day: a renewal may fail three times before anybody is refused. */
+export function renderTlsRenewalTimer({ wallet, node }: NodeDeployment): string {
+  return [
+    '[Unit]',
+    `Description=Renew the TLS certificate of node ${node} of the wallet ${wallet} every six hours`,
+    '',
+    '[Timer]',
+    'OnActiveSec=6h',
+    'OnUnitActiveSec=6h',
+    'RandomizedDelaySec=10min',
+    '',
+    '[Install]',
+    'WantedBy=timers.target',
+    '',
+  ].join('\n');
+}
+
+function environmentLines(environment: Readonly<Record<string, string>>): readonly string[] {
+  return Object.entries(environment).map(
+    ([name, value]) => `Environment=${quoteSystemdArgument(`${name}=${value}`, true)}`,
+  );
+}
+
+function startLine(command: readonly string[]): string {
+  return `ExecStart=${command.map((word, index) => (index === 0 ? word : quoteSystemdArgument(word))).join(' ')}`;
+}
+
+/** A word as a unit file takes it (systemd.service(5), "Command lines"); `specifiers` leaves `%S` and the like. */
+export function quoteSystemdArgument(word: string, specifiers = false): string {
+  const plain = specifiers ? word : word.replaceAll('%', '%%').replaceAll('$', '$$$$');
+  return /^[\w@%+=:,./-]+$/.test(plain) ? plain : `"${plain.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
+}

@@ -1,0 +1,104 @@
+import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../core/finding.ts';
+import { formatDuration } from '../core/duration.ts';
+import { formatCount } from '../core/text-layout.ts';
+import type { ParsedBlocklist } from './blocklist-parser.ts';
+
+/** An address of the proxy itself that is always refused, so that it can be tried whether any is. */
+export const BLOCKLIST_TEST_ADDRESS = '127.0.0.254';
+export const BLOCKLIST_TEST_NAME = 'trial';
+
+/** Where the proxies have the refused networks, each with the name of the list that it comes from. */
+export const BLOCKLIST_MAP_FILE = '/etc/haproxy/quorate/refused.map';
+
+/** Something that says whom to refuse. */
+export interface BlocklistSource {
+  readonly name: string;
+  /** Seconds after which it is stale. */
+  readonly oldest: number;
+  /** What it says now, and how old that is in seconds. @throws QuorateError where it cannot be read. */
+  readonly read: () => Promise<ParsedBlocklist & { readonly age: number }>;
+}
+
+/** The networks of each source, by its name. */
+type BlockedNetworks = ReadonlyMap<string, readonly string[]>;
+
+/**
+ * What the sources say now. Where one is broken, what it said last stays as it was: neither is everybody let in, nor anybody
+ * shut out by half a list.
+ */
+export async function refreshBlocklists(
+  sources: readonly BlocklistSource[],
+  before: BlockedNetworks,
+): Promise<{ readonly refused: BlockedNetworks; readonly findings: readonly Finding[] }> {
+  const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
+  const findings: Finding[] = [];
+  for (const { name, oldest, read } of sources) {
+    const about = namedCheck('list', name);
+    const last = before.get(name) ?? [];
+    const keep = (why: string): void => {
+      refused.set(name, last);
+      const kept = last.length === 0 ? 'this list blocks no addresses' : `keeping its ${last.length} previous entries`;
+      findings.push(errorFinding(about, `${why}: ${kept}`, 'Check the job that downloads this list.'));
+    };
+    try {
+      const { networks, tooWide, strange, isSweeping, isBare, age } = await read();
+      if (networks.length === 0 && !isBare) {
+        keep('contains no IP addresses');
+        continue;
+      }
+      if (strange > networks.length) {
+        keep('contains mostly invalid entries');
+        continue;
+      }
+      if (isSweeping) {
+        keep('would block most of the Internet');
+        continue;
+      }
+      refused.set(name, networks);
+      const size = formatCount(networks.length, 'network', 'networks');
+      if (age > oldest) {
+        findings.push(
+          errorFinding(about, `is ${formatDuration(age)} old: ${size}`, 'Check the job that downloads this list.'),
+        );
+      } else {
+        findings.push(okFinding(about, size));
+      }
+      if (strange > 0)
+        findings.push(warningFinding(about, `skipped ${formatCount(strange, 'invalid entry', 'invalid entries')}`));
+      if (tooWide.length > 0) {
+        findings.push(
+          warningFinding(about, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`),
+        );
+      }
+    } catch (error) {
+      keep(error instanceof Error ? error.message : 'cannot be read');
+    }
+  }
+  return { refused, findings };
+}
+
+/** The text of a map of HAProxy. A network that several lists have is that of the first. */
+export function renderBlocklistMap(refused: BlockedNetworks): string {
+  const seen = new Set<string>();
+  const lines: string[] = [];
+  for (const [name, networks] of refused) {
+    for (const network of networks) {
+      if (seen.has(network)) continue;
+      seen.add(network);
+      lines.push(`${network} ${name}\n`);
+    }
+  }
+  return lines.join('');
+}
+
+export function parseBlocklistMap(text: string): BlockedNetworks {
+  const refused = new Map<string, string[]>();
+  for (const line of text.split('\n')) {
+    const [network = '', name] = line.split(' ');
+    if (name === undefined) continue;
+    const own = refused.get(name);
+    if (own === undefined) refused.set(name, [network]);
+    else own.push(network);
+  }
+  return refused;
+}

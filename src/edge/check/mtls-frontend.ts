@@ -1,0 +1,176 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
+import { formatCount } from '../../core/text-layout.ts';
+import { readPath } from '../../vault/api/commands.ts';
+import { EDGE_ERROR_TEXTS } from '../../vault/responses/edge-errors.ts';
+import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
+import { getVaultVariableName } from '../../vault/cluster/cli-name.ts';
+import { type EdgePathAllowlist, buildAllowlist, matchesPathPatterns, trimTrailingWildcard } from '../allowlist.ts';
+import { formatHostPort } from '../topology.ts';
+import { probeTlsHandshake } from '../connection-probes.ts';
+import { describeReply, type FrontendClient, hasHttpStatus } from './frontend-client.ts';
+import type { EdgeCheckContext } from './context.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type UntestedAspect } from './report.ts';
+import { findProxyHost, findRoutingProblem, type FrontendRouteReport } from './tcp-frontends.ts';
+import { createSelfSignedClientCertificate } from './untrusted-certificate.ts';
+
+const CLIENTS_FRONTEND_CHECK = { code: 'clients-frontend', subject: 'clients frontend' };
+const ALLOWED_PATHS_CHECK = { code: 'allowed-paths', subject: 'allowed paths' };
+const REFUSED_PATHS_CHECK = { code: 'refused-paths', subject: 'refused paths' };
+const CLIENT_CERTIFICATE_CHECK = { code: 'client-certificate', subject: 'client certificate' };
+const CERTIFICATE_HEADER_CHECK = { code: 'certificate-header', subject: 'certificate header' };
+
+/**
+ * Both servers answer this query with 400 before they handle or audit the request. A probe therefore causes no failed
+ * login, and no entry that `quorate watch` or CrowdSec would count.
+ */
+const INVALID_QUERY = '?list=quorate-edge-check';
+const PROBE_NAME = 'quorate-edge-check';
+const UNLISTED_PATHS = [`${PROBE_NAME}/unlisted`, 'sys/unseal', 'sys/raw/core', 'sys/policies/acl/default'];
+/** Ways to leave an allowed prefix. */
+const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((end) => `sys/internal/ui/mounts/${end}`);
+
+/** Checks the layer-7 frontend: without a client certificate, and with one if there is any. */
+export async function checkClientsFrontend(context: EdgeCheckContext, active: Peer): Promise<FrontendRouteReport> {
+  const { edge, certificate, connect } = context;
+  if (edge.clients === undefined) return { findings: [], routes: [] };
+  const [host, { port }] = [findProxyHost(edge, active), edge.clients];
+  const anonymous = await checkUntrustedClients(host, port);
+  if (certificate === undefined) {
+    return { findings: [anonymous], untested: [skipFrontend('no client certificate was given')], routes: [] };
+  }
+  // This frontend presents the proxies' certificate, to which a peer's server name and pin do not apply.
+  const { ca, authorities, namespace } = active.settings;
+  const { isFromLogin, ...files } = certificate;
+  const client = connect({
+    name: 'the clients frontend',
+    address: `https://${formatHostPort(host, port)}`,
+    ...omitUndefined({ ca, authorities, namespace }),
+    ...files,
+  });
+  const first = await client.send(readPath('health'));
+  if (first instanceof QuorateError) {
+    if (first.code.startsWith('file-') || first.code === 'usage') throw first;
+    if (isFromLogin) {
+      const reason = `cannot connect with the cert auth method's certificate (${first.message})`;
+      return { findings: [anonymous], untested: [skipFrontend(reason)], routes: [] };
+    }
+    const hint =
+      anonymous.severity === 'error'
+        ? HAPROXY_CONFIG_DRIFT_HINT
+        : `Check that clients.authority issued the client certificate, that clients.certificate is for ${host}, and that the cluster's ca file includes its CA. ${HAPROXY_CONFIG_DRIFT_HINT}`;
+    return { findings: [anonymous, errorFinding(CLIENTS_FRONTEND_CHECK, first.message, hint)], routes: [] };
+  }
+  const problem = await findRoutingProblem(context, () => client.identify());
+  if (problem !== undefined) {
+    const hint = `If the other frontends work, check clients.proxy-certificate against proxies-authority, and servers-authority. ${HAPROXY_CONFIG_DRIFT_HINT}`;
+    return { findings: [anonymous, errorFinding(CLIENTS_FRONTEND_CHECK, problem, hint)], routes: [] };
+  }
+  const allowlist = buildAllowlist(edge);
+  return {
+    findings: [
+      anonymous,
+      okFinding(CLIENTS_FRONTEND_CHECK, `reaches the active node with a client certificate, on port ${port}`),
+      await checkAllowedPaths(client, allowlist),
+      await checkRefusedPaths(client, allowlist, edge.clients.paths),
+      await checkCertificateHeader(client),
+    ],
+    routes: [{ client, reachesActive: true, terminatesTls: true }],
+  };
+}
+
+const skipFrontend = (reason: string): UntestedAspect => ({
+  code: 'clients-frontend',
+  text: `requests through the clients frontend, its allowlist and its headers: ${reason}`,
+  hint: `Set ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')} to a certificate that clients.authority issued.`,
+});
+
+async function checkUntrustedClients(host: string, port: number): Promise<Finding> {
+  const about = CLIENT_CERTIFICATE_CHECK;
+  const greeting = await probeTlsHandshake(host, port, { asks: true });
+  if (greeting !== 'closes') {
+    const text =
+      greeting === 'greets' ? 'a client without a certificate gets a response' : `port ${port} is not responding`;
+    return errorFinding(about, text, HAPROXY_CONFIG_DRIFT_HINT);
+  }
+  return (await probeTlsHandshake(host, port, { asks: true, identity: await createSelfSignedClientCertificate() })) ===
+    'closes'
+    ? okFinding(about, 'the clients frontend refuses a client with no certificate or a self-signed one')
+    : errorFinding(about, 'a client with a self-signed certificate is not refused', HAPROXY_CONFIG_DRIFT_HINT);
+}
+
+const samplePath = (pattern: string): string => pattern.replace(/\*$/, PROBE_NAME);
+
+const isRefusedWith = (reply: VaultResponse | QuorateError, text: string): boolean =>
+  !(reply instanceof QuorateError) && reply.errors.includes(text);
+
+async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }: EdgePathAllowlist): Promise<Finding> {
+  const patterns = [...anyMethod, ...getOnly];
+  const blocked: string[] = [];
+  for (const pattern of patterns) {
+    const reply = await client.send(`${samplePath(pattern)}${INVALID_QUERY}`);
+    // A 429 comes from a limit, and limits apply after the allowlist.
+    const passed =
+      !(reply instanceof QuorateError) &&
+      reply.status < 500 &&
+      ![EDGE_ERROR_TEXTS.unlistedPath, EDGE_ERROR_TEXTS.ambiguousPath].some((text) => isRefusedWith(reply, text));
+    if (!passed) blocked.push(pattern);
+  }
+  return blocked.length === 0
+    ? okFinding(
+        ALLOWED_PATHS_CHECK,
+        `the clients frontend forwards all ${formatCount(patterns.length, 'path', 'paths')}`,
+      )
+    : errorFinding(
+        ALLOWED_PATHS_CHECK,
+        `the clients frontend does not forward ${blocked.join(', ')}`,
+        HAPROXY_CONFIG_DRIFT_HINT,
+      );
+}
+
+async function checkRefusedPaths(
+  client: FrontendClient,
+  { anyMethod, getOnly }: EdgePathAllowlist,
+  configured: readonly string[],
+): Promise<Finding> {
+  // A deployed list that is one level wider than the configured one forwards these.
+  const neighbours = configured.map((path) => trimTrailingWildcard(path).replace(/[^/]*$/, PROBE_NAME));
+  const unlisted = [...new Set([...UNLISTED_PATHS, ...neighbours])].filter(
+    (path) => !matchesPathPatterns([...anyMethod, ...getOnly], path),
+  );
+  const probes = [
+    ...unlisted.map((path) => ({ method: 'GET', path, text: EDGE_ERROR_TEXTS.unlistedPath })),
+    // The servers do not implement TRACE, so this request has no effect if it passes.
+    ...getOnly.map((path) => ({ method: 'TRACE', path: samplePath(path), text: EDGE_ERROR_TEXTS.unlistedPath })),
+    ...AMBIGUOUS_PATHS.map((path) => ({ method: 'GET', path, text: EDGE_ERROR_TEXTS.ambiguousPath })),
+  ];
+  const passed: string[] = [];
+  for (const { method, path, text } of probes) {
+    const reply = await client.send(`${path}${INVALID_QUERY}`, { method });
+    if (!isRefusedWith(reply, text)) passed.push(`${method} ${path}`);
+  }
+  return passed.length === 0
+    ? okFinding(
+        REFUSED_PATHS_CHECK,
+        `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`,
+      )
+    : errorFinding(
+        REFUSED_PATHS_CHECK,
+        `the clients frontend does not refuse ${passed.join(', ')}`,
+        HAPROXY_CONFIG_DRIFT_HINT,
+      );
+}
+
+/** A server rejects a header that it cannot decode, so this request succeeds only if the header does not reach it. */
+async function checkCertificateHeader(client: FrontendClient): Promise<Finding> {
+  const about = CERTIFICATE_HEADER_CHECK;
+  const reply = await client.send(readPath('leader'), { headers: { 'Client-Cert': ':!:' } });
+  return hasHttpStatus(reply, 200)
+    ? okFinding(about, 'the servers ignore a Client-Cert header that the client sets')
+    : errorFinding(
+        about,
+        `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeReply(reply)}`,
+        HAPROXY_CONFIG_DRIFT_HINT,
+      );
+}

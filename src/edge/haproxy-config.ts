@@ -1,0 +1,108 @@
+import { isIP } from 'node:net';
+import { STICK_TABLE_CLIENT_KEY, renderClientsFrontend } from './mtls-frontend.ts';
+import { type EdgeTopology, formatHostPort, type PeerFrontend, INIT_STATE_DOWN_LINES } from './topology.ts';
+import { BLOCKLIST_MAP_FILE } from './blocklist.ts';
+
+/** Connections that an address has beside those of its nodes: people, and tools that look after them. */
+const SPARE_CONNECTIONS = 20;
+/** Where `quorate.yaml` names no networks: many lists have these, as nobody comes from there on the Internet. */
+const PRIVATE_NETWORKS = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'];
+
+/**
+ * `haproxy.cfg` for HAProxy from 2.6 on: TLS goes through untouched, and the PROXY protocol tells the servers who comes.
+ */
+export function renderHaproxyConfig(edge: EdgeTopology): string {
+  const { frontends, listen, leaderPort, proxies } = edge;
+  const leader = leaderPort === undefined ? undefined : formatHostPort(listen, leaderPort);
+  const [source] = proxies.length === 1 ? proxies : [];
+  // An address that changes is looked up again; HAProxy starts also while a name is not known.
+  const isNamed = frontends.some(({ host }) => isIP(host) === 0);
+  const server = ({ peer, host, port }: PeerFrontend): string =>
+    [
+      `  server ${peer} ${formatHostPort(host, port)}`,
+      ...(isIP(host) === 0 ? ['resolvers system init-addr last,libc,none'] : []),
+      ...(source === undefined ? [] : [`source ${source}`]),
+      'send-proxy-v2',
+    ].join(' ');
+  const binds = [
+    ...(leader === undefined ? [] : [`  bind ${leader} name leader`]),
+    ...frontends.map(({ peer, bind }) => `  bind ${bind} name peer-${peer}`),
+  ];
+  const lines = [
+    'global',
+    '  log /dev/log local0',
+    '  chroot /var/lib/haproxy',
+    '  user haproxy',
+    '  group haproxy',
+    '  stats socket /run/haproxy/admin.sock mode 660 level admin',
+    '',
+    'defaults',
+    '  log global',
+    '  mode tcp',
+    '  option tcplog',
+    '  option dontlognull',
+    '  option clitcpka',
+    '  option srvtcpka',
+    '  timeout connect 3s',
+    "  # Longer than clients keep an idle connection, and than the servers' longest request.",
+    '  timeout client 5m',
+    '  timeout server 5m',
+    '',
+    ...(isNamed ? ['resolvers system', '  parse-resolv-conf', ''] : []),
+    '# An entry for each client address (for each /64 of IPv6), shared by all frontends.',
+    'backend addresses',
+    '  stick-table type ipv6 size 200k expire 10m store conn_cur,conn_rate(10s)',
+    '',
+    'frontend doors',
+    ...binds,
+    ...renderConnectionRules(edge),
+    '  use_backend %[so_name]',
+    '',
+    ...(leader === undefined ? [] : leaderLines(frontends.map(server))),
+    '# Ceremonies speak to each peer by itself, also to a sealed one: no health check decides here.',
+    ...frontends.flatMap((frontend) => [`backend peer-${frontend.peer}`, server(frontend), '']),
+  ];
+  const from = source === undefined ? '' : ` source ${source}`;
+  return [...lines, ...renderClientsFrontend(edge, renderConnectionRules(edge), from)].join('\n');
+}
+
+function renderConnectionRules({ networks, otherNodes, connections, refuses }: EdgeTopology): string[] {
+  const most = (nodes: number): string => (connections * nodes + SPARE_CONNECTIONS).toString();
+  // A list that has everybody's address, or 10.0.0.0/8, must not shut out the cluster's own nodes.
+  const known = networks.flatMap(({ network }) => (network.endsWith('/0') ? [] : [network]));
+  const own = known.length > 0 ? known : PRIVATE_NETWORKS;
+  return [
+    ...(refuses
+      ? [
+          `  acl own src ${own.join(' ')}`,
+          `  tcp-request connection reject if !own { src,map_ip(${BLOCKLIST_MAP_FILE}) -m found }`,
+        ]
+      : []),
+    '  # The most connections of one address, new in ten seconds and open: by the nodes that stand behind it.',
+    `  tcp-request connection set-var(sess.most) int(${most(otherNodes)})`,
+    ...networks.map(
+      ({ network, nodes }) => `  tcp-request connection set-var(sess.most) int(${most(nodes)}) if { src ${network} }`,
+    ),
+    // Counted are those that are let in: nodes that try again and again are not shut out for it.
+    `  tcp-request connection reject if ${renderLimitReached('conn_rate')} || ${renderLimitReached('conn_cur')}`,
+    `  tcp-request connection track-sc0 ${STICK_TABLE_CLIENT_KEY} table addresses`,
+  ];
+}
+
+const renderLimitReached = (counter: string): string =>
+  `{ ${STICK_TABLE_CLIENT_KEY},table_${counter}(addresses),sub(sess.most) ge 0 }`;
+
+function leaderLines(servers: readonly string[]): string[] {
+  return [
+    '# Whichever peer leads. The check sends nothing secret, and TLS of clients ends at the servers: it need not know them.',
+    'backend leader',
+    '  option httpchk',
+    '  http-check send meth GET uri /v1/sys/health ver HTTP/1.1 hdr Host quorate-edge',
+    '  http-check expect status 200',
+    '  option redispatch',
+    '  default-server check check-ssl verify none check-send-proxy inter 1s fastinter 200ms fall 2 rise 1',
+    ...INIT_STATE_DOWN_LINES,
+    ...servers,
+    '',
+  ];
+}

@@ -1,0 +1,52 @@
+import { isIP } from 'node:net';
+import { type EdgeTopology, formatHostPort, type PeerFrontend } from './topology.ts';
+
+/** Nobody's address (RFC 5737): what is not known yet lets nobody in. */
+const PLACEHOLDER_PROXY_ADDRESS = '192.0.2.1';
+
+/** The response header in which a listener names its peer. No endpoint of the API identifies a standby. */
+export const PEER_NAME_HEADER = 'X-Quorate-Peer';
+
+/** The `listener` stanza of each peer for the proxies, to stand beside its own; for OpenBao and HashiCorp Vault. */
+export function renderListenerStanza({ peer, host, port, clientsPort }: PeerFrontend, edge: EdgeTopology): string {
+  const { proxies, certificate, key, clients } = edge;
+  const on = isIP(host) === 0 ? '0.0.0.0' : host;
+  const known = (proxies.length === 0 ? [PLACEHOLDER_PROXY_ADDRESS] : proxies).join(',');
+  return [
+    'listener "tcp" {',
+    `  address         = "${formatHostPort(on, port)}"`,
+    '  # A second listener needs one of its own.',
+    `  cluster_address = "${formatHostPort(on, port + 1)}"`,
+    `  tls_cert_file   = "${certificate}"`,
+    `  tls_key_file    = "${key}"`,
+    '  # Never deny_unauthorized: in OpenBao one connection of a stranger then ends the listener until a restart.',
+    '  proxy_protocol_behavior         = "allow_authorized"',
+    `  proxy_protocol_authorized_addrs = "${known}"`,
+    '  # quorate edge check reads this header to learn which peer answered.',
+    `  custom_response_headers { "default" = { "${PEER_NAME_HEADER}" = ["${peer}"] } }`,
+    '}',
+    '',
+    ...(clients === undefined
+      ? []
+      : [
+          '# For the clients frontend, which terminates TLS.',
+          'listener "tcp" {',
+          `  address         = "${formatHostPort(on, clientsPort)}"`,
+          `  cluster_address = "${formatHostPort(on, clientsPort + 1)}"`,
+          `  tls_cert_file   = "${certificate}"`,
+          `  tls_key_file    = "${key}"`,
+          `  tls_client_ca_file                    = "${clients['proxies-authority']}"`,
+          '  tls_require_and_verify_client_cert    = true',
+          `  x_forwarded_for_authorized_addrs      = "${known}"`,
+          '  # Documented as true where they are not set; in OpenBao 2.7.2 they are false then.',
+          '  x_forwarded_for_reject_not_present    = true',
+          '  x_forwarded_for_reject_not_authorized = true',
+          '  # Logins by certificate. OpenBao reads the first decoder setting, Vault the second; each ignores the other.',
+          '  x_forwarded_for_client_cert_header    = "Client-Cert"',
+          '  x_forwarded_for_client_cert_decoders  = ["RFC9440"]',
+          '  x_forwarded_for_client_cert_header_decoders = "BASE64"',
+          '}',
+          '',
+        ]),
+  ].join('\n');
+}

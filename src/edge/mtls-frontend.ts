@@ -1,0 +1,129 @@
+import { EDGE_ERROR_TEXTS } from '../vault/responses/edge-errors.ts';
+import { addNamespaceRelativePaths, buildAllowlist, trimTrailingWildcard } from './allowlist.ts';
+import { type EdgeTopology, formatHostPort, INIT_STATE_DOWN_LINES } from './topology.ts';
+import { RATE_LIMIT_EXEMPT_PATHS, REQUESTS_PER_NODE_MINUTE } from './quotas.ts';
+
+/*
+ * The layer-7 frontend for programs: HAProxy terminates TLS, requires a client certificate, and opens a new TLS
+ * connection to the active node. The proxy sees all requests, so no ceremony uses this frontend.
+ */
+
+/** A path that a server could resolve differently from the rules here: `//`, `..`, and their encoded forms. */
+const AMBIGUOUS_PATH_PATTERN = String.raw`(//|/\.\.?(/|$)|%2[ef]|%5c|\\)`;
+
+/** The key of a client address in stick tables. An IPv6 client usually has a whole /64. */
+export const STICK_TABLE_CLIENT_KEY = 'src,ipmask(32,64)';
+
+/** Returns the lines of `haproxy.cfg` for the frontend. `guards` are its connection rules. */
+export function renderClientsFrontend(
+  edge: EdgeTopology,
+  guards: readonly string[],
+  source: string,
+): readonly string[] {
+  const { listen, clients, frontends } = edge;
+  if (clients === undefined) return [];
+  const { anyMethod, getOnly } = buildAllowlist(edge);
+  const unlisted = getOnly.length === 0 ? '!allowed' : '!allowed !readable || !allowed !{ method GET }';
+  const { tables, rules } = renderRequestLimits(edge);
+  return [
+    ...tables,
+    '# Programs with client certificates. TLS is terminated here.',
+    'frontend clients',
+    '  mode http',
+    '  option httplog',
+    '  timeout http-request 10s',
+    `  bind ${formatHostPort(listen, clients.port)} ssl crt ${clients.certificate} ca-file ${clients.authority} verify required ssl-min-ver TLSv1.2 alpn http/1.1`,
+    ...guards,
+    `  ${refuse(400, EDGE_ERROR_TEXTS.ambiguousPath)} if { path -m reg -i '${AMBIGUOUS_PATH_PATTERN}' }`,
+    ...anyMethod.map((path) => `  acl allowed ${matchPath(path)}`),
+    ...getOnly.map((path) => `  acl readable ${matchPath(path)}`),
+    `  ${refuse(403, EDGE_ERROR_TEXTS.unlistedPath)} if ${unlisted}`,
+    // HAProxy's own 503 is a web page, which a booting node would take for a permanent error.
+    `  ${refuse(503, EDGE_ERROR_TEXTS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
+    ...rules,
+    "  # These replace a client's own headers. Client-Cert is defined in RFC 9440.",
+    '  http-request set-header X-Forwarded-For %[src]',
+    '  http-request set-header Client-Cert :%[ssl_c_der,base64]:',
+    '  default_backend clients-leader',
+    '',
+    'backend clients-leader',
+    '  mode http',
+    '  option httpchk',
+    '  http-check send meth GET uri /v1/sys/health ver HTTP/1.1 hdr Host quorate-edge hdr X-Forwarded-For 127.0.0.1',
+    '  http-check expect status 200',
+    '  option redispatch',
+    `  default-server check inter 1s fastinter 200ms fall 2 rise 1 ssl verify required ca-file ${clients['servers-authority']} crt ${clients['proxy-certificate']}`,
+    ...INIT_STATE_DOWN_LINES,
+    // Else HAProxy would check the servers' certificates against the name by which a client calls the edge.
+    '  .if version_atleast(3.3)',
+    '  default-server no-sni-auto no-check-sni-auto',
+    '  .endif',
+    ...frontends.map(({ peer, host, clientsPort, serverName }) => {
+      const name =
+        serverName === undefined ? '' : ` verifyhost ${serverName} sni str(${serverName}) check-sni ${serverName}`;
+      return `  server ${peer} ${formatHostPort(host, clientsPort)}${name}${source}`;
+    }),
+    '',
+  ];
+}
+
+/**
+ * Limits each certificate, and each address by the nodes behind it. The servers cannot do the latter: a quota has one
+ * rate for all addresses. As on the servers, a request counts towards one limit of its address.
+ */
+function renderRequestLimits(edge: EdgeTopology): {
+  readonly tables: readonly string[];
+  readonly rules: readonly string[];
+} {
+  const classes = edge.classes.filter(({ paths }) => paths.length > 0);
+  const others = [...classes.map(({ name }) => `!${name}`), '!exempt'].join(' ');
+  const byAddress = [
+    ...classes.map(({ name, perNode }) => ({ table: `${name}-by-address`, perNode, condition: name })),
+    { table: 'requests-by-address', perNode: REQUESTS_PER_NODE_MINUTE, condition: others },
+  ];
+  const table = (name: string, type: string): readonly string[] => [
+    `backend ${name}`,
+    `  stick-table type ${type} size 200k expire 10m store http_req_rate(60s)`,
+    '',
+  ];
+  const tooMany = (text: string): string => `${refuse(429, text)} hdr Retry-After 5`;
+  return {
+    tables: [
+      '# Requests in a minute, by client certificate and by address.',
+      ...classes.flatMap(({ name }) => table(name, 'binary len 20')),
+      ...byAddress.flatMap((limit) => table(limit.table, 'ipv6')),
+    ],
+    rules: [
+      ...classes.flatMap(({ name, perNode, paths }) => [
+        ...addNamespaceRelativePaths(edge, paths).flatMap((path) =>
+          // An auth method's other paths, such as those of access key, are not logins.
+          name === 'logins'
+            ? [`  acl ${name} path_beg /v1/${trimTrailingWildcard(path)}/login`]
+            : [
+                `  acl ${name} path_beg /v1/${trimTrailingWildcard(path)}/`,
+                ...(path.endsWith('*') ? [] : [`  acl ${name} path /v1/${path}`]),
+              ],
+        ),
+        `  http-request track-sc1 ssl_c_sha1 table ${name} if ${name}`,
+        `  ${tooMany(EDGE_ERROR_TEXTS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
+      ]),
+      `  acl exempt path ${RATE_LIMIT_EXEMPT_PATHS.map((path) => `/v1/${path}`).join(' ')}`,
+      `  http-request set-var(txn.nodes) int(${edge.otherNodes})`,
+      ...edge.networks.map(
+        ({ network, nodes }) => `  http-request set-var(txn.nodes) int(${nodes}) if { src ${network} }`,
+      ),
+      // Only admitted requests are tracked, so that one node's retries do not lock out the others at its address.
+      ...byAddress.flatMap(({ table: name, perNode, condition }) => [
+        `  ${tooMany(EDGE_ERROR_TEXTS.addressLimit)} if ${condition} { ${STICK_TABLE_CLIENT_KEY},table_http_req_rate(${name}),div(txn.nodes) ge ${perNode} }`,
+        `  http-request track-sc2 ${STICK_TABLE_CLIENT_KEY} table ${name} if ${condition}`,
+      ]),
+    ],
+  };
+}
+
+/** Answers in the servers' error format, so that their clients show the text. */
+const refuse = (status: number, text: string): string =>
+  `http-request return status ${status} content-type application/json string '{"errors":["${text}"]}'`;
+
+const matchPath = (path: string): string =>
+  path.endsWith('*') ? `path_beg /v1/${path.slice(0, -1)}` : `path /v1/${path}`;

@@ -1,0 +1,230 @@
+import { omitUndefined } from '../core/omit-undefined.ts';
+import { createHash, randomBytes } from 'node:crypto';
+import { dirname, join } from 'node:path';
+import { readFile, realpath } from 'node:fs/promises';
+import { rethrowBug } from '../core/errors.ts';
+import { errorFinding, type Finding, hasErrorFinding, okFinding, warningFinding } from '../core/finding.ts';
+import { listCommandLines } from '../core/platform/processes.ts';
+import { KmsPluginClient } from './kms/client.ts';
+import { readFilePermissions, hasFilePermission, type ServerUser } from './file-permissions.ts';
+import { PLUGIN_FILE_NAME } from './kms/install.ts';
+import type { ConfiguredHsmSeal } from './check-config.ts';
+import { type SealHealth, parseProcessTitle } from './kms/process-title.ts';
+import type { StoredSeal } from './stored-seal.ts';
+
+const ROUND_TRIP_CHECK = { code: 'round-trip', subject: 'round trip' };
+const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
+const PLUGIN_LOG_CHECK = { code: 'plugin-log', subject: 'plugin log' };
+
+/** What a plugin is started with. */
+interface PluginStart {
+  /** See `buildPluginEnvironment`. */
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Whom it runs as, where whoever starts it is root. */
+  readonly user: ServerUser | undefined;
+}
+
+const OTHERS_WRITE = 0o022;
+const PLUGIN_TIMEOUT_MS = 60_000;
+
+/** Looks at the plugin's folder and file as the server does before it starts it; nothing is started. */
+export async function checkPluginFile(
+  { plugin }: ConfiguredHsmSeal,
+  folder: string | undefined,
+  user: ServerUser | undefined,
+): Promise<readonly Finding[]> {
+  if (plugin?.command === undefined || folder === undefined) return [];
+  const path = join(folder, plugin.command);
+  const [around, file] = [await readFilePermissions(folder), await readFilePermissions(path)];
+  if (around === undefined)
+    return [errorFinding('plugin', `the folder ${folder} does not exist`, 'Create it, owned by root, with mode 755.')];
+  if (file === undefined) {
+    const isForeign = !plugin.command.startsWith(PLUGIN_FILE_NAME);
+    const install = isForeign
+      ? "This is not quorate's plugin. Follow its own installation instructions."
+      : `quorate hsm plugin install --dir ${folder}`;
+    return [errorFinding('plugin', `${path} does not exist`, install)];
+  }
+  const findings: Finding[] = [];
+  const real = await realpath(path);
+  if (dirname(real) !== (await realpath(folder))) {
+    // "cannot execute files outside of configured plugin directory" (OpenBao 2.7.2)
+    findings.push(
+      errorFinding(
+        'plugin',
+        `${path} is a link to ${real}: the server does not run files outside plugin_directory`,
+        'Replace the link with the file itself.',
+      ),
+    );
+  }
+  for (const [name, one] of [
+    [folder, around],
+    [path, file],
+  ] as const) {
+    if ((one.mode & OTHERS_WRITE) !== 0) {
+      findings.push(errorFinding('plugin', `${name} is writable by users other than its owner`, `chmod go-w ${name}`));
+    }
+    if (user !== undefined && one.uid === user.uid && user.uid !== 0) {
+      findings.push(warningFinding('plugin', `${user.name} owns ${name}, and could modify it`, `chown root ${name}`));
+    }
+    if (user !== undefined && !(hasFilePermission('execute', one, user) && hasFilePermission('read', one, user))) {
+      findings.push(errorFinding('plugin', `${user.name} cannot read and execute ${name}`, `chmod 755 ${name}`));
+    }
+  }
+  if ((file.mode & 0o111) === 0)
+    findings.push(errorFinding('plugin', `${path} is not executable`, `chmod 755 ${path}`));
+  const is = createHash('sha256')
+    .update(await readFile(path))
+    .digest('hex');
+  if (is !== plugin.sha256?.toLowerCase()) {
+    findings.push(
+      errorFinding(
+        'plugin',
+        `the SHA-256 of ${path} does not match sha256sum`,
+        `If it is the right file, set sha256sum = "${is}"`,
+      ),
+    );
+  }
+  return hasErrorFinding(findings)
+    ? findings
+    : [...findings, okFinding('plugin', `${path} has the configured SHA-256`)];
+}
+
+/** What a plugin is tried with. */
+export interface PluginTestOptions {
+  /** Whether all tokens are there, which an encryption may need. */
+  readonly encrypts: boolean;
+  /** What the server has to decrypt at its next start, where that is known. */
+  readonly stored: StoredSeal | undefined;
+}
+
+/**
+ * Starts the plugin as the server does, and has it encrypt and decrypt. It logs in to the tokens: only for PINs that are
+ * known to be right.
+ */
+export async function testKmsPlugin(
+  { seal, plugin }: ConfiguredHsmSeal,
+  folder: string,
+  { env, user }: PluginStart,
+  { encrypts, stored }: PluginTestOptions,
+): Promise<readonly Finding[]> {
+  if (plugin?.command === undefined || (!encrypts && stored === undefined)) return [];
+  let process: KmsPluginClient | undefined;
+  try {
+    process = await KmsPluginClient.launch({
+      command: join(folder, plugin.command),
+      args: plugin.args,
+      env,
+      ...omitUndefined({ sha256: plugin.sha256, user }),
+      timeout: PLUGIN_TIMEOUT_MS,
+    });
+    await process.setConfig(Object.fromEntries(seal.settings));
+    const type = await process.type();
+    const tried = encrypts ? await testRoundTrip(process, type) : undefined;
+    if (tried?.severity === 'error') return [tried];
+    const opened = await testStoredKeys(process, type, stored);
+    const said = logged(process);
+    const ended = await process.stop();
+    process = undefined;
+    return [
+      ...(tried === undefined ? [] : [tried]),
+      ...opened,
+      ...said,
+      ...(ended
+        ? []
+        : [warningFinding(ROUND_TRIP_CHECK, 'the plugin did not terminate when asked to, and was killed')]),
+    ];
+  } catch (error) {
+    rethrowBug(error);
+    return [
+      errorFinding(ROUND_TRIP_CHECK, error.message, error.hint),
+      ...(process === undefined ? [] : logged(process)),
+    ];
+  } finally {
+    // One that is killed leaves its folder behind.
+    await process?.stop();
+  }
+}
+
+async function testRoundTrip(plugin: KmsPluginClient, type: string): Promise<Finding> {
+  const plaintext = new Uint8Array(randomBytes(32));
+  const start = performance.now();
+  const back = await plugin.decrypt(await plugin.encrypt(plaintext));
+  const took = (performance.now() - start).toFixed(0);
+  return Buffer.compare(back, plaintext) === 0
+    ? okFinding(ROUND_TRIP_CHECK, `the plugin (type ${type}) encrypted and decrypted in ${took} ms`)
+    : errorFinding(ROUND_TRIP_CHECK, 'the plugin could not decrypt its own ciphertext');
+}
+
+/** What a finding is about that says that the server needs a migration before this seal opens it. */
+export const MIGRATION_FINDING = 'migration';
+
+/** A good token with a good key may still be another one than what the server has stored was encrypted with. */
+async function testStoredKeys(
+  plugin: KmsPluginClient,
+  type: string,
+  stored: StoredSeal | undefined,
+): Promise<readonly Finding[]> {
+  if (stored === undefined) return [];
+  if (stored.type !== type) {
+    const under = stored.type === 'shamir' ? 'a Shamir seal' : `a seal of type ${stored.type}`;
+    return [
+      warningFinding(
+        MIGRATION_FINDING,
+        `this server still uses ${under}: after a restart with this configuration, it stays sealed until it is migrated`,
+        'quorate ceremony new migrate-seal',
+      ),
+    ];
+  }
+  if (stored.blobs.length === 0) return [];
+  try {
+    for (const blob of stored.blobs) (await plugin.decrypt(blob)).fill(0);
+    return [okFinding(STORED_KEYS_CHECK, "the plugin decrypts the server's stored keys")];
+  } catch (error) {
+    rethrowBug(error);
+    return [
+      errorFinding(
+        STORED_KEYS_CHECK,
+        `the plugin cannot decrypt the server's stored keys: ${error.message}`,
+        'If the server is still unsealed, do not restart or seal it. Restore the token or key named here, or the seal stanza that the server was started with.',
+      ),
+    ];
+  }
+}
+
+function logged({ log }: KmsPluginClient): Finding[] {
+  return log
+    .filter(({ level }) => level === 'warn' || level === 'error')
+    .map(({ message }) => warningFinding(PLUGIN_LOG_CHECK, message));
+}
+
+/**
+ * What the processes of the plugin `program` that run on this machine say of their seal; nothing where none runs. It is
+ * what each server's plugin has seen since its start, by its title: no proof, but the only word from the server's side.
+ */
+export function checkRunningPlugins(program: string): readonly Finding[] {
+  const commandLines = listCommandLines();
+  if (commandLines === undefined)
+    return [warningFinding('running', 'cannot list processes, so running plugins were not checked')];
+  return commandLines.flatMap(({ pid, text }) => {
+    const state = parseProcessTitle(text, program);
+    return state === undefined ? [] : describePluginState(pid, state);
+  });
+}
+
+function describePluginState(pid: number, { missing, away }: SealHealth): Finding[] {
+  const who = `the running plugin (process ${pid})`;
+  if (missing.length + away.length === 0) return [okFinding('running', `${who} has all tokens`)];
+  return [
+    ...(missing.length === 0
+      ? []
+      : [
+          warningFinding(
+            'running',
+            `${who} is degraded: the server's stored keys were encrypted without ${missing.join(', ')}`,
+            'Once all tokens respond, restart the peers one at a time: the active node re-encrypts the stored keys when it is unsealed.',
+          ),
+        ]),
+    ...(away.length === 0 ? [] : [warningFinding('running', `${who} gets no response from ${away.join(', ')}`)]),
+  ];
+}

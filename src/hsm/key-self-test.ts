@@ -1,0 +1,165 @@
+import { randomFillSync } from 'node:crypto';
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import type { OaepHash } from './pkcs11/mechanisms.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
+import type { GcmCiphertext } from './pkcs11/gcm.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
+import { bytesToHex, type EvaluatedHsmKey, MECHANISM_NAMES } from './seal-keys.ts';
+
+interface KeyTestOptions {
+  readonly rounds: number;
+  /** For RSA keys. */
+  readonly oaepHash: OaepHash;
+  /** Whether the token has to encrypt with an RSA key, which most servers do without it. */
+  readonly encryptOnToken?: boolean;
+}
+
+/** Milliseconds in the library. */
+export interface LatencyStats {
+  readonly median: number;
+  readonly slowest: number;
+}
+
+interface KeyTestResult {
+  readonly mechanism: string;
+  readonly rounds: number;
+  readonly encrypt: LatencyStats;
+  readonly decrypt: LatencyStats;
+  /** What was changed, and was refused. */
+  readonly refused: readonly string[];
+}
+
+/** As long as what a server has encrypted by its seal: the root key. */
+const PLAINTEXT_BYTES = 32;
+const AAD = new TextEncoder().encode('quorate hsm test');
+
+/**
+ * Proves with several rounds that a key encrypts and decrypts, and that the token refuses what was tampered with.
+ * Nothing on the token changes. Needs a session that is logged in.
+ * @throws QuorateError `hsm-key-unfit`, `hsm-mechanism-missing`, `hsm-failed` when what came back is not what went in,
+ *   or when a tampered text was decrypted, and as `toPkcs11Error`.
+ */
+export async function testSealKey(
+  library: IsolatedPkcs11Library,
+  session: IsolatedPkcs11Session,
+  key: EvaluatedHsmKey,
+  options: KeyTestOptions,
+): Promise<KeyTestResult> {
+  const [mechanism] = key.mechanisms;
+  if (mechanism === undefined) {
+    const why = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
+    throw new QuorateError('hsm-key-unfit', `key "${key.label}" is not suitable for a seal: ${why.join('; ')}`, {
+      hint: 'Create a suitable key with quorate hsm keygen.',
+    });
+  }
+  // Not by what the token lists: some list what they do not do, and some do more.
+  const result =
+    mechanism === 'aes-gcm'
+      ? trial(library, gcmWork(session, key), options.rounds)
+      : trial(library, oaepWork(session, key, options), options.rounds).catch((error: unknown) => {
+          throw withOtherHash(error, options.oaepHash);
+        });
+  return { mechanism: MECHANISM_NAMES[mechanism], ...(await result) };
+}
+
+/** Some tokens do RSA-OAEP with SHA-1 alone, and say no more than that something is not supported. */
+function withOtherHash(error: unknown, hash: OaepHash): unknown {
+  if (!isQuorateError(error, 'hsm-mechanism-missing') || hash === 'sha1') return error;
+  return new QuorateError(error.code, error.message, {
+    hint: `The token may support RSA-OAEP with a hash other than ${hash}: try quorate hsm test --oaep-hash sha1. If that works, the seal stanza needs rsa_oaep_hash = "sha1".`,
+  });
+}
+
+/** How to encrypt and decrypt with a key, and which changes of an encrypted text the token must notice. */
+interface CipherUnderTest<Text> {
+  readonly encrypt: (plaintext: Uint8Array) => Promise<Text>;
+  readonly decrypt: (text: Text) => Promise<Uint8Array>;
+  readonly tampered: (text: Text) => Readonly<Record<string, Text>>;
+}
+
+function gcmWork(
+  session: IsolatedPkcs11Session,
+  { key }: EvaluatedHsmKey,
+): CipherUnderTest<GcmCiphertext & { readonly aad: Uint8Array }> {
+  const ivs = new Set<string>();
+  return {
+    encrypt: async (plaintext) => {
+      const text = await session.encryptGcm(key, plaintext, AAD);
+      const iv = bytesToHex(text.iv);
+      if (ivs.has(iv)) throw untrustworthy('the token reused an IV, which breaks AES-GCM');
+      ivs.add(iv);
+      return { ...text, aad: AAD };
+    },
+    decrypt: ({ aad, ...text }) => session.decryptGcm(key, text, aad),
+    tampered: (text) => ({
+      'ciphertext': { ...text, ciphertext: flipped(text.ciphertext, 0) },
+      'tag': { ...text, ciphertext: flipped(text.ciphertext, text.ciphertext.length - 1) },
+      'IV': { ...text, iv: flipped(text.iv, 0) },
+      'additional data': { ...text, aad: flipped(AAD, 0) },
+    }),
+  };
+}
+
+function oaepWork(
+  session: IsolatedPkcs11Session,
+  { key, publicKey }: EvaluatedHsmKey,
+  { oaepHash, encryptOnToken = false }: KeyTestOptions,
+): CipherUnderTest<Uint8Array> {
+  return {
+    encrypt: (plaintext) => session.encryptOaep(publicKey ?? key, plaintext, oaepHash, { onToken: encryptOnToken }),
+    decrypt: (text) => session.decryptOaep(key, text, oaepHash),
+    tampered: (text) => ({ ciphertext: flipped(text, text.length - 1) }),
+  };
+}
+
+async function trial<Text>(
+  library: IsolatedPkcs11Library,
+  { encrypt, decrypt, tampered }: CipherUnderTest<Text>,
+  rounds: number,
+): Promise<Omit<KeyTestResult, 'mechanism'>> {
+  const times = { encrypt: [] as number[], decrypt: [] as number[] };
+  let refused: readonly string[] = [];
+  for (let round = 1; round <= rounds; round += 1) {
+    const plaintext = randomFillSync(new Uint8Array(PLAINTEXT_BYTES));
+    const text = await encrypt(plaintext);
+    times.encrypt.push(library.lastDuration());
+    compare(plaintext, await decrypt(text));
+    times.decrypt.push(library.lastDuration());
+    if (round < rounds) continue;
+    const changed = Object.entries(tampered(text));
+    for (const [what, one] of changed) await assertTamperingRejected(what, () => decrypt(one));
+    // Had the token only failed, it would not do this.
+    (await decrypt(text)).fill(0);
+    refused = changed.map(([what]) => what);
+  }
+  return { rounds, encrypt: latency(times.encrypt), decrypt: latency(times.decrypt), refused };
+}
+
+function compare(plaintext: Uint8Array, back: Uint8Array): void {
+  const same = Buffer.compare(plaintext, back) === 0;
+  back.fill(0);
+  if (!same) throw new QuorateError('hsm-failed', 'the token could not decrypt its own ciphertext');
+}
+
+async function assertTamperingRejected(what: string, work: () => Promise<Uint8Array>): Promise<void> {
+  try {
+    (await work()).fill(0);
+  } catch (error) {
+    if (isQuorateError(error) && ['hsm-decryption-failed', 'hsm-failed'].includes(error.code)) return;
+    throw error;
+  }
+  throw untrustworthy(`the token decrypted a message whose ${what} had been modified`);
+}
+
+const untrustworthy = (what: string): QuorateError =>
+  new QuorateError('hsm-failed', what, {
+    hint: 'Do not use this token for a seal, and report the problem to its vendor.',
+  });
+
+const flipped = (bytes: Uint8Array, at: number): Uint8Array =>
+  bytes.map((byte, index) => (index === at ? byte ^ 1 : byte));
+
+function latency(times: readonly number[]): LatencyStats {
+  const sorted = times.toSorted((a, b) => a - b);
+  return { median: sorted[Math.floor(sorted.length / 2)] ?? 0, slowest: sorted.at(-1) ?? 0 };
+}

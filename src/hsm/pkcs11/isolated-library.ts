@@ -1,0 +1,335 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { type ChildProcess, fork } from 'node:child_process';
+import { join } from 'node:path';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { assertPathIsNotContent } from '../../core/files/file-errors.ts';
+import type { Pkcs11SessionOptions } from './session.ts';
+import type { Pkcs11Library } from './library.ts';
+import type { HsmToken } from './token.ts';
+import {
+  type Pkcs11LibraryMethod,
+  serialiseSecrets,
+  type ProcessUser,
+  type IsolatedPkcs11Session,
+  type Pkcs11HostReply,
+  type Pkcs11HostRequest,
+  type Pkcs11SessionMethod,
+} from './ipc-messages.ts';
+
+/** A PKCS#11 library in a process of its own; methods as `Pkcs11Library` has them, with promises. */
+export type IsolatedPkcs11Library = {
+  readonly [K in Pkcs11LibraryMethod]: (...args: Parameters<Pkcs11Library[K]>) => Promise<ReturnType<Pkcs11Library[K]>>;
+} & {
+  readonly path: string;
+  /** Opens a session for `use`, and closes it however that ends. */
+  withSession<T>(
+    token: HsmToken,
+    options: Pkcs11SessionOptions,
+    use: (session: IsolatedPkcs11Session) => Promise<T>,
+  ): Promise<T>;
+  /** The milliseconds that the last answer took in the library, without the way to its process and back. */
+  lastDuration(): number;
+  /** Ends the process. Safe to call twice. */
+  readonly close: () => void;
+};
+
+interface RemoteOptions {
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly signal: AbortSignal;
+  /** Whom the library runs as, where whoever asks is root. */
+  readonly user?: ProcessUser;
+  /** Milliseconds that one answer may take; opening, and making keys and tokens, may take five times as long. Default 60 000. */
+  readonly timeout?: number;
+  /** Milliseconds for opening alone, where that is not to wait so long. */
+  readonly openTimeout?: number;
+}
+
+/** `openIsolatedPkcs11Library`, with the environment of the command where none is given. */
+export type OpenPkcs11 = (
+  path: string,
+  options?: Partial<Pick<RemoteOptions, 'timeout' | 'openTimeout' | 'env' | 'user'>>,
+) => Promise<IsolatedPkcs11Library>;
+
+const LIBRARY_METHODS: readonly Pkcs11LibraryMethod[] = [
+  'info',
+  'slots',
+  'tokens',
+  'findToken',
+  'refresh',
+  'mechanisms',
+  'initialiseToken',
+  'reinitialise',
+];
+
+const SESSION_METHODS: readonly Pkcs11SessionMethod[] = [
+  'login',
+  'findKeys',
+  'findHandles',
+  'countObjects',
+  'describeKey',
+  'tryToReadValue',
+  'modulus',
+  'publicExponent',
+  'generateAes',
+  'generateRsa',
+  'generateP256',
+  'pointP256',
+  'signP256',
+  'deriveP256',
+  'destroyKey',
+  'encryptGcm',
+  'decryptGcm',
+  'encryptOaep',
+  'decryptOaep',
+];
+
+const SLOW: ReadonlySet<string> = new Set([
+  'openLibrary',
+  'initialiseToken',
+  'generateAes',
+  'generateRsa',
+  'generateP256',
+]);
+const DEFAULT_TIMEOUT_MS = 60_000;
+const SLOW_FACTOR = 5;
+
+/** Variables that a vendor's library has no business with: logins, and what changes how Node runs. */
+const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_|^NODE_|^LD_(?:PRELOAD|AUDIT)$/;
+
+/**
+ * Loads a library in a process of its own, so that one that hangs or crashes fails the call and nothing else.
+ * Every method throws as the one of `Pkcs11Library` or `Session`, and QuorateError `hsm-timeout` when no answer came
+ * in time, `hsm-failed` when the process died in the call, `cancelled` when `signal` was aborted; after these the
+ * process is gone. The PIN goes to it through a pipe.
+ * @throws QuorateError as `openPkcs11Library`.
+ */
+export async function openIsolatedPkcs11Library(path: string, options: RemoteOptions): Promise<IsolatedPkcs11Library> {
+  assertPathIsNotContent(path);
+  const host = new Host(path, options);
+  try {
+    await host.ask('process', 'openLibrary', [path, options.user]);
+  } catch (error) {
+    host.end();
+    throw isQuorateError(error) ? await host.withWords(error) : error;
+  }
+  const methods = Object.fromEntries(
+    LIBRARY_METHODS.map((method) => [method, (...args: unknown[]) => host.ask('library', method, args)]),
+  ) as Pick<IsolatedPkcs11Library, Pkcs11LibraryMethod>;
+  return {
+    ...methods,
+    path,
+    async withSession(token, open, use) {
+      const id = (await host.ask('library', 'openSession', [token, open])) as number;
+      const session = Object.fromEntries(
+        SESSION_METHODS.map((method) => [method, (...args: unknown[]) => host.ask(id, method, args)]),
+      ) as IsolatedPkcs11Session;
+      try {
+        return await use(session);
+      } finally {
+        // Where the process is gone, so is the session.
+        await host.ask(id, 'close', []).catch(() => undefined);
+      }
+    },
+    lastDuration: () => host.lastDuration,
+    close: () => {
+      host.end();
+    },
+  };
+}
+
+interface Waiting {
+  readonly method: string;
+  readonly timer: NodeJS.Timeout;
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: QuorateError) => void;
+}
+
+class Host {
+  readonly #path: string;
+  readonly #timeout: number;
+  readonly #signal: AbortSignal;
+  readonly #openTimeout: number | undefined;
+  readonly #child: ChildProcess;
+  readonly #words: PrintedText;
+  readonly #waiting = new Map<number, Waiting>();
+  lastDuration = 0;
+  #last = 0;
+  #ended: QuorateError | undefined;
+
+  constructor(path: string, { env, signal, timeout = DEFAULT_TIMEOUT_MS, openTimeout }: RemoteOptions) {
+    this.#path = path;
+    this.#timeout = timeout;
+    this.#openTimeout = openTimeout;
+    this.#signal = signal;
+    const file = import.meta.filename.endsWith('.ts') ? 'host.ts' : 'pkcs11-host.cjs';
+    this.#child = fork(join(import.meta.dirname, file), [path], {
+      env: Object.fromEntries(Object.entries(env).filter(([name]) => !WITHHELD_VARIABLES.test(name))),
+      execArgv: [],
+      serialization: 'advanced',
+      // What libraries print is no result of ours, and may say why one does not start.
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    });
+    this.#words = new PrintedText(this.#child, env);
+    this.#child.on('message', (reply: Pkcs11HostReply) => {
+      this.#settle(reply);
+    });
+    this.#child.on('error', () => {
+      this.#fail(new QuorateError('program-failed', 'the process for the PKCS#11 library cannot be started'));
+    });
+    this.#child.on('exit', (_status, by) => {
+      const method = [...this.#waiting.values()][0]?.method ?? 'nothing';
+      const how = by === null ? 'ended' : `crashed (${by})`;
+      void this.#words.whole().then(() => {
+        const error = new QuorateError('hsm-failed', `${path}: the library ${how} in ${method}`, {
+          hint: "Check the vendor's log for the cause. Try again, or use another version of the library.",
+        });
+        this.#fail(this.#words.added(error));
+      });
+    });
+    signal.addEventListener('abort', this.#abort, { once: true });
+  }
+
+  readonly #abort = (): void => {
+    this.#fail(new QuorateError('cancelled', 'cancelled'));
+  };
+
+  ask(on: Pkcs11HostRequest['on'], method: string, args: readonly unknown[]): Promise<unknown> {
+    if (this.#signal.aborted) this.#abort();
+    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    const id = (this.#last += 1);
+    return new Promise((resolve, reject) => {
+      const opening = method === 'openLibrary' ? this.#openTimeout : undefined;
+      const limit = opening ?? (SLOW.has(method) ? this.#timeout * SLOW_FACTOR : this.#timeout);
+      const timer = setTimeout(() => {
+        this.#fail(
+          new QuorateError(
+            'hsm-timeout',
+            `${this.#path}: no response from the library within ${limit / 1000} s (${method})`,
+            {
+              hint: 'Check that the HSM is powered on and reachable. quorate has terminated the process that was waiting for it.',
+            },
+          ),
+        );
+      }, limit);
+      this.#waiting.set(id, { method, timer, resolve, reject });
+      const bytes: Uint8Array[] = [];
+      const request: Pkcs11HostRequest = { id, on, method, args: args.map((arg) => serialiseSecrets(arg, bytes)) };
+      if (bytes.length > 0) this.#words.close();
+      // The message is serialised when this returns.
+      this.#child.send(request, () => undefined);
+      for (const one of bytes) one.fill(0);
+    });
+  }
+
+  #settle(reply: Pkcs11HostReply): void {
+    const waiting = this.#waiting.get(reply.id);
+    if (waiting === undefined) return;
+    this.#waiting.delete(reply.id);
+    this.lastDuration = reply.ms;
+    clearTimeout(waiting.timer);
+    if ('value' in reply) {
+      waiting.resolve(reply.value);
+      return;
+    }
+    const { code, message, hint } = reply.error;
+    waiting.reject(new QuorateError(code, message, omitUndefined({ hint })));
+  }
+
+  #fail(error: QuorateError): void {
+    if (this.#ended !== undefined) return;
+    this.#ended = error;
+    this.#rejectWaiting(error);
+    this.#signal.removeEventListener('abort', this.#abort);
+    // It may be stuck in the library, where no other signal is looked at.
+    this.#child.kill('SIGKILL');
+  }
+
+  /** A timer that is left would keep this process alive. */
+  #rejectWaiting(error: QuorateError): void {
+    for (const { timer, reject } of this.#waiting.values()) {
+      clearTimeout(timer);
+      reject(error);
+    }
+    this.#waiting.clear();
+  }
+
+  /** An error with what the library has printed, once all of that is here. */
+  async withWords(error: QuorateError): Promise<QuorateError> {
+    await this.#words.whole();
+    return this.#words.added(error);
+  }
+
+  end(): void {
+    if (this.#ended !== undefined) return;
+    this.#ended = new QuorateError('bug', 'the library was used after it had been closed');
+    this.#signal.removeEventListener('abort', this.#abort);
+    if (this.#waiting.size > 0 || !this.#child.connected) this.#child.kill('SIGKILL');
+    else this.#child.disconnect();
+    this.#rejectWaiting(this.#ended);
+  }
+}
+
+const PRINTED_BYTES = 4096;
+const PRINTED_LINES = 4;
+/** ms that the last words of a process that was ended have to arrive. */
+const OUTPUT_DRAIN_TIMEOUT_MS = 500;
+/** Variables that a PIN may be in. */
+const SECRET_VARIABLE_PATTERN = /PIN|PASS|SECRET|TOKEN|KEY/i;
+
+/**
+ * What a vendor's library prints from its start until the first PIN: the reason why it does not start, mostly. Later it is
+ * thrown away, as some print all that they are given.
+ */
+class PrintedText {
+  readonly #child: ChildProcess;
+  readonly #env: Readonly<Record<string, string | undefined>>;
+  #text = '';
+  #open = true;
+
+  constructor(child: ChildProcess, env: Readonly<Record<string, string | undefined>>) {
+    this.#child = child;
+    this.#env = env;
+    for (const stream of [child.stdout, child.stderr]) {
+      stream?.on('data', (chunk: Buffer) => {
+        if (this.#open) this.#text = `${this.#text}${chunk.toString()}`.slice(-PRINTED_BYTES);
+      });
+    }
+  }
+
+  /** Hears no more, and forgets what was said. */
+  close(): void {
+    this.#open = false;
+    this.#text = '';
+  }
+
+  /** Waits until the process, which is ending, can print no more. What it has started may print for longer: not to us. */
+  async whole(): Promise<void> {
+    const streams = [this.#child.stdout, this.#child.stderr];
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, OUTPUT_DRAIN_TIMEOUT_MS);
+      const look = (): void => {
+        if (!streams.every((stream) => stream === null || stream.closed)) return;
+        clearTimeout(timer);
+        resolve();
+      };
+      for (const stream of streams) stream?.once('close', look);
+      look();
+    });
+    for (const stream of streams) stream?.destroy();
+  }
+
+  /** The same error, with the library's last lines in its hint. */
+  added(error: QuorateError): QuorateError {
+    const secrets = Object.entries(this.#env).flatMap(([name, value = '']) =>
+      SECRET_VARIABLE_PATTERN.test(name) && value !== '' ? [value] : [],
+    );
+    const lines = this.#text
+      .split('\n')
+      .map((line) => line.replace(/[\p{C}\u2028\u2029]/gu, ' ').trim())
+      .filter((line) => line !== '' && !secrets.some((secret) => line.includes(secret)))
+      .slice(-PRINTED_LINES);
+    if (lines.length === 0) return error;
+    const hint = `${error.hint === undefined ? '' : `${error.hint} `}The library printed: ${lines.join(' / ')}`;
+    return new QuorateError(error.code, error.message, { hint });
+  }
+}

@@ -1,0 +1,185 @@
+import { mkdir, readdir, realpath } from 'node:fs/promises';
+import { join } from 'node:path';
+import { QuorateError } from '../core/errors.ts';
+import { toFileError } from '../core/files/file-errors.ts';
+import { readTextFile, replaceFile, writeExclusive } from '../core/files/files.ts';
+import { ensurePrivateFolder } from '../core/files/make-folder.ts';
+import type { ServerProduct } from '../vault/cluster/server-product.ts';
+import { generateClusterCertificates, type PeerCertificate } from './certificates.ts';
+import { reserveFreePorts } from './ports.ts';
+
+/** Files in the folder of a temporary cluster, which also has a folder for each peer. */
+export const CA_FILE = 'ca.pem';
+export const CLUSTER_CONFIG_FILE = 'quorate.yaml';
+
+export function formatPeerAddress({ port }: PeerPorts): string {
+  return `https://127.0.0.1:${port}`;
+}
+
+/**
+ * Makes `path`, or takes it when it is empty; its real path.
+ * @throws QuorateError `file-exists` when something is in it, `file-invalid`.
+ */
+export async function ensureEmptyFolder(path: string): Promise<string> {
+  try {
+    await ensurePrivateFolder(path);
+    if ((await readdir(path)).length > 0) {
+      throw new QuorateError('file-exists', `${path} is not empty`, {
+        hint: 'A temporary cluster needs an empty folder, because the folder is deleted with it.',
+      });
+    }
+    return await realpath(path);
+  } catch (error) {
+    throw toFileError(path, error);
+  }
+}
+
+/** Writes certificates and makes the peers' folders: what does not depend on the ports. */
+export async function createPeerFolders(folder: string, names: readonly string[]): Promise<void> {
+  const certificates = await generateClusterCertificates(names);
+  try {
+    await writeExclusive(join(folder, CA_FILE), certificates.ca);
+    await Promise.all(
+      names.map(async (name, index) => {
+        const own = join(folder, name);
+        await mkdir(join(own, PEER_FILES.data), { recursive: true, mode: 0o700 });
+        await writeCertificate(own, certificates.peers[index] as PeerCertificate);
+      }),
+    );
+  } finally {
+    for (const { key } of certificates.peers) key.wipe();
+  }
+}
+
+async function writeCertificate(folder: string, { certificate, key }: PeerCertificate): Promise<void> {
+  await writeExclusive(join(folder, PEER_FILES.certificate), certificate);
+  await key.expose((bytes) => writeExclusive(join(folder, PEER_FILES.key), bytes));
+}
+
+/** Ports for the peers; those of `ports` are taken as they are. Throws as `reserveFreePorts`. */
+export async function allocatePeerPorts(
+  names: readonly string[],
+  ports?: readonly number[],
+): Promise<readonly PeerPorts[]> {
+  const free = await reserveFreePorts(2 * names.length);
+  return names.map((name, index) => ({
+    name,
+    port: ports?.[index] ?? (free[2 * index] as number),
+    clusterPort: free[2 * index + 1] as number,
+  }));
+}
+
+/** Writes the servers' configurations, and a quorate.yaml that names the cluster. */
+export async function writeClusterConfigs(
+  folder: string,
+  places: readonly PeerPorts[],
+  settings: ServerConfigOptions,
+): Promise<void> {
+  await Promise.all(
+    places.map((place) =>
+      replaceFile(join(folder, place.name, PEER_FILES.config), serverConfig(place, places, settings)),
+    ),
+  );
+  const peers = places
+    .map((place) => `      - { name: ${place.name}, address: '${formatPeerAddress(place)}' }\n`)
+    .join('');
+  const text = `# A temporary cluster on this machine.\nclusters:\n  rehearsal:\n    ca: ${CA_FILE}\n    peers:\n${peers}`;
+  await replaceFile(join(folder, CLUSTER_CONFIG_FILE), text);
+}
+
+/** A `seal` stanza as rehearsals write it, which has no block in it. */
+export const SEAL_STANZA_PATTERN = /^seal "[^]*?^\}/gm;
+
+/** Puts these seal stanzas, and no others, into the configuration of the peer in `folder`. */
+export async function replaceSealStanzas(folder: string, stanzas: string): Promise<void> {
+  const file = join(folder, PEER_FILES.config);
+  await replaceFile(
+    file,
+    `${(await readTextFile(file)).replaceAll(SEAL_STANZA_PATTERN, '').trimEnd()}\n\n${stanzas}\n`,
+  );
+}
+
+export interface PeerPorts {
+  readonly name: string;
+  readonly port: number;
+  readonly clusterPort: number;
+}
+
+interface ServerConfigOptions {
+  readonly flavour: ServerProduct;
+  /** An audit device from the start (OpenBao; HashiCorp Vault takes audit devices by API only). */
+  readonly audit: boolean;
+  /** HCL put at the top level (`extra`, `seal`), and inside the listener stanza (`listener`). */
+  readonly seal: string;
+  readonly extra: string;
+  readonly listener: string;
+  readonly restores: boolean;
+  /** Those that look for the others by themselves until they have joined them. */
+  readonly joining: readonly string[];
+}
+
+/** Names of files in a peer's own folder, which is its server's working directory. */
+export const PEER_FILES = {
+  config: 'server.hcl',
+  certificate: 'tls.crt',
+  key: 'tls.key',
+  data: 'data',
+  log: 'server.log',
+  audit: 'audit.log',
+} as const;
+
+/**
+ * Promotes a peer to a voter seconds after it joined. A single peer, and a cluster that restores snapshots, keep the
+ * default intervals, because each run of autopilot can deadlock Vault's restore (docs/server-behaviour.md, L13).
+ */
+const FAST_AUTOPILOT = `  autopilot_reconcile_interval = "200ms"
+  autopilot_update_interval = "100ms"
+`;
+
+/**
+ * The configuration of one peer. Paths are relative to the peer's folder, so that the audit stanza is the same text on
+ * all peers: OpenBao's standbys refuse to serve when theirs differs from the active node's (observed on 2.7.2).
+ */
+function serverConfig(own: PeerPorts, all: readonly PeerPorts[], options: ServerConfigOptions): string {
+  const others = all.filter((peer) => peer.name !== own.name);
+  return `cluster_name = "rehearsal"
+api_addr = "https://127.0.0.1:${own.port}"
+cluster_addr = "https://127.0.0.1:${own.clusterPort}"
+log_level = "info"
+${options.flavour === 'vault' ? 'disable_mlock = true\n' : ''}
+listener "tcp" {
+  address = "127.0.0.1:${own.port}"
+  cluster_address = "127.0.0.1:${own.clusterPort}"
+  tls_cert_file = "${PEER_FILES.certificate}"
+  tls_key_file = "${PEER_FILES.key}"
+  ${options.listener}
+}
+
+storage "raft" {
+  path = "${PEER_FILES.data}"
+  node_id = "${own.name}"
+  performance_multiplier = "1"
+${others.length > 0 && !options.restores ? FAST_AUTOPILOT : ''}${options.joining.includes(own.name) ? others.map(retryJoin).join('') : ''}}
+${options.audit && options.flavour === 'openbao' ? audit() : ''}
+${options.seal}
+${options.extra}
+`;
+}
+
+function retryJoin(peer: PeerPorts): string {
+  return `  retry_join {
+    leader_api_addr = "https://127.0.0.1:${peer.port}"
+    leader_ca_cert_file = "../ca.pem"
+  }
+`;
+}
+
+function audit(): string {
+  return `
+audit "file" "main" {
+  options {
+    file_path = "${PEER_FILES.audit}"
+  }
+}
+`;
+}

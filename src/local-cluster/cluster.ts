@@ -1,0 +1,297 @@
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rm } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import type { ServerProduct } from '../vault/cluster/server-product.ts';
+import { type RunningRehearsalPeer, writeRehearsalStateFile } from './keep-running.ts';
+import {
+  formatPeerAddress,
+  CA_FILE,
+  allocatePeerPorts,
+  CLUSTER_CONFIG_FILE,
+  writeClusterConfigs,
+  ensureEmptyFolder,
+  createPeerFolders,
+  PEER_FILES,
+  type PeerPorts,
+} from './cluster-files.ts';
+import { type ServerLaunchOptions, ServerProcess } from './server-process.ts';
+import { CleanupWatchdog } from './watchdog.ts';
+
+const MAX_PORT_ATTEMPTS = 3;
+
+export interface ThrowawayClusterOptions {
+  /** Made when it is not there, else it must be empty: everything in it is the cluster's, and goes with it. */
+  readonly folder: string;
+  /** The server's program, as `findServerBinary` of the programs finds it. */
+  readonly binary: string;
+  readonly flavour: ServerProduct;
+  /** Default 3. */
+  readonly peers?: number;
+  /** A file audit device in the configuration (OpenBao only; HashiCorp Vault takes them by API). Default true. */
+  readonly audit?: boolean;
+  /** The API ports, one a peer. Default: free ones. */
+  readonly ports?: readonly number[];
+  /** HCL: a seal stanza, other top-level settings, and lines inside the listener stanza. */
+  readonly seal?: string;
+  readonly extra?: string;
+  readonly listener?: string;
+  /**
+   * Whether all peers but the first, which is to be initialised, look for the others by themselves, every 2 s, from their
+   * first start on. Default true. Where somebody has them join meanwhile, OpenBao now and then takes them for joining ever
+   * after, and never answers the next unseal.
+   */
+  readonly joins?: boolean;
+  /** Whether a snapshot will be restored into it. Peers then take up to 20 s longer to become voters. */
+  readonly restores?: boolean;
+  /** Variables for the servers, besides PATH and HOME: they get no other. */
+  readonly environment?: Readonly<Record<string, string>>;
+  /** Called with the folder once it is there: what has to lie in it before a server starts, and what follows from that. */
+  readonly prepare?: (folder: string) => Promise<Pick<ThrowawayClusterOptions, 'seal' | 'environment'>>;
+  readonly signal?: AbortSignal;
+}
+
+interface ThrowawayPeer {
+  /** `peer-1` and so on; the peer's Raft node id too. */
+  readonly name: string;
+  readonly address: string;
+  readonly port: number;
+  readonly clusterPort: number;
+  /** Undefined while it is not running. */
+  readonly pid: number | undefined;
+  /** The peer's own folder, and what is in it. */
+  readonly folder: string;
+  readonly dataFolder: string;
+  readonly logFile: string;
+  readonly auditFile: string;
+  readonly certificateFile: string;
+  readonly keyFile: string;
+}
+
+/**
+ * Starts a cluster and waits until every peer listens; nothing is initialised. Peers join whichever is.
+ * @throws QuorateError `file-exists` when the folder is not empty, `program-failed` with the end of a server's log,
+ *   `cancelled`. Then no server is left, and a folder that was made here is gone.
+ */
+export async function startThrowawayCluster(given: ThrowawayClusterOptions): Promise<ThrowawayCluster> {
+  const mayStay = existsSync(given.folder);
+  const folder = await ensureEmptyFolder(given.folder);
+  const watchdog = await CleanupWatchdog.start();
+  let cluster: ThrowawayCluster | undefined;
+  try {
+    const options = { ...given, ...(await given.prepare?.(folder)) };
+    const names = Array.from({ length: options.peers ?? 3 }, (_, index) => `peer-${index + 1}`);
+    await createPeerFolders(folder, names);
+    for (let tries = 1; ; tries += 1) {
+      const places = await allocatePeerPorts(names, options.ports);
+      const settings = {
+        flavour: options.flavour,
+        audit: options.audit ?? true,
+        seal: options.seal ?? '',
+        extra: options.extra ?? '',
+        listener: options.listener ?? '',
+        restores: options.restores ?? false,
+      };
+      // On one CPU, OpenBao can hang in its init while it looks for others (docs/server-behaviour.md, L7).
+      await writeClusterConfigs(folder, places, {
+        ...settings,
+        joining: options.joins === false ? [] : names.slice(1),
+      });
+      cluster = new ThrowawayCluster(folder, places, options, watchdog);
+      try {
+        await cluster.startAll();
+        // A peer that is wiped later has nobody to help it.
+        await writeClusterConfigs(folder, places, { ...settings, joining: names });
+        return cluster;
+      } catch (error) {
+        await cluster.killAll('SIGKILL');
+        if (options.ports !== undefined || tries === MAX_PORT_ATTEMPTS || !portTaken(error)) throw error;
+        // It would be blamed on the next try, which has other ports.
+        await Promise.all(cluster.peers.map(({ logFile }) => rm(logFile, { force: true })));
+      }
+    }
+  } catch (error) {
+    await watchdog.release();
+    const made = mayStay ? (await readdir(folder)).map((name) => join(folder, name)) : [folder];
+    for (const path of made) await rm(path, { recursive: true, force: true });
+    throw error;
+  }
+}
+
+/** A real Raft cluster on 127.0.0.1. Peers are counted from 0. It ends when this process does, unless kept. */
+export class ThrowawayCluster {
+  readonly folder: string;
+  readonly flavour: ServerProduct;
+  readonly peers: readonly ThrowawayPeer[];
+  readonly #processes: readonly ServerProcess[];
+  readonly #signal: AbortSignal | undefined;
+  // A promise, so that peers that are started side by side share one.
+  #watchdog: Promise<CleanupWatchdog> | undefined;
+  #watchdogPid: number | undefined;
+
+  /** Use `startThrowawayCluster`. */
+  constructor(
+    folder: string,
+    places: readonly PeerPorts[],
+    options: ThrowawayClusterOptions,
+    watchdog: CleanupWatchdog,
+  ) {
+    this.folder = folder;
+    this.flavour = options.flavour;
+    this.#signal = options.signal;
+    this.#watchdog = Promise.resolve(watchdog);
+    this.#watchdogPid = watchdog.pid;
+    this.#processes = places.map(
+      ({ name, port }) =>
+        new ServerProcess({
+          name,
+          port,
+          binary: options.binary,
+          folder: join(folder, name),
+          caFile: join(folder, CA_FILE),
+          environment: options.environment ?? {},
+        }),
+    );
+    this.peers = places.map((place, index) => describePeer(folder, place, () => this.#processes[index]?.pid));
+  }
+
+  get caFile(): string {
+    return join(this.folder, CA_FILE);
+  }
+
+  /** A quorate.yaml with this cluster under the name `rehearsal`. */
+  get configFile(): string {
+    return join(this.folder, CLUSTER_CONFIG_FILE);
+  }
+
+  /** The process that ends the servers when this one dies. */
+  get watchdogPid(): number | undefined {
+    return this.#watchdogPid;
+  }
+
+  async startAll(): Promise<void> {
+    // One after the other, so that the watchdog always knows exactly those that run; this takes milliseconds.
+    for (const process of this.#processes) await this.#spawn(process);
+    await Promise.all(this.#processes.map((process) => process.listening(this.#signal)));
+  }
+
+  /** Starts a peer that is not running, and waits until it listens. @throws QuorateError `program-failed`, `cancelled`. */
+  async start(index: number, launch?: ServerLaunchOptions): Promise<void> {
+    const process = this.#process(index);
+    await this.#spawn(process, launch);
+    await process.listening(this.#signal);
+  }
+
+  /** Sends a signal, and waits for the end where the signal means one. */
+  async kill(index: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    await this.#process(index).kill(signal);
+    await this.#guard();
+  }
+
+  /** SIGTERM, then `start`. */
+  async restart(index: number): Promise<void> {
+    await this.kill(index, 'SIGTERM');
+    await this.start(index);
+  }
+
+  /** Deletes a stopped peer's data, so that it starts as if it were new. */
+  async wipe(index: number): Promise<void> {
+    const { running, place } = this.#process(index);
+    if (running) throw new QuorateError('bug', `${place.name} must be stopped before its data is deleted`);
+    const data = join(place.folder, PEER_FILES.data);
+    await rm(data, { recursive: true, force: true });
+    await mkdir(data, { mode: 0o700 });
+  }
+
+  async killAll(signal: NodeJS.Signals): Promise<void> {
+    await Promise.all(this.#processes.map((process) => process.kill(signal)));
+  }
+
+  /** Ends all peers and leaves the folder. `start` works afterwards. */
+  async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    await this.killAll(signal);
+    await this.releaseWatchdog();
+  }
+
+  /** Stops all peers and deletes their data; their logs stay. */
+  async discard(): Promise<void> {
+    await this.stop();
+    await Promise.all(this.peers.map(({ dataFolder }) => rm(dataFolder, { recursive: true, force: true })));
+  }
+
+  /** Ends all peers and deletes the folder. */
+  async remove(): Promise<void> {
+    await this.stop();
+    await rm(this.folder, { recursive: true, force: true });
+  }
+
+  /**
+   * Lets the servers live when this process ends, until `stopRunningRehearsal`. `gnupgHomes` are removed then too.
+   * `beside` is a cluster in a subfolder, such as a key service, that lives and ends with this one.
+   * Returns the file that says what runs.
+   */
+  async keep(
+    options: { readonly gnupgHomes?: readonly string[]; readonly beside?: ThrowawayCluster } = {},
+  ): Promise<string> {
+    const { gnupgHomes = [], beside } = options;
+    const helpers = beside?.listRunning().map((peer) => ({ ...peer, name: basename(beside.folder) })) ?? [];
+    const peers = [...this.listRunning(), ...helpers];
+    const file = await writeRehearsalStateFile({ folder: this.folder, peers, gnupgHomes: [...gnupgHomes] });
+    await this.releaseWatchdog();
+    await beside?.releaseWatchdog();
+    return file;
+  }
+
+  /** Describes the running peers for `writeRehearsalStateFile`. */
+  listRunning(): RunningRehearsalPeer[] {
+    return this.peers.flatMap(({ name, address, pid, folder }) =>
+      pid === undefined ? [] : [{ name, address, pid, config: join(folder, PEER_FILES.config) }],
+    );
+  }
+
+  async #spawn(process: ServerProcess, launch?: ServerLaunchOptions): Promise<void> {
+    this.#watchdog ??= CleanupWatchdog.start();
+    this.#watchdogPid = (await this.#watchdog).pid;
+    await process.spawn(() => this.#guard(), launch);
+  }
+
+  /** Lets the servers outlive this process. Call `writeRehearsalStateFile` first, or nothing can stop them. */
+  async releaseWatchdog(): Promise<void> {
+    const watchdog = await this.#watchdog;
+    this.#watchdog = undefined;
+    this.#watchdogPid = undefined;
+    await watchdog?.release();
+  }
+
+  async #guard(): Promise<void> {
+    const watchdog = await this.#watchdog;
+    await watchdog?.guard(this.#processes.flatMap(({ pid }) => (pid === undefined ? [] : [pid])));
+  }
+
+  #process(index: number): ServerProcess {
+    const process = this.#processes[index];
+    if (process === undefined) throw new QuorateError('bug', `the cluster has no peer ${index}`);
+    return process;
+  }
+}
+
+function describePeer(folder: string, place: PeerPorts, pid: () => number | undefined): ThrowawayPeer {
+  const own = join(folder, place.name);
+  return {
+    ...place,
+    address: formatPeerAddress(place),
+    get pid() {
+      return pid();
+    },
+    folder: own,
+    dataFolder: join(own, PEER_FILES.data),
+    logFile: join(own, PEER_FILES.log),
+    auditFile: join(own, PEER_FILES.audit),
+    certificateFile: join(own, PEER_FILES.certificate),
+    keyFile: join(own, PEER_FILES.key),
+  };
+}
+
+function portTaken(error: unknown): boolean {
+  return isQuorateError(error, 'program-failed') && (error.hint ?? '').includes('address already in use');
+}

@@ -1,0 +1,178 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { open, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { connect, createSecureContext, type SecureContext } from 'node:tls';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { QuorateError } from '../core/errors.ts';
+import { readTextFile } from '../core/files/files.ts';
+import { PEER_FILES } from './cluster-files.ts';
+
+// Waits for a line before it becomes the server: by then the watchdog knows the process id, which exec keeps.
+// Should this process die before that, `read` ends and the server never starts.
+export const DELAYED_START_SCRIPT = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
+const POLL_INTERVAL_MS = 40;
+/** One that cannot start ends; a busy machine takes long. */
+const START_TIMEOUT_MS = 120_000;
+const STOP_TIMEOUT_MS = 15_000;
+const MAX_QUOTED_LOG_LINES = 6;
+
+interface ServerPlace {
+  readonly name: string;
+  readonly binary: string;
+  readonly folder: string;
+  readonly port: number;
+  readonly caFile: string;
+  readonly environment: Readonly<Record<string, string>>;
+}
+
+/** Additions to one start of a server. */
+export interface ServerLaunchOptions {
+  readonly args?: readonly string[];
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
+export class ServerProcess {
+  readonly place: ServerPlace;
+  #child: ChildProcess | undefined;
+
+  constructor(place: ServerPlace) {
+    this.place = place;
+  }
+
+  get running(): boolean {
+    return this.#child !== undefined && isChildProcessRunning(this.#child);
+  }
+
+  get pid(): number | undefined {
+    return this.running ? this.#child?.pid : undefined;
+  }
+
+  /**
+   * Starts the server; `guarded` is awaited with its process id known and before its program runs.
+   * @throws QuorateError `program-failed` when no process can be made.
+   */
+  async spawn(guarded: () => Promise<void>, launch: ServerLaunchOptions = {}): Promise<void> {
+    if (this.running) throw new QuorateError('bug', `${this.place.name} is running already`);
+    const { folder, binary, environment } = this.place;
+    const log = await open(join(folder, PEER_FILES.log), 'a', 0o600);
+    try {
+      const child = spawn(
+        '/bin/sh',
+        [
+          '-c',
+          DELAYED_START_SCRIPT,
+          'quorate-server',
+          binary,
+          'server',
+          `-config=${join(folder, PEER_FILES.config)}`,
+          ...(launch.args ?? []),
+        ],
+        {
+          cwd: folder,
+          // Nothing of ours is passed on: BAO_* and VAULT_* variables change what a server does.
+          env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin', HOME: folder, ...environment, ...launch.environment },
+          detached: true,
+          stdio: ['pipe', log.fd, log.fd],
+        },
+      );
+      this.#child = child;
+      await startGuardedProcess(child, this.place.name, guarded);
+    } finally {
+      await log.close();
+    }
+  }
+
+  /**
+   * Waits until the server answers on its port with a certificate of its own CA.
+   * @throws QuorateError `program-failed` with the end of its log when it exited or takes over 2 minutes; `cancelled`.
+   */
+  async listening(signal?: AbortSignal): Promise<void> {
+    const secureContext = createSecureContext({ ca: await readTextFile(this.place.caFile) });
+    const limit = Date.now() + START_TIMEOUT_MS;
+    for (;;) {
+      if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted while the servers were starting');
+      if (!this.running) throw await this.#failure('exited while starting');
+      if (await answers(this.place.port, secureContext)) return;
+      if (Date.now() > limit) throw await this.#failure('is not listening after 2 minutes');
+      await sleep(POLL_INTERVAL_MS);
+    }
+  }
+
+  /**
+   * Sends `signal`. For those that end a process this resolves once it has ended; a server that does not end
+   * within 15 s is killed. Does nothing when it is not running.
+   */
+  async kill(signal: NodeJS.Signals): Promise<void> {
+    const child = this.#child;
+    if (child === undefined || !this.running) return;
+    const ends = signal === 'SIGKILL' || signal === 'SIGTERM' || signal === 'SIGINT';
+    if (!ends) {
+      child.kill(signal);
+      return;
+    }
+    child.ref();
+    const exited = once(child, 'exit');
+    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
+    child.kill(signal);
+    await exited;
+    clearTimeout(timer);
+  }
+
+  #failure(what: string): Promise<QuorateError> {
+    return describeServerFailure(`${this.place.name} ${what}`, join(this.place.folder, PEER_FILES.log));
+  }
+}
+
+export function isChildProcessRunning(child: ChildProcess): boolean {
+  return child.exitCode === null && child.signalCode === null;
+}
+
+/**
+ * Lets a process that waits in `DELAYED_START_SCRIPT` run its program, once `guard` has passed its id to a watchdog.
+ * @throws QuorateError `program-failed` if the process could not be created.
+ */
+export async function startGuardedProcess(
+  child: ChildProcess,
+  name: string,
+  guard: (pid: number) => Promise<void>,
+): Promise<void> {
+  await once(child, 'spawn').catch(() => undefined);
+  if (child.pid === undefined) throw new QuorateError('program-failed', `cannot start ${name}`);
+  child.unref();
+  child.stdin?.on('error', () => undefined);
+  await guard(child.pid);
+  child.stdin?.end('go\n');
+}
+
+/** Builds an error whose hint quotes the end of a server's log. */
+export async function describeServerFailure(message: string, logFile: string): Promise<QuorateError> {
+  const lines = await lastLines(logFile);
+  return new QuorateError('program-failed', message, {
+    hint: lines.length === 0 ? 'Its log is empty.' : `The end of its log:\n${lines.join('\n')}`,
+  });
+}
+
+async function lastLines(file: string): Promise<readonly string[]> {
+  // readText would refuse the log of a server that is still writing.
+  const text = await readFile(file, 'utf8').catch(() => '');
+  const lines = text.split('\n').filter((line) => line.trim() !== '');
+  // A server's log must not steer the terminal.
+  return lines
+    .slice(-MAX_QUOTED_LOG_LINES)
+    .map((line) => line.replace(/[\u0000-\u001f\u007f-\u009f]/g, ' ').slice(0, 300));
+}
+
+/** Whether a TLS handshake with 127.0.0.1:port succeeds: the server's accept loop is running, and it is ours. */
+function answers(port: number, secureContext: SecureContext): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host: '127.0.0.1', port, secureContext, timeout: 2_000 });
+    const done = (result: boolean) => () => {
+      socket.destroy();
+      resolve(result);
+    };
+    socket.once('secureConnect', done(true));
+    socket.once('error', done(false));
+    socket.once('timeout', done(false));
+  });
+}

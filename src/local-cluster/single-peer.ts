@@ -1,0 +1,34 @@
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import type { Peer, PeerSession } from '../vault/cluster/peer.ts';
+
+/** How long a temporary server of one peer may take to serve after it was unsealed. Milliseconds. */
+const READY_TIMEOUT_MS = 60_000;
+
+/** Initialises and unseals a temporary server of one peer. @returns a session with its root token, which nobody else has. */
+export async function initialiseAndUnsealPeer(peer: Peer, signal: AbortSignal): Promise<PeerSession> {
+  const made = await peer.initialise({ shares: 1, threshold: 1, recovery: false }, { signal });
+  try {
+    const [share] = made.shares;
+    if (share === undefined) throw new QuorateError('server-response', 'the temporary server returned no share');
+    await peer.unseal(share, { signal });
+    const until = Date.now() + READY_TIMEOUT_MS;
+    while (!(await serves(peer))) {
+      if (Date.now() > until) throw new QuorateError('server-timeout', 'the temporary server did not become ready');
+      await new Promise((resolve) => setTimeout(resolve, 100));
+    }
+    return peer.session(made.rootToken);
+  } finally {
+    made.raw.wipe();
+    made.rootToken.wipe();
+    for (const share of made.shares) share.wipe();
+  }
+}
+
+async function serves(peer: Peer): Promise<boolean> {
+  try {
+    return (await peer.leader()).isSelf;
+  } catch (error) {
+    if (isQuorateError(error, 'sealed')) return false;
+    throw error;
+  }
+}

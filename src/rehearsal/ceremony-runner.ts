@@ -1,0 +1,126 @@
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { type CeremonyEnvironment, startCeremony } from '../ceremony/engine/engine.ts';
+import { ROLE_ID_FILE } from '../ceremony/kinds/init/auth-schema.ts';
+import { loadCeremonyScript } from '../ceremony/engine/load-script.ts';
+import type { ParticipantInteraction } from '../ceremony/people/interaction.ts';
+import { ROSTER_FILE } from '../ceremony/roster/save.ts';
+import { loadRoster } from '../ceremony/roster/roster.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import { readTextFile } from '../core/files/files.ts';
+import type { ExternalPrograms } from '../core/programs/programs.ts';
+import type { Peer, PeerSession } from '../vault/cluster/peer.ts';
+import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
+import type { SimulatedCustodian } from '../local-cluster/custodians.ts';
+import { type SealMigrationStanzas, withSimulatedOperator } from './simulated-operator.ts';
+import { type ShareHolder, createSimulatedParticipants } from './simulated-participants.ts';
+import { REHEARSAL_CLUSTER } from './script.ts';
+import { createTemporaryServers } from '../ceremony/snapshot/start-temporary-server.ts';
+
+export const SECRET_ID_FILE = 'ceremony-login.secret-id';
+
+export interface RehearsalRunnerOptions extends Pick<CeremonyEnvironment, 'tools' | 'policy' | 'quorate' | 'signal'> {
+  /** Everything is written there. */
+  readonly directory: string;
+  readonly programs: ExternalPrograms;
+  /** Logs in with the AppRole that the init has made. */
+  readonly login: (
+    peer: Peer,
+    files: { readonly roleId: string; readonly secretIdFile: string },
+  ) => Promise<PeerSession>;
+  readonly say: (line: string) => void;
+  readonly progress: ParticipantInteraction['progress'];
+  /** Plays the people in place of the automatic ones; each custodian's GnuPG home is known by name. */
+  readonly play?: (homes: ReadonlyMap<string, string>) => ParticipantInteraction;
+}
+
+interface ScriptRunOptions {
+  /** It only prepares the cluster for the user's script, and so asks the user nothing. */
+  readonly isPreparation?: boolean;
+  /** The custodians leave when the new shares are to be verified. */
+  readonly breaksOff?: boolean;
+  readonly stanzas?: SealMigrationStanzas | undefined;
+}
+
+/** Runs ceremonies one after the other on a temporary cluster, and remembers who holds which share. */
+export class RehearsalRunner {
+  /** The custodians of the shares that are valid, and their roster; empty before the init. */
+  holders: readonly ShareHolder[] = [];
+  roster = '';
+  /** The folders of the records so far, the init's first. */
+  readonly records: string[] = [];
+  readonly #options: RehearsalRunnerOptions;
+  readonly #cluster: ThrowawayCluster;
+  readonly #peers: readonly Peer[];
+  readonly #everybody: readonly SimulatedCustodian[];
+
+  constructor(
+    options: RehearsalRunnerOptions,
+    cluster: ThrowawayCluster,
+    peers: readonly Peer[],
+    everybody: readonly SimulatedCustodian[],
+  ) {
+    this.#options = options;
+    this.#cluster = cluster;
+    this.#peers = peers;
+    this.#everybody = everybody;
+  }
+
+  async login(peer: Peer): Promise<PeerSession> {
+    const { directory, login } = this.#options;
+    const roleId = (await readTextFile(join(this.records[0] ?? directory, ROLE_ID_FILE))).trim();
+    return login(peer, { roleId, secretIdFile: join(directory, SECRET_ID_FILE) });
+  }
+
+  /** Writes the script beside the records and runs it. @returns the folder of its record. @throws as `startCeremony`. */
+  async perform(
+    text: string,
+    { isPreparation = false, breaksOff = false, stanzas }: ScriptRunOptions = {},
+  ): Promise<string> {
+    const { directory, say, play, programs } = this.#options;
+    const loaded = await loadCeremonyScript(text, 'the script of the rehearsal');
+    const scriptFile = `${loaded.kind.name}.yaml`;
+    await writeFile(join(directory, scriptFile), text, { flag: 'wx', mode: 0o600 });
+    const everybody = this.#everybody;
+    const issued: ShareHolder[] = [];
+    const people =
+      (isPreparation ? undefined : play?.(new Map(everybody.map(({ name, gnupgHome }) => [name, gnupgHome])))) ??
+      createSimulatedParticipants({
+        ...this.#options,
+        everybody,
+        gpg: programs.gpg,
+        givers: ({ isNew = false }) =>
+          isNew && breaksOff ? [] : isNew || this.holders.length === 0 ? issued : this.holders,
+      });
+    const prove: ParticipantInteraction['prove'] = (share) => {
+      issued.push({ name: share.holder, shareFile: resolve(this.records.at(-1) ?? directory, share.file) });
+      return people.prove(share);
+    };
+    const setting: CeremonyEnvironment = {
+      ...this.#options,
+      cluster: { name: REHEARSAL_CLUSTER, peers: this.#peers },
+      people: withSimulatedOperator({ ...people, prove }, this.#cluster, stanzas),
+      scriptFolder: directory,
+      login: (peer) => this.login(peer),
+      temporaryServers: createTemporaryServers({
+        ...programs,
+        env: { TMPDIR: directory },
+        signal: this.#options.signal,
+      }),
+      accepted: new Map(),
+      ...omitUndefined({ roster: this.roster === '' ? undefined : await loadRoster(this.roster) }),
+      onStep: (number, step, steps) => {
+        say(`  ${number}/${steps}  ${step.title}`);
+      },
+    };
+    const onFolder = (made: string): void => {
+      this.records.push(made);
+    };
+    const records = join(directory, 'records');
+    const { folder } = await startCeremony(loaded, setting, { records, scriptFile, rehearsal: true, onFolder });
+    if (issued.length > 0) this.holders = issued;
+    if (existsSync(join(folder, ROSTER_FILE))) this.roster = join(folder, ROSTER_FILE);
+    return folder;
+  }
+}

@@ -1,0 +1,124 @@
+import { dirname } from 'node:path';
+import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
+import { withActivePeerSession } from '../ceremony/cluster/active-node.ts';
+import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
+import { checkRaftVoters } from '../ceremony/rotation/raft-voters.ts';
+import { loadRoster } from '../ceremony/roster/roster.ts';
+import { saveSnapshot } from '../ceremony/snapshot/save.ts';
+import type { CommonScript } from '../ceremony/engine/script-schema.ts';
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
+import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
+import type { SimulatedCustodian } from '../local-cluster/custodians.ts';
+import type { TransitKeyService } from './key-service.ts';
+import type { SealMigrationStanzas } from './simulated-operator.ts';
+import { renderAuxiliaryScript, renderRehearsalCeremonyScript, REHEARSAL_CLUSTER, restoresInPlace } from './script.ts';
+import { restartAllPeers } from './seal.ts';
+import type { RehearsalRunner } from './ceremony-runner.ts';
+
+const VOTERS_TIMEOUT_MS = 120_000;
+
+/** A temporary cluster right after its init. */
+export interface InitialisedRehearsalCluster {
+  readonly stage: RehearsalRunner;
+  readonly init: InitScript;
+  readonly cluster: ThrowawayCluster;
+  readonly peers: readonly Peer[];
+  readonly everybody: readonly SimulatedCustodian[];
+  readonly hasAutoUnseal: boolean;
+  readonly keyService: TransitKeyService | undefined;
+  readonly say: (line: string) => void;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Brings the cluster into the state that a script of another kind than init starts from, and runs the script.
+ * @returns the folder of its record. @throws QuorateError as ceremonies do.
+ */
+export async function rehearseCeremony(
+  script: CommonScript,
+  initialised: InitialisedRehearsalCluster,
+): Promise<string> {
+  const { stage, cluster, peers, everybody, keyService, say, signal } = initialised;
+  const run = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
+  say('Waiting until all peers are Raft voters');
+  // The ceremony's own preflight reports a cluster that is still not healthy then.
+  await withActivePeerSession(run, (session) => checkRaftVoters(run, session, VOTERS_TIMEOUT_MS));
+  const failedRotation = script.ceremony === 'recover' ? await simulateFailedRotation(initialised) : undefined;
+  if (script.ceremony === 'unseal') {
+    await waitForRaftReplication(run, true);
+    say('Restarting every peer, which seals it');
+    await restartAllPeers(cluster);
+  }
+  const savedSnapshot = script.ceremony.endsWith('-snapshot')
+    ? await saveRehearsalSnapshot(script, initialised)
+    : undefined;
+  let stanzas: SealMigrationStanzas | undefined;
+  if (script.ceremony === 'migrate-seal' && keyService !== undefined) {
+    say("Using a transit seal in place of each of the script's auto-unseal seals: your seal stanzas are not tested");
+    stanzas = migrationStanzas(script as MigrateSealScript, keyService);
+  }
+  const [first] = stage.holders;
+  if (first !== undefined) say(`The simulated custodians' encrypted shares are in ${dirname(first.shareFile)}`);
+  say(`Your script (${script.ceremony}): ${script.title}`);
+  return stage.perform(
+    renderRehearsalCeremonyScript(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }),
+    {
+      stanzas,
+    },
+  );
+}
+
+/** Saves a snapshot in place of the script's. A restore into an empty peer then finds all servers stopped. */
+async function saveRehearsalSnapshot(
+  script: CommonScript,
+  { stage, cluster, peers, say, signal }: InitialisedRehearsalCluster,
+): Promise<string> {
+  say("Using a snapshot of the temporary cluster in place of the script's file");
+  const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
+  const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
+  if (script.ceremony === 'restore-snapshot' && !restoresInPlace(script)) {
+    say('Stopping every peer');
+    await cluster.stop('SIGTERM');
+  }
+  return path;
+}
+
+function migrationStanzas({ from, to }: MigrateSealScript, keyService: TransitKeyService): SealMigrationStanzas {
+  return (seals) =>
+    [
+      to === SHAMIR_SEAL_TYPE ? '' : keyService.stanza('new'),
+      from === SHAMIR_SEAL_TYPE || seals === 'new' ? '' : keyService.stanza('old', true),
+    ].join('\n');
+}
+
+/** Leaves what a recovery starts from: the record of a rotation that took its snapshot, and no peer that runs. */
+async function simulateFailedRotation({
+  stage,
+  init,
+  cluster,
+  everybody,
+  hasAutoUnseal,
+  say,
+}: InitialisedRehearsalCluster): Promise<string> {
+  const { shares, threshold, custodians } = init;
+  const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
+  say('Simulating a rotation that fails after its snapshot, to recover from');
+  const text = renderAuxiliaryScript(init, everybody, {
+    ceremony,
+    title: 'A rotation that fails',
+    shares,
+    threshold,
+    custodians,
+  });
+  try {
+    await stage.perform(text, { isPreparation: true, breaksOff: true });
+  } catch (error) {
+    if (!isQuorateError(error, 'ceremony-interrupted')) throw error;
+    say('Stopping every peer');
+    await cluster.stop('SIGTERM');
+    return stage.records.at(-1) ?? '';
+  }
+  throw new QuorateError('bug', "the rehearsal's failing rotation unexpectedly completed");
+}

@@ -1,0 +1,73 @@
+import { readFileWithLimit } from '../core/files/files.ts';
+import { QuorateError } from '../core/errors.ts';
+import { Secret } from '../core/secret.ts';
+import type { GpgCli } from '../core/programs/gpg.ts';
+import { isObjectionField } from '../ceremony/engine/manual-steps.ts';
+import type { IssuedShare, ParticipantInteraction, ShareProof, ShareRequest } from '../ceremony/people/interaction.ts';
+import { fingerprintShare, parseShare } from '../ceremony/shares/share.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/custodians.ts';
+
+/** A custodian, and the file with their encrypted share. */
+export interface ShareHolder {
+  readonly name: string;
+  readonly shareFile: string;
+}
+
+interface MadeUpPeopleOptions {
+  /** Everybody with a key: custodians, and whoever the root token is encrypted to. */
+  readonly everybody: readonly SimulatedCustodian[];
+  /** The custodians who answer this request, in their order. */
+  readonly givers: (request: ShareRequest) => readonly ShareHolder[];
+  readonly gpg: GpgCli;
+  readonly say: (line: string) => void;
+  readonly progress: ParticipantInteraction['progress'];
+  readonly signal: AbortSignal;
+}
+
+/** The people of a rehearsal: each decrypts with their own GnuPG home, and agrees to what they are asked. */
+export function createSimulatedParticipants(options: MadeUpPeopleOptions): ParticipantInteraction {
+  const { gpg, signal } = options;
+
+  const decrypt = (name: string, message: Uint8Array): Promise<Secret> =>
+    gpg.decrypt(message, { home: getSimulatedCustodian(options.everybody, name).gnupgHome, signal });
+
+  return {
+    say: options.say,
+    progress: options.progress,
+    async nextShare(request) {
+      const giver = options.givers(request).find(({ name }) => !request.present.includes(name));
+      if (giver === undefined) return null;
+      return { text: await decrypt(giver.name, await readFileWithLimit(giver.shareFile)), who: giver.name };
+    },
+    refused: (error) => Promise.reject(error),
+    async prove({ holder, ciphertext, single }: IssuedShare): Promise<ShareProof> {
+      const text = await decrypt(holder, ciphertext);
+      try {
+        const share = parseShare(text, { single });
+        try {
+          return { x: share.x, ...fingerprintShare(share), how: 'decrypted with gpg' };
+        } finally {
+          share.bytes.wipe();
+        }
+      } finally {
+        text.wipe();
+      }
+    },
+    async decrypt(what, message, fingerprint) {
+      const person = options.everybody.find((one) => one.fingerprint === fingerprint);
+      if (person === undefined) throw new QuorateError('bug', `no rehearsal participant can decrypt ${what}`);
+      return gpg.decrypt(message, { home: person.gnupgHome, signal });
+    },
+    newPassword: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),
+    password: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),
+    act: ({ fields }) =>
+      Promise.resolve(
+        Object.fromEntries(fields.map((field) => [field, isObjectionField(field) ? 'none' : 'rehearsed'])),
+      ),
+    acceptException: () => Promise.resolve(false),
+    foreignProgress: () => Promise.resolve('reset'),
+  };
+}
+
+/** Protects nothing: the cluster is temporary. */
+const MADE_UP_PASSWORD = 'a rehearsal only';

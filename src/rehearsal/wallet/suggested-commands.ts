@@ -1,0 +1,49 @@
+import { slugifyCustodianName } from '../../config/wallet-backup.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/custodians.ts';
+import type { SuggestedCommands } from '../scenario/scenario.ts';
+import { REHEARSAL_NODES, NORTH_NODE, REHEARSAL_WALLET_NAME } from './constants.ts';
+import {
+  buildNodeCommand,
+  buildRefreshCommand,
+  buildSignCommand,
+  REFRESH_RELAY_COMMAND,
+  buildGnupgHomeAssignment,
+} from './commands.ts';
+
+/** Suggests commands for a kept rehearsal. `backup` is the folder of north's backup. */
+export function suggestCommands(
+  directory: string,
+  people: readonly SimulatedCustodian[],
+  backup: string,
+): SuggestedCommands[] {
+  const [first, second] = NORTH_NODE.custodians;
+  const keyring = (name: string): string => buildGnupgHomeAssignment(directory, getSimulatedCustodian(people, name));
+  const piece = (name: string): string => `${backup}/pieces/${slugifyCustodianName(name)}.pgp`;
+  // gpg reads one key ring, so the first custodian decrypts into a pipe.
+  const trial =
+    `${keyring(first)} gpg --quiet --decrypt ${piece(first)} | ${keyring(second)} ` +
+    `${buildNodeCommand('shares restore', NORTH_NODE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
+  return [
+    {
+      title: "Show the wallet's epochs, and which failures it can survive",
+      commands: [`quorate shares status ${REHEARSAL_WALLET_NAME}`],
+    },
+    { title: "Verify a node's share and its backup", commands: [buildNodeCommand('shares verify', NORTH_NODE)] },
+    {
+      title: 'Sign a message',
+      commands: runAtOnce(REHEARSAL_NODES.map((node) => buildSignCommand(node, 'c0ffee', 'next-sign'))),
+    },
+    { title: 'Try a restore, which stores nothing', commands: [trial] },
+    {
+      title: 'Refresh the shares, as you should after every restore',
+      commands: runAtOnce([
+        ...REHEARSAL_NODES.map((node) => buildRefreshCommand(node, 'next-refresh')),
+        REFRESH_RELAY_COMMAND,
+      ]),
+    },
+  ];
+}
+
+function runAtOnce(commands: readonly string[]): string[] {
+  return commands.map((command, index) => (index < commands.length - 1 ? `${command} &` : `${command} && wait`));
+}

@@ -1,0 +1,122 @@
+import { mapConcurrent } from '../core/map-concurrent.ts';
+import { isQuorateError } from '../core/errors.ts';
+import { apiCall } from '../vault/api/commands.ts';
+import { isRecord } from '../vault/responses/field-reader.ts';
+import { findKvMount, type KvMount, listKvMounts } from '../vault/kv/mounts.ts';
+import { isInvalidTokenResponse, toResponseError } from '../vault/responses/errors.ts';
+import { unwrapResponseData } from '../vault/responses/parse.ts';
+import type { VaultRequester } from '../vault/kv/check-and-set.ts';
+import { type SecretMetadata, parseSecretMetadata } from './rotation-schedule.ts';
+
+/** Requests under way at once, and so connections: the server has others to serve. */
+const MAX_CONCURRENT_REQUESTS = 8;
+/** Stores of quorate itself, with nothing that anybody rotates: the ceremony lock, and what belongs to idempotency keys. */
+const QUORATE_MOUNTS: ReadonlySet<string> = new Set(['quorate', 'quorate-db']);
+
+export interface SecretMetadataScan {
+  /** Those that have a value, by path. */
+  readonly secrets: readonly SecretMetadata[];
+  /** Of which nothing is known. A path with a slash at its end is a folder with all that is in it. */
+  readonly unread: readonly Unread[];
+}
+
+interface Unread {
+  readonly path: string;
+  readonly why: string;
+}
+
+interface SurveyOptions {
+  readonly signal: AbortSignal;
+  /** Milliseconds since 1970, by the server's clock. */
+  readonly now: number;
+  /** Told how many secrets were looked at so far. */
+  readonly progress: (count: number) => void;
+}
+
+/** A secret, or with a slash at its end a folder; the store itself where `rest` is empty. */
+interface KvLocation {
+  readonly mount: string;
+  readonly rest: string;
+  /** Whether somebody named it, and expects it to be there. */
+  readonly isNamed: boolean;
+}
+
+/**
+ * Looks at the metadata of secrets in KV stores of version 2, and at no value. A path that ends with a slash is a folder
+ * with all that is in it, as is a store; any other is one secret. Without paths it is all stores that this login sees, but for quorate's own.
+ * @throws QuorateError `denied` when the login has ended, `server-error`, `sealed`, and as a session does.
+ */
+export async function scanSecretMetadata(
+  asker: VaultRequester,
+  paths: readonly string[],
+  options: SurveyOptions,
+): Promise<SecretMetadataScan> {
+  const { signal, now, progress } = options;
+  const unread: Unread[] = [];
+  const places: KvLocation[] = [];
+  const begin = ({ mount, isVersioned }: KvMount, path: string): void => {
+    if (isVersioned) places.push({ mount, rest: path.slice(mount.length + 1), isNamed: true });
+    else unread.push({ path, why: 'a store of version 1 has no metadata' });
+  };
+  const stores = paths.length === 0 ? await listKvMounts(asker, { signal }) : [];
+  for (const store of stores) if (!QUORATE_MOUNTS.has(store.mount)) begin(store, `${store.mount}/`);
+  for (const path of paths) {
+    try {
+      begin(await findKvMount(asker, path, { signal }), path);
+    } catch (error) {
+      if (!isQuorateError(error, 'denied') || (await isTokenInvalid(asker, signal))) throw error;
+      unread.push({ path, why: 'denied, or there is no such store' });
+    }
+  }
+
+  const miss = ({ mount, rest }: KvLocation, why: string): void => {
+    unread.push({ path: `${mount}/${rest}`, why });
+  };
+  /** `.data`; undefined where there is none, or it could not be read. */
+  const ask = async (place: KvLocation, query: Readonly<Record<string, string>>): Promise<unknown> => {
+    const asked = `${place.mount}/metadata/${place.rest}`;
+    const reply = await asker.request('GET', asked, undefined, { signal, query }).catch((error: unknown) => {
+      if (isQuorateError(error, 'usage')) return 'its name cannot be used in a request';
+      if (isQuorateError(error, 'edge-refused')) return "the edge's clients frontend refuses its path";
+      throw error;
+    });
+    if (typeof reply === 'string') {
+      miss(place, reply);
+    } else if (reply.status === 200) {
+      return unwrapResponseData(reply.body);
+    } else if (reply.status === 404) {
+      // What was listed may be gone by now, and a store may be empty.
+      if (place.isNamed && place.rest !== '') miss(place, 'not there');
+    } else if (reply.status === 403 && !isInvalidTokenResponse(reply)) {
+      miss(place, 'denied');
+    } else {
+      throw toResponseError('the server', `GET ${asked}`, reply);
+    }
+    return undefined;
+  };
+  const isFolder = ({ rest }: KvLocation): boolean => rest === '' || rest.endsWith('/');
+
+  const entries = new Map<string, KvLocation>();
+  for (let level = places; level.length > 0;) {
+    for (const place of level) if (!isFolder(place)) entries.set(`${place.mount}/${place.rest}`, place);
+    const below = await mapConcurrent(level.filter(isFolder), MAX_CONCURRENT_REQUESTS, async (folder) => {
+      const answer = await ask(folder, { list: 'true' });
+      const names = isRecord(answer) && Array.isArray(answer['keys']) ? answer['keys'].map(String) : [];
+      return names.map((name) => ({ mount: folder.mount, rest: `${folder.rest}${name}`, isNamed: false }));
+    });
+    level = below.flat();
+  }
+  let count = 0;
+  const read = await mapConcurrent([...entries], MAX_CONCURRENT_REQUESTS, async ([path, place]) => {
+    const data = await ask(place, {});
+    progress((count += 1));
+    return data === undefined ? undefined : parseSecretMetadata(path, data, now);
+  });
+  const secrets = read.filter((one) => one !== undefined).sort((a, b) => (a.path < b.path ? -1 : 1));
+  return { secrets, unread };
+}
+
+/** Servers deny everything to a token that they do not know. */
+async function isTokenInvalid(asker: VaultRequester, signal: AbortSignal): Promise<boolean> {
+  return isInvalidTokenResponse(await asker.request(...apiCall('tokenLookupSelf'), undefined, { signal }));
+}

@@ -1,0 +1,114 @@
+import { isDeepStrictEqual } from 'node:util';
+import { type ErrorCode, isQuorateError, QuorateError } from '../core/errors.ts';
+import { retry } from '../core/retry.ts';
+import { isRecord } from '../vault/responses/field-reader.ts';
+import { updateKvV2Entry, type VaultRequester, type KvV2Entry, type KvV2Location } from '../vault/kv/check-and-set.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/**
+ * The fields of a new value, as a program prints them. Undefined where they are no JSON object, or none that can be a value:
+ * nothing in it, a field that is null or empty (what `jq` makes of an answer without that field), or a number that
+ * JavaScript would change.
+ */
+export function parseSecretFields(printed: Uint8Array): Fields | undefined {
+  const check = (_: string, value: unknown): unknown => {
+    if (typeof value === 'number' && Number.isInteger(value) && !Number.isSafeInteger(value)) throw new RangeError();
+    return value;
+  };
+  try {
+    const fields: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(printed), check);
+    if (!isRecord(fields) || Object.keys(fields).length === 0) return undefined;
+    return Object.values(fields).some((value) => value === null || value === '') ? undefined : fields;
+  } catch {
+    // The error would quote the value.
+    return undefined;
+  }
+}
+
+/** Whether a secret has these fields, with these values. */
+export const secretHasFields = (data: unknown, fields: Fields): boolean =>
+  isRecord(data) &&
+  Object.entries(fields).every(([name, value]) => Object.hasOwn(data, name) && isDeepStrictEqual(data[name], value));
+
+/**
+ * Checks that a hook's output changes at least one existing field. Other output, such as an API's error, would reset the
+ * secret's age and leave the old value in use. @throws QuorateError `program-failed`.
+ */
+export function assertReplacesSecret(path: string, data: unknown, fields: Fields): void {
+  const existing = isRecord(data) ? data : {};
+  const matching = Object.keys(fields).filter((name) => Object.hasOwn(existing, name));
+  if (matching.some((name) => !isDeepStrictEqual(existing[name], fields[name]))) return;
+  if (matching.length > 0) {
+    throw new QuorateError('program-failed', `the program printed the values that ${path} already has`, {
+      hint: 'Nothing was written. Check that the program generates a new value.',
+    });
+  }
+  // The printed names are not shown: a hook may print a secret as one.
+  throw new QuorateError('program-failed', `the program printed none of the fields of ${path}`, {
+    hint: `Nothing was written. If the program created a new value, revoke it. The program must print at least one of these fields: ${Object.keys(existing).slice(0, 10).join(', ')}.`,
+  });
+}
+
+/** What may be over in a moment. */
+const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
+  ...(['server-unreachable', 'server-timeout', 'server-error', 'rate-limited'] as const),
+  ...(['sealed', 'not-ready', 'leader-changed', 'outcome-unknown'] as const),
+]);
+const STORE_TIMEOUT_MS = 60_000;
+
+/**
+ * Gives a secret new fields, where nobody has written it since `read`; its other fields stay. A lost reply is settled by
+ * looking. @param timeoutMs the time for which a server that does not answer is retried.
+ * @returns the version that has them.
+ * @throws QuorateError `outcome-unknown` when they may be stored now or later. With every other code they are not:
+ *   `secret-conflict` when somebody else wrote, and as `updateKvV2Entry`.
+ */
+export async function storeSecretFields(
+  asker: VaultRequester,
+  place: KvV2Location,
+  read: KvV2Entry,
+  fields: Fields,
+  timeoutMs = STORE_TIMEOUT_MS,
+): Promise<number> {
+  /** Whether a write has left of which nobody knows what came of it, and whether the last request was a refused write. */
+  const writes = { isOpen: false, isRefused: false };
+  const watched: VaultRequester = {
+    async request(method, ...call) {
+      writes.isRefused = false;
+      if (method !== 'POST') return asker.request(method, ...call);
+      const before = writes.isOpen;
+      writes.isOpen = true;
+      const reply = await asker.request(method, ...call);
+      writes.isRefused = reply.status >= 400 && reply.status < 500;
+      if (writes.isRefused) writes.isOpen = before;
+      return reply;
+    },
+  };
+  let stored = 0;
+  const change = (data: unknown, version: number): object | undefined => {
+    if (secretHasFields(data, fields)) {
+      stored = version;
+      return undefined;
+    }
+    if (version === read.version && isRecord(data)) return { ...data, ...fields };
+    // A write of ours that is still on its way comes too late now.
+    throw new QuorateError(
+      'secret-conflict',
+      `another client changed ${place.mount}/${place.path} during the rotation`,
+    );
+  };
+  try {
+    await retry(() => updateKvV2Entry(watched, place, change), {
+      timeoutMs,
+      firstDelayMs: 1_000,
+      maxDelayMs: 2_000,
+      retryError: ({ code }) => TRANSIENT_ERROR_CODES.has(code) && !writes.isRefused,
+    });
+    return stored;
+  } catch (error) {
+    if (!isQuorateError(error) || error.code === 'secret-conflict') throw error;
+    if (!writes.isOpen && error.code !== 'outcome-unknown') throw error;
+    throw new QuorateError('outcome-unknown', `it is not known whether the new value is stored: ${error.message}`);
+  }
+}

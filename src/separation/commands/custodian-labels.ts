@@ -1,0 +1,21 @@
+import type { ShareAccessKind, SeparationProof, SmallestColludingSet } from '../prove/findings.ts';
+
+/** The wording about custodians that the table and the HTML page share. */
+
+const ROLES: Readonly<Record<ShareAccessKind, string>> = {
+  login: 'read access to',
+  seal: 'seal custodian of',
+  backup: 'backup custodian of',
+};
+
+export function describeCustodianQuorum({ kind, threshold, names }: SeparationProof['custodians'][number]): string {
+  return `${threshold} of ${names.length} ${kind} custodians`;
+}
+
+export function describeSmallestSetSize({ size, exact }: SmallestColludingSet): string {
+  return exact ? String(size) : `${size} or fewer (too many combinations to check all)`;
+}
+
+export function describeSmallestSetMember({ who, ways }: SmallestColludingSet['people'][number]): string {
+  return `${who}: ${ways.map(({ node, kind }) => `${ROLES[kind]} ${node}`).join(', ')}`;
+}

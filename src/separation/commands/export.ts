@@ -1,0 +1,155 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { resolve } from 'node:path';
+import type { CommandContext } from '../../cli/context.ts';
+import { EXIT, QuorateError } from '../../core/errors.ts';
+import { formatCount, formatRelativePath } from '../../core/text-layout.ts';
+import type { SeparationExport } from '../export-schema.ts';
+import { clusterOptions } from '../../cli/cluster-options.ts';
+import { defineCommand } from '../../cli/command.ts';
+import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
+
+/** `quorate separation export`: everything of one cluster that decides who reaches what, signed, without a secret. */
+export const command = defineCommand({
+  options: {
+    'cluster': clusterOptions.cluster,
+    'address': clusterOptions.address,
+    'ca': clusterOptions.ca,
+    'pin': clusterOptions.pin,
+    'namespace': {
+      value: 'PATH',
+      repeat: true,
+      description: 'export only this namespace and its children; can be repeated with --print-policy',
+    },
+    'output': { value: 'FILE', description: 'file to create (default: CLUSTER.separation.json)' },
+    'key': {
+      value: 'FILE',
+      description: 'SSH key to sign with: a private key, or the public key of a key in ssh-agent',
+    },
+    'unsigned': { description: 'do not sign the export' },
+    'print-policy': { description: 'only print the policy that an export requires' },
+  },
+  examples: [
+    {
+      command: 'quorate separation export --print-policy',
+      text: 'print the policy, to pipe into bao policy write separation-export -',
+    },
+    {
+      command: 'quorate separation export --cluster prod-eu --key ~/.ssh/id_ed25519.pub',
+      text: 'write prod-eu.separation.json and its signature; exit 5 if a path could not be read',
+    },
+  ],
+  async run(context, values) {
+    const scopes = (values.namespace ?? []).map((path) => path.replace(/^\/+|\/+$/g, ''));
+    if (values['print-policy'] === true) {
+      const { renderSeparationExportPolicy } = await import('../read/cluster.ts');
+      const policy = renderSeparationExportPolicy(scopes);
+      context.output.result({ policy }, () => policy.trimEnd().split('\n'));
+      return undefined;
+    }
+    if ((values.key === undefined) === (values.unsigned !== true)) {
+      throw new QuorateError('usage', 'specify either --key FILE to sign the export, or --unsigned', {
+        hint: 'Sign the export if other people need to rely on it.',
+      });
+    }
+    if (scopes.length > 1) throw new QuorateError('usage', '--namespace can be repeated only with --print-policy');
+    const { namespace: _, ...choice } = values;
+    const [scope] = scopes;
+    const cluster = await context.cluster({ ...choice, ...omitUndefined({ namespace: scope }) });
+    const output = resolve(context.cwd, values.output ?? `${cluster.name}.separation.json`);
+    const made = await read(context, cluster);
+    const files = await write(context, made, output, values.key);
+    show(context, made, files);
+    return made.unread.length === 0 ? EXIT.done : EXIT.unverified;
+  },
+});
+
+async function read(context: CommandContext, cluster: ConnectedCluster): Promise<SeparationExport> {
+  const held = context.heldLogin(cluster);
+  try {
+    const { session } = await context.atLeader(cluster.peers, held.login);
+    const { exportClusterAccess } = await import('../read/cluster.ts');
+    try {
+      return await context.output.progress(`reading ${cluster.name}`, (update) =>
+        exportClusterAccess(session, {
+          cluster: cluster.name,
+          scope: cluster.namespace ?? '',
+          signal: context.signal,
+          progress: (count) => {
+            if (count % 500 === 0) update(`${count} responses`);
+          },
+        }),
+      );
+    } finally {
+      session.close();
+    }
+  } finally {
+    for (const left of await held.end()) context.output.warn(`this token may still be valid: ${left}`);
+  }
+}
+
+interface Files {
+  readonly output: string;
+  readonly signature?: string;
+  readonly sha256: string;
+}
+
+/** The signature is made first, so that no export is left without. */
+async function write(
+  context: CommandContext,
+  made: SeparationExport,
+  output: string,
+  key: string | undefined,
+): Promise<Files> {
+  const [{ serialiseSeparationExport, EXPORT_SIGNATURE_NAMESPACE }, { writeExclusive }, { createHash }] =
+    await Promise.all([import('../export-schema.ts'), import('../../core/files/files.ts'), import('node:crypto')]);
+  const bytes = new TextEncoder().encode(serialiseSeparationExport(made));
+  const sha256 = createHash('sha256').update(bytes).digest('hex');
+  if (key === undefined) {
+    await writeExclusive(output, bytes);
+    return { output, sha256 };
+  }
+  const { sshKeygen } = await context.programs();
+  const { signal } = context;
+  const file = resolve(context.cwd, key);
+  const signed = await sshKeygen.sign({ key: file, namespace: EXPORT_SIGNATURE_NAMESPACE, bytes, signal });
+  const signature = `${output}.sig`;
+  await writeExclusive(output, bytes);
+  await writeExclusive(signature, signed);
+  return { output, signature, sha256 };
+}
+
+const SINGULAR = {
+  namespaces: 'namespace',
+  policies: 'policy',
+  roles: 'role',
+  entities: 'entity',
+  groups: 'group',
+  tokens: 'token',
+} as const;
+
+function show({ output, cwd }: CommandContext, made: SeparationExport, files: Files): void {
+  const { namespaces, tokens, unread } = made;
+  const counts: Readonly<Record<keyof typeof SINGULAR, number>> = {
+    namespaces: namespaces.length,
+    policies: sum(namespaces, (one) => one.policies),
+    roles: sum(namespaces, (one) => one.roles),
+    entities: sum(namespaces, (one) => one.entities),
+    groups: sum(namespaces, (one) => one.groups),
+    tokens: tokens.length,
+  };
+  output.result({ cluster: made.cluster, clusterId: made.clusterId, ...files, counted: counts, unread }, () => [
+    `${made.cluster}: ${Object.entries(counts)
+      .map(([what, count]) => formatCount(count, SINGULAR[what as keyof typeof SINGULAR], what))
+      .join(', ')}`,
+    ...unread.slice(0, 20).map(({ namespace, path, why }) => `  unread  ${namespace}${path}: ${why}`),
+    ...(unread.length > 20 ? [`  and ${unread.length - 20} more`] : []),
+    `written to ${formatRelativePath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
+    ...(unread.length === 0
+      ? []
+      : ['the export is too incomplete for a proof: see quorate separation export --print-policy']),
+  ]);
+}
+
+function sum<T>(items: readonly T[], of: (item: T) => readonly unknown[]): number {
+  return items.reduce((total, item) => total + of(item).length, 0);
+}

@@ -1,0 +1,187 @@
+import {
+  renderCode,
+  type HtmlContent,
+  renderDefinitionList,
+  type Html,
+  markup,
+  renderHtmlPage,
+  renderHtmlSection,
+  renderHtmlTable,
+} from '../../core/html.ts';
+import {
+  groupSimilarBreaches,
+  type UnverifiedItem,
+  type SeparationProof,
+  type AccessMatrixRow,
+} from '../prove/findings.ts';
+import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import type { SeparationExport } from '../export-schema.ts';
+import { describeCustodianQuorum, describeSmallestSetMember, describeSmallestSetSize } from './custodian-labels.ts';
+
+/** An export as it was found, and who signed it. */
+export interface LoadedSeparationExport {
+  readonly file: string;
+  readonly sha256: string;
+  readonly export: SeparationExport;
+  /** The principal of the checker's own file whose key signed it. */
+  readonly signedBy?: string;
+}
+
+/** Rows of people who break nothing, of each wallet. */
+const MAX_ROWS_WITHOUT_BREACH = 200;
+
+const REPORT_STYLE = `
+.verdict { margin: 1rem 0; padding: .8rem 1rem; border: 3px solid currentColor; font-size: 1.15rem; }
+.chain { margin: .3rem 0 .8rem; padding-left: 1.6rem; }
+.chain li { padding: .1rem 0; }
+.breach { break-inside: avoid; margin: 1rem 0; padding: .2rem 1rem .6rem; border-left: 5px solid var(--bad); }
+.breach h3 { margin-top: .4rem; }
+`;
+
+/**
+ * The proof as one HTML page for people who do not run clusters: no script, nothing loaded from anywhere. All names are
+ * shown as text.
+ */
+export function renderSeparationHtml(
+  proof: SeparationProof,
+  { wallets }: WalletTopology,
+  exports: readonly LoadedSeparationExport[],
+): string {
+  const title = `Who can access the key shares of ${wallets.map(({ name }) => name).join(', ')}`;
+  const body = markup`<p class="soft">Proof of separation</p>
+    <h1>${title}</h1>
+    ${verdict(proof)}
+    <p>
+      A key is split into shares, which are stored on several clusters. No single identity should be able to read enough to
+      reconstruct the key, or to destroy so many that the key is lost.
+    </p>
+    ${wallets.map((wallet) => renderHtmlSection(`Wallet ${wallet.name}`, markup`${walletTable(wallet, proof)}${custodyPart(wallet.name, proof)}`))}
+    ${renderHtmlSection('Required changes', listed(groupSimilarBreaches(proof.breaches), breachPart))}
+    ${renderHtmlSection('Items that could not be checked', doubtTable(proof.doubts))}
+    ${renderHtmlSection('Notes', noteTable(proof))}
+    ${renderHtmlSection('Exports used for this proof', exportTable(exports))} `;
+  return renderHtmlPage(title, body, REPORT_STYLE);
+}
+
+function verdict({ breaches, doubts }: SeparationProof): Html {
+  if (breaches.length > 0) {
+    return markup`<p class="verdict bad">Not separated: an identity can access too many shares, in ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
+  }
+  if (doubts.length > 0) {
+    return markup`<p class="verdict bad">Not proved: some items could not be read or checked.</p> `;
+  }
+  return markup`<p class="verdict good">Separated: no identity can access too many shares.</p> `;
+}
+
+const ACCESS_LABELS = { read: 'reads', overwrite: 'overwrites', destroy: 'destroys' } as const;
+
+function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: SeparationProof): Html {
+  const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
+  const cell = ({ reach }: AccessMatrixRow, node: string): HtmlContent => {
+    const found = reach.find((one) => one.wallet === name && one.node === node);
+    if (found === undefined) return '–';
+    const words = found.powers.map((power) => ACCESS_LABELS[power]).join(', ');
+    return found.direct ? words : `${words} (in several steps)`;
+  };
+  const shown = [
+    ...reaching.filter(({ breach }) => breach),
+    ...reaching.filter(({ breach }) => !breach).slice(0, MAX_ROWS_WITHOUT_BREACH),
+  ];
+  const more = reaching.length - shown.length;
+  const clusters = nodes.map((node) => `${node.name} (on ${node.cluster})`);
+  return markup`<p>${threshold} of ${nodes.length} shares reconstruct the key. Access to each share:</p>
+    ${
+      shown.length === 0
+        ? markup`<p>No identity can access a share.</p> `
+        : renderHtmlTable(
+            ['Who', ...clusters, 'Result'],
+            shown.map((row) => [
+              row.who,
+              ...nodes.map((node) => cell(row, node.name)),
+              row.breach ? markup`<span class="bad">breach</span>` : 'no breach',
+            ]),
+          )
+    }
+    ${more > 0 ? markup`<p>And ${more} more without a breach.</p> ` : undefined}`;
+}
+
+function custodyPart(name: string, { custodians, smallestSets }: SeparationProof): Html {
+  const rows = custodians
+    .filter(({ wallet }) => wallet === name)
+    .map((one) => [one.node, describeCustodianQuorum(one), one.names.join(', ')]);
+  const smallest = smallestSets
+    .filter(({ wallet }) => wallet === name)
+    .map(
+      (set) => markup`<p>Fewest people who can together reconstruct the key: ${describeSmallestSetSize(set)}</p>
+        <ul>${set.people.map((person) => markup`<li>${describeSmallestSetMember(person)}</li>`)}</ul> `,
+    );
+  return markup`${rows.length === 0 ? undefined : renderHtmlTable(['Share', 'Also readable by', 'Custodians'], rows)}${smallest}`;
+}
+
+function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof groupSimilarBreaches>[number]): Html {
+  return markup`<div class="breach">
+    <h3>${what}</h3>
+    ${ways.map(
+      ({ node, cluster, principal, steps }) =>
+        markup`<p>The share of ${node}, on ${cluster}, as ${principal}:</p>
+          <ol class="chain">
+            ${steps.map(
+              ({ text, policy, rule, line }) =>
+                markup`<li>
+                  ${text}${policy === undefined ? undefined : markup`<br /><span class="soft">allowed by policy ${policy}${line === undefined ? '' : `, line ${line}`}: ${renderCode(rule)}</span>`}
+                </li> `,
+            )}
+          </ol> `,
+    )}
+    <p><strong>Fix:</strong> ${mend}</p>
+    ${others === undefined ? undefined : markup`<p><strong>The same applies to</strong> ${others}</p> `}
+  </div> `;
+}
+
+function listed<T>(items: readonly T[], render: (item: T) => Html): Html | undefined {
+  return items.length === 0 ? undefined : markup`${items.map(render)}`;
+}
+
+function doubtTable(doubts: readonly UnverifiedItem[]): Html | undefined {
+  if (doubts.length === 0) return undefined;
+  return renderHtmlTable(
+    ['Cluster', 'Problem', 'Fix'],
+    doubts.map(({ cluster, what, mend }) => [cluster, what, mend]),
+  );
+}
+
+const NOTES = {
+  'root-token': 'root token, with full access to the cluster',
+  'sudo': 'has the sudo capability',
+  'names-differ': 'different names',
+  'custodian-has-login': 'custodian with access to a share',
+  'export-old': 'old export',
+  'shared-root-accepted': 'accepted',
+  'no-spare': 'no spare share',
+  'signature-unchecked': 'signatures',
+  'server-not-asked': 'policies were evaluated only by quorate',
+} as const;
+
+function noteTable({ notes }: SeparationProof): Html | undefined {
+  if (notes.length === 0) return undefined;
+  return renderHtmlTable(
+    ['Cluster', 'Kind', 'Details'],
+    notes.map(({ cluster, code: kind, what }) => [cluster, NOTES[kind], what]),
+  );
+}
+
+function exportTable(exports: readonly LoadedSeparationExport[]): Html {
+  const parts = exports.map(
+    ({ sha256, signedBy, export: { cluster, clusterId, flavour, version, to } }) =>
+      markup`<h3>${cluster}</h3>
+        ${renderDefinitionList([
+          ['Exported at', to],
+          ['Signed by', signedBy ?? 'unknown (no signature was checked)'],
+          ['Server', `${flavour === 'openbao' ? 'OpenBao' : 'HashiCorp Vault'} ${version}`],
+          ['Cluster id', renderCode(clusterId)],
+          ['SHA-256 of the export', renderCode(sha256)],
+        ])} `,
+  );
+  return markup`<p>Changes that were made after these exports are not covered.</p>
+    ${parts} `;
+}

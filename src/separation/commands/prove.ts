@@ -1,0 +1,354 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { basename, resolve } from 'node:path';
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import type { LoadedSeparationExport } from './html-report.ts';
+import type { ClusterConfig, Config } from '../../config/config.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { defineCommand } from '../../cli/command.ts';
+import { readFileWithLimit } from '../../core/files/files.ts';
+import { parseDurationOption } from '../../core/duration.ts';
+import { decodeText } from '../../core/text-encoding.ts';
+import type { BackupCustodian } from '../../config/wallet-backup.ts';
+import { resolveNodeAuth } from '../../config/wallets.ts';
+import type { CapabilityComparison, CapabilityQuery } from '../compare-capabilities.ts';
+import {
+  EXPORT_SIGNATURE_NAMESPACE,
+  MAX_EXPORT_BYTES,
+  parseSeparationExport,
+  type SeparationExport,
+} from '../export-schema.ts';
+import type { UnverifiedItem, SeparationNote, SeparationProof } from '../prove/findings.ts';
+import type { SealCustodians, TopologyCustodian, WalletTopology, TopologyNode } from '../topology.ts';
+import { formatUtcMinute } from '../../core/text-layout.ts';
+
+/** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
+export const command = defineCommand({
+  arguments: [
+    { name: 'EXPORT', variadic: true, description: "the clusters' exports, each with its .sig file next to it" },
+  ],
+  options: {
+    'wallet': { value: 'NAME', description: 'check only this wallet' },
+    'allowed-signers': { value: 'FILE', description: 'file of trusted SSH keys (see ssh-keygen(1), ALLOWED SIGNERS)' },
+    'unsigned': { description: 'trust the exports without checking signatures' },
+    'oldest': { value: 'TIME', description: 'maximum age of an export, such as 1d; exit 5 if one is older' },
+    'check-with-server': {
+      description: 'fail if no local server binary of the same version can cross-check the policies',
+    },
+    'without-server': { description: 'do not cross-check the policies with a server' },
+    'output': { value: 'FILE', short: 'o', description: 'also write the proof as an HTML page' },
+  },
+  examples: [
+    {
+      command: 'quorate separation prove *.separation.json --allowed-signers ~/allowed_signers',
+      text: 'exit 5 unless the exports are complete and no identity can access too many shares',
+    },
+    {
+      command: 'quorate separation prove *.separation.json --allowed-signers signers --check-with-server --format json',
+      text: 'in CI: require that a server cross-checks the policies',
+    },
+    {
+      command: 'quorate separation prove *.separation.json --allowed-signers signers --oldest 1d',
+      text: 'in a nightly job: also exit 5 if an export is more than a day old',
+    },
+    {
+      command: 'quorate separation prove *.separation.json --allowed-signers signers --output proof.html',
+      text: 'write an HTML report of who can access each share, and how; works offline and in print',
+    },
+  ],
+  async run(context, values, files) {
+    const signers = values['allowed-signers'];
+    if ((signers === undefined) === (values.unsigned !== true)) {
+      throw new QuorateError('usage', 'specify either --allowed-signers FILE to verify the exports, or --unsigned', {
+        hint: 'Prefer --allowed-signers: anyone who can modify an unsigned export can change the result.',
+      });
+    }
+    if (values['check-with-server'] === true && values['without-server'] === true) {
+      throw new QuorateError('usage', '--check-with-server and --without-server cannot be combined');
+    }
+    const oldest = values.oldest === undefined ? undefined : parseDurationOption('oldest', values.oldest, '12h or 7d');
+    const config = await requireWalletConfig(context, values.wallet);
+    const topology = await loadTopology(config, values.wallet);
+    const allowed = signers === undefined ? undefined : resolve(context.cwd, signers);
+    const { exports, doubts } = await readExports(context, files, allowed);
+    const server = values['check-with-server'] === true ? 'must' : values['without-server'] === true ? 'no' : 'may';
+    const { proof, comparison } = await runProof(context, topology, exports, server);
+    const { checkExportAges } = await import('../prove/export-gaps.ts');
+    const ages = checkExportAges(
+      exports.map((one) => one.export),
+      Date.now(),
+      oldest,
+    );
+    const whole = withFindings(
+      proof,
+      [...doubts, ...ages.doubts],
+      [...ages.notes, ...(allowed === undefined ? [SIGNATURES_UNCHECKED] : [])],
+    );
+    if (values.output !== undefined) {
+      const [{ renderSeparationHtml }, { writeExclusive }] = await Promise.all([
+        import('./html-report.ts'),
+        import('../../core/files/files.ts'),
+      ]);
+      await writeExclusive(resolve(context.cwd, values.output), renderSeparationHtml(whole, topology, exports));
+    }
+    return report(context, topology, whole, exports, comparison);
+  },
+});
+
+async function requireWalletConfig(context: CommandContext, wallet: string | undefined): Promise<Config> {
+  const config = await context.config();
+  if (config !== undefined && (wallet === undefined || Object.hasOwn(config.wallets, wallet))) return config;
+  throw new QuorateError(
+    'usage',
+    config === undefined
+      ? 'no quorate.yaml found: it is needed to locate the shares'
+      : 'quorate.yaml has no such wallet',
+    { hint: 'Define the wallets and their nodes in quorate.yaml, or specify its path with --config.' },
+  );
+}
+
+async function runProof(
+  context: CommandContext,
+  topology: WalletTopology,
+  exports: readonly LoadedSeparationExport[],
+  server: 'must' | 'may' | 'no',
+): Promise<{ readonly proof: SeparationProof; readonly comparison?: CapabilityComparison }> {
+  const [{ proveSeparation }, { simulateBreachFixes }] = await Promise.all([
+    import('../prove/prove.ts'),
+    import('../prove/simulate-fixes.ts'),
+  ]);
+  const read = exports.map((one) => one.export);
+  if (server === 'no') return { proof: simulateBreachFixes(proveSeparation(topology, read), topology, read) };
+  const { createCapabilityQueryCollector } = await import('../compare-capabilities.ts');
+  const questions = createCapabilityQueryCollector(topology);
+  const options = { onProbe: questions.take };
+  const proof = simulateBreachFixes(proveSeparation(topology, read, options), topology, read, options);
+  const all: readonly CapabilityQuery[] = questions.all();
+  const comparison = await tryCrossCheck(context, read, all, server === 'must');
+  if ('why' in comparison) {
+    const what = `the policies were not checked with a server: ${comparison.why}`;
+    return { proof: { ...proof, notes: [...proof.notes, { code: 'server-not-asked', what }] } };
+  }
+  const disagreements = comparison.disagreements.map(({ cluster, policies, path, ours, theirs }): UnverifiedItem => ({
+    code: 'engines-disagree',
+    cluster,
+    what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server reports ${theirs.join(' ')}`,
+    mend: 'This is a bug: please report it.',
+  }));
+  return { proof: { ...proof, doubts: [...proof.doubts, ...disagreements] }, comparison };
+}
+
+/** Sets of policies about which a server is asked unless somebody wants all: that takes seconds. */
+const MAX_CROSS_CHECKED_POLICY_SETS = 500;
+
+async function tryCrossCheck(
+  context: CommandContext,
+  exports: readonly SeparationExport[],
+  questions: readonly CapabilityQuery[],
+  must: boolean,
+): Promise<CapabilityComparison | { readonly why: string }> {
+  const { crossCheckWithTemporaryServer } = await import('./server-cross-check.ts');
+  if (must) return crossCheckWithTemporaryServer(context, exports, questions);
+  if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
+    return { why: `there are ${questions.length} policy sets; use --check-with-server to check them all` };
+  }
+  try {
+    return await crossCheckWithTemporaryServer(context, exports, questions);
+  } catch (error) {
+    rethrowUnexpected(error);
+    return { why: error.message };
+  }
+}
+
+const SIGNATURES_UNCHECKED: SeparationNote = {
+  code: 'signature-unchecked',
+  what: 'the signatures of the exports were not checked',
+};
+
+function withFindings(
+  proof: SeparationProof,
+  doubts: readonly UnverifiedItem[],
+  notes: readonly SeparationNote[],
+): SeparationProof {
+  return { ...proof, doubts: [...doubts, ...proof.doubts], notes: [...proof.notes, ...notes] };
+}
+
+/** The result, and the error that ends with it: beside it for people, in it for programs. */
+async function report(
+  { output }: CommandContext,
+  topology: WalletTopology,
+  proof: SeparationProof,
+  exports: readonly LoadedSeparationExport[],
+  comparison: CapabilityComparison | undefined,
+): Promise<number | undefined> {
+  const { formatSeparationProof } = await import('./text-report.ts');
+  const error = toProofError(proof);
+  const value = {
+    verdict: error === undefined ? 'apart' : proof.breaches.length > 0 ? 'broken' : 'unproved',
+    ...omitUndefined({ error }),
+    exports: exports.map(({ file, sha256, signedBy, export: { cluster, clusterId, version, from, to } }) => ({
+      ...{ cluster, clusterId, version, from, to, file, sha256 },
+      signedBy: signedBy ?? null,
+    })),
+    ...proof,
+    ...(comparison === undefined
+      ? {}
+      : { secondEngine: { asked: comparison.asked, agreed: comparison.disagreements.length === 0 } }),
+  };
+  output.result(value, () => [
+    ...formatSeparationProof(proof, topology, output.paint),
+    ...(comparison === undefined ? [] : [`${comparison.asked} permissions were checked with a server`]),
+    ...exports.map(({ export: { cluster, to } }) => `${cluster} as of ${formatUtcMinute(to)} UTC`),
+  ]);
+  if (error === undefined || output.format !== 'table') return error?.exit;
+  throw error;
+}
+
+function toProofError({ breaches, doubts }: SeparationProof): QuorateError | undefined {
+  if (breaches.length > 0) {
+    const hint = 'Apply the fix shown for each breach, and export again.';
+    return new QuorateError('separation-broken', 'an identity can access too many key shares of a wallet', { hint });
+  }
+  if (doubts.length === 0) return undefined;
+  const hint = 'Fix every item that is listed as unread, and run the command again.';
+  return new QuorateError(
+    'separation-unproved',
+    'the separation is not proved: some items could not be read or checked',
+    { hint },
+  );
+}
+
+/**
+ * Reads exports, and checks the signature beside each against the checker's own keys.
+ * @returns them, and a doubt for each that nobody known has signed; none where signatures are not asked for.
+ * @throws QuorateError as files and `parseSeparationExport` do.
+ */
+async function readExports(
+  context: CommandContext,
+  files: readonly string[],
+  allowedSigners: string | undefined,
+): Promise<{ readonly exports: readonly LoadedSeparationExport[]; readonly doubts: readonly UnverifiedItem[] }> {
+  const exports: LoadedSeparationExport[] = [];
+  const doubts: UnverifiedItem[] = [];
+  for (const file of files) {
+    const path = resolve(context.cwd, file);
+    const bytes = await readFileWithLimit(path, MAX_EXPORT_BYTES);
+    const one = {
+      file: path,
+      sha256: createHash('sha256').update(bytes).digest('hex'),
+      export: parseSeparationExport(decodeText(bytes, path), basename(path)),
+    };
+    const signedBy =
+      allowedSigners === undefined ? undefined : await findExportSigner(context, path, bytes, allowedSigners);
+    exports.push({ ...one, ...omitUndefined({ signedBy }) });
+    if (allowedSigners === undefined || signedBy !== undefined) continue;
+    const { cluster } = one.export;
+    const what = `the export of ${cluster} is not signed by any of the allowed signers`;
+    doubts.push({
+      code: 'export-unsigned',
+      cluster,
+      what,
+      mend: 'Export it again with --key, and keep FILE.sig next to the export.',
+    });
+  }
+  return { exports, doubts };
+}
+
+async function findExportSigner(
+  context: CommandContext,
+  path: string,
+  bytes: Uint8Array,
+  allowedSigners: string,
+): Promise<string | undefined> {
+  const signature = `${path}.sig`;
+  if (!existsSync(signature)) return undefined;
+  const { sshKeygen } = await context.programs();
+  const { signal } = context;
+  for (const identity of await sshKeygen.findPrincipals({ allowedSigners, signature, signal })) {
+    const asked = { allowedSigners, identity, namespace: EXPORT_SIGNATURE_NAMESPACE, signature, bytes, signal };
+    if ((await sshKeygen.verify(asked)).ok) return identity;
+  }
+  return undefined;
+}
+
+/**
+ * Where shares are and who opens the seals before them, as `quorate.yaml` and the rosters that it names say.
+ * @param wallet only this one.
+ * @throws as `loadRoster`.
+ */
+async function loadTopology({ wallets, clusters, people }: Config, wallet?: string): Promise<WalletTopology> {
+  const chosen = Object.entries(wallets).filter(([name]) => wallet === undefined || name === wallet);
+  const used = new Set(chosen.flatMap(([, { nodes }]) => Object.values(nodes).map(({ cluster }) => cluster)));
+  const custodians = await Promise.all(
+    Object.entries(clusters)
+      .filter(([name]) => used.has(name))
+      .map(([name, cluster]) => loadSealCustodians(name, cluster)),
+  );
+  return {
+    wallets: chosen.map(([name, { threshold, nodes, 'accept-shared-root': acceptSharedRoot }]) => ({
+      name,
+      threshold,
+      acceptSharedRoot,
+      nodes: Object.entries(nodes).map(([node, described]) => topologyNode(name, node, described)),
+    })),
+    custodians: custodians.flat(),
+    people,
+    clusterIds: Object.fromEntries(
+      Object.entries(clusters).flatMap(([name, { 'cluster-id': id }]) => (id === undefined ? [] : [[name, id]])),
+    ),
+  };
+}
+
+type DescribedNode = Config['wallets'][string]['nodes'][string];
+
+function topologyNode(
+  wallet: string,
+  name: string,
+  { cluster, namespace, mount, auth, role, backup }: DescribedNode,
+): TopologyNode {
+  const login = resolveNodeAuth(wallet, name, { role, auth });
+  return {
+    name,
+    cluster,
+    namespace: namespace === undefined ? '' : `${namespace}/`,
+    mount,
+    ...(login === undefined ? {} : { login: { mount: login.mount, role: login.role } }),
+    ...(backup === undefined
+      ? {}
+      : { backup: { threshold: backup.threshold, holders: backup.custodians.map(toHolder) } }),
+  };
+}
+
+function toHolder({ name, pgp, ssh }: BackupCustodian): TopologyCustodian {
+  return { name, keys: [pgp.fingerprint, ssh?.fingerprint].filter((key) => key !== undefined) };
+}
+
+async function loadSealCustodians(
+  cluster: string,
+  { roster, namespaces }: ClusterConfig,
+): Promise<readonly SealCustodians[]> {
+  const named = [
+    ...(roster === undefined ? [] : [{ namespace: '', roster }]),
+    ...namespaces.flatMap((one) =>
+      one.roster === undefined ? [] : [{ namespace: `${one.path}/`, roster: one.roster }],
+    ),
+  ];
+  if (named.length === 0) return [];
+  const { loadRoster } = await import('../../ceremony/roster/roster.ts');
+  return Promise.all(
+    named.map(async ({ namespace, roster: file }): Promise<SealCustodians> => {
+      const { threshold, shares, 'cluster-id': clusterId } = await loadRoster(file);
+      return {
+        cluster,
+        namespace,
+        threshold,
+        ...omitUndefined({ clusterId }),
+        holders: shares.map(({ holder, pgp, ssh }) => ({
+          name: holder,
+          keys: [pgp, ssh].filter((key) => key !== undefined),
+        })),
+      };
+    }),
+  );
+}

@@ -1,0 +1,171 @@
+import { formatCount, wrapWithHangingIndent, formatTable, wrapLines } from '../../core/text-layout.ts';
+import {
+  groupSimilarBreaches,
+  type SeparationBreach,
+  type UnverifiedItem,
+  type SeparationProof,
+  type AccessMatrixRow,
+} from '../prove/findings.ts';
+import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import type { TextColours } from '../../cli/terminal/terminal.ts';
+import { describeCustodianQuorum, describeSmallestSetMember, describeSmallestSetSize } from './custodian-labels.ts';
+
+const LINE_WIDTH_COLUMNS = 80;
+/** Rows that are shown of those that break nothing, and findings of one kind. */
+const MAX_LISTED_ITEMS = 40;
+const MAX_NAME_CHARACTERS = 34;
+
+/** The proof for people, in lines of at most 80 characters where names are not longer. */
+export function formatSeparationProof(
+  proof: SeparationProof,
+  { wallets }: WalletTopology,
+  paint: TextColours,
+): string[] {
+  return [
+    ...wallets.flatMap((wallet) => [...walletLines(wallet, proof, paint), ...custodyLines(wallet.name, proof)]),
+    ...groupSimilarBreaches(proof.breaches).flatMap(({ breach, others }) => [
+      ...breachLines(breach, paint),
+      ...(others === undefined ? [] : wrapLines(`the same applies to ${others}`, LINE_WIDTH_COLUMNS, '  ')),
+      '',
+    ]),
+    ...listed(proof.doubts, (doubt) => doubtLines(doubt, paint)),
+    ...(proof.doubts.length === 0 ? [] : ['']),
+    ...noteLines(proof),
+    verdict(proof, paint),
+  ];
+}
+
+function walletLines(
+  { name, threshold, nodes }: TopologyWallet,
+  { rows, breaches }: SeparationProof,
+  paint: TextColours,
+): string[] {
+  const guilty = new Set(breaches.filter(({ wallet }) => wallet === name).map(({ who }) => who));
+  const lines = [`${paint.strong(name)}: ${threshold} of ${nodes.length} shares reconstruct the key`, ''];
+  const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
+  const shown = [
+    ...reaching.filter(({ who }) => guilty.has(who)),
+    ...reaching.filter(({ who }) => !guilty.has(who)).slice(0, MAX_LISTED_ITEMS),
+  ];
+  if (shown.length === 0) return [...lines, 'no identity can access a share', ''];
+  for (const some of columns(
+    nodes.map((node) => node.name),
+    shown,
+    name,
+  )) {
+    const head = ['', ...some];
+    const table = shown.map((row) => [
+      truncateName(row.who),
+      ...some.map((node) => cell(row, name, node)),
+      guilty.has(row.who) ? paint.bad('BREACH') : '',
+    ]);
+    lines.push(...formatTable(table, head), '');
+  }
+  const more = reaching.length - shown.length;
+  return more > 0 ? [...lines, `and ${more} more without a breach`, ''] : lines;
+}
+
+function custodyLines(name: string, { custodians, smallestSets }: SeparationProof): string[] {
+  const quorums = custodians
+    .filter(({ wallet }) => wallet === name)
+    .flatMap((one) =>
+      wrapWithHangingIndent(
+        `${one.node}  `,
+        `${describeCustodianQuorum(one)} can read its share: ${one.names.join(', ')}`,
+      ),
+    );
+  const smallest = smallestSets
+    .filter(({ wallet }) => wallet === name)
+    .flatMap((set) => [
+      ...wrapLines(
+        `fewest people who can together reconstruct the key: ${describeSmallestSetSize(set)}`,
+        LINE_WIDTH_COLUMNS,
+        '',
+      ),
+      ...set.people.flatMap((person) => wrapLines(describeSmallestSetMember(person), LINE_WIDTH_COLUMNS, '  ')),
+    ]);
+  return [quorums, smallest].flatMap((lines) => (lines.length === 0 ? [] : [...lines, '']));
+}
+
+/** Nodes in groups whose columns fit beside the names. */
+function columns(nodes: readonly string[], rows: readonly AccessMatrixRow[], wallet: string): string[][] {
+  const first = Math.max(...rows.map(({ who }) => truncateName(who).length));
+  const groups: string[][] = [];
+  let used = LINE_WIDTH_COLUMNS + 1;
+  for (const node of nodes) {
+    const width = Math.max(node.length, ...rows.map((row) => cell(row, wallet, node).length)) + 3;
+    if (used + width > LINE_WIDTH_COLUMNS) {
+      groups.push([]);
+      used = first + 9;
+    }
+    groups.at(-1)?.push(node);
+    used += width;
+  }
+  return groups;
+}
+
+/** `read`, `via read write`: by one request, or by a chain of steps. */
+function cell({ reach }: AccessMatrixRow, wallet: string, node: string): string {
+  const found = reach.find((one) => one.wallet === wallet && one.node === node);
+  if (found === undefined) return '-';
+  const words = found.powers.map((power) => (power === 'overwrite' ? 'write' : power));
+  const all = words.length === 3 ? 'all' : words.join(' ');
+  return found.direct ? all : `via ${all}`;
+}
+
+function breachLines({ code, what, ways, mend }: SeparationBreach, paint: TextColours): string[] {
+  return [
+    ...wrapWithHangingIndent(`${paint.bad('BREACH')}  `, `${what} (${code})`),
+    ...ways.flatMap(({ cluster, node, principal, steps }) => [
+      `  ${node} on ${cluster}, as ${principal}:`,
+      ...steps.flatMap(({ text, policy, line }) => {
+        const where = policy === undefined ? '' : ` (policy ${policy}${line === undefined ? '' : `, line ${line}`})`;
+        return wrapLines(`${text}${where}`, LINE_WIDTH_COLUMNS, '    ');
+      }),
+    ]),
+    ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),
+  ];
+}
+
+function doubtLines({ code, what, mend }: UnverifiedItem, paint: TextColours): string[] {
+  return [
+    ...wrapWithHangingIndent(`${paint.warn('UNREAD')}  `, `${what} (${code})`),
+    ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),
+  ];
+}
+
+function noteLines({ notes }: SeparationProof): string[] {
+  const titles = {
+    'root-token': 'root tokens',
+    'sudo': 'sudo',
+    'names-differ': 'names',
+    'custodian-has-login': 'custodian',
+    'export-old': 'old export',
+    'shared-root-accepted': 'accepted',
+    'no-spare': 'note',
+    'signature-unchecked': 'note',
+    'server-not-asked': 'note',
+  } as const;
+  const lines = listed(notes, ({ code, cluster, what }) =>
+    wrapWithHangingIndent(`${titles[code]}  `, `${cluster === undefined ? '' : `${cluster}: `}${what}`),
+  );
+  return lines.length === 0 ? [] : [...lines, ''];
+}
+
+function listed<T>(items: readonly T[], render: (item: T) => string[]): string[] {
+  const more = items.length - MAX_LISTED_ITEMS;
+  return [...items.slice(0, MAX_LISTED_ITEMS).flatMap(render), ...(more > 0 ? [`and ${more} more`] : [])];
+}
+
+function verdict({ breaches, doubts, principals }: SeparationProof, paint: TextColours): string {
+  const looked = `${formatCount(principals, 'principal', 'principals')} checked`;
+  if (breaches.length > 0)
+    return `${paint.bad('broken')}: ${formatCount(breaches.length, 'breach', 'breaches')}; ${looked}`;
+  if (doubts.length > 0)
+    return `${paint.warn('not proved')}: ${formatCount(doubts.length, 'item was', 'items were')} not read; ${looked}`;
+  return `${paint.good('separated')}: no identity can access too many shares; ${looked}`;
+}
+
+function truncateName(name: string): string {
+  return name.length > MAX_NAME_CHARACTERS ? `${name.slice(0, MAX_NAME_CHARACTERS - 1)}…` : name;
+}

@@ -1,0 +1,41 @@
+import { slugifyCustodianName } from '../../config/wallet-backup.ts';
+import { linkIdentityNames } from '../prove/principal-owners.ts';
+import { type IdentityNameSets, type IdentityProfile, buildPersonProfile } from '../prove/identity-matching.ts';
+import type { TopologyCustodian, WalletTopology } from '../topology.ts';
+
+/** Decides which custodians and logins are one person: by name, by `people` in quorate.yaml, by entity, or by key. */
+export class CustodianIdentityResolver {
+  readonly #names: IdentityNameSets;
+
+  /** @param logins the names of all logins and entities in the exports. */
+  constructor({ wallets, custodians, people = [] }: WalletTopology, logins: readonly IdentityProfile[]) {
+    const backups = wallets.flatMap(({ nodes }) => nodes.flatMap(({ backup }) => backup ?? []));
+    const holders = [...custodians, ...backups].flatMap((one) => one.holders);
+    this.#names = linkIdentityNames([
+      ...logins,
+      ...people.map((names) => buildPersonProfile(names.flatMap(listSpellings))),
+      ...holders.map(describeCustodian),
+    ]);
+  }
+
+  /** Returns a value that is equal for all entries of one person. */
+  identifyHolder(holder: TopologyCustodian): string {
+    return this.identifyLogin(describeCustodian(holder)) ?? holder.name;
+  }
+
+  /** Undefined for a role that admits more than one identity. */
+  identifyLogin({ names }: IdentityProfile): string | undefined {
+    const [first] = names ?? [];
+    return first === undefined ? undefined : this.#names.of(first);
+  }
+}
+
+function describeCustodian({ name, keys }: TopologyCustodian): IdentityProfile {
+  const whom = buildPersonProfile(listSpellings(name));
+  return { ...whom, names: [...(whom.names ?? []), ...keys.map((key) => `key ${key}`)] };
+}
+
+/** Backups treat `Ann Example` and `ann-example` as one custodian, so the proof does too. */
+function listSpellings(name: string): readonly string[] {
+  return [name, slugifyCustodianName(name.normalize('NFKC'))].filter((spelling) => spelling !== '');
+}

@@ -1,0 +1,47 @@
+import type { ClusterAccessModel } from '../prove/cluster-model.ts';
+import type { SealCustodians, TopologyCustodian, WalletTopology, TopologyNode, TopologyWallet } from '../topology.ts';
+
+/** Custodians of whom `threshold` together can read one node's share. */
+export interface CustodianQuorum {
+  readonly node: string;
+  /** Seal custodians can generate a root token; backup custodians can decrypt a copy of the backup. */
+  readonly kind: 'seal' | 'backup';
+  /** The seal's name, or the node's for a backup. Nodes behind one seal have the same source. */
+  readonly source: string;
+  readonly threshold: number;
+  readonly holders: readonly TopologyCustodian[];
+}
+
+export function formatSealName({ cluster, namespace }: Pick<SealCustodians, 'cluster' | 'namespace'>): string {
+  return namespace === '' ? cluster : `${cluster}/${namespace.replace(/\/$/, '')}`;
+}
+
+/** Names the innermost seal in front of a node's store. */
+export function findNodeSealName(
+  { cluster, namespace }: TopologyNode,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+): string {
+  const inside = worlds
+    .get(cluster)
+    ?.export.namespaces.findLast(({ path, seal }) => path !== '' && seal !== null && namespace.startsWith(path));
+  return formatSealName({ cluster, namespace: inside?.path ?? '' });
+}
+
+/** Lists each node's seal quorum, where its roster is known, and its backup quorum, where it has one. */
+export function listCustodianQuorums(
+  { nodes }: TopologyWallet,
+  { custodians }: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+): readonly CustodianQuorum[] {
+  return nodes.flatMap((described): readonly CustodianQuorum[] => {
+    const { name: node, backup } = described;
+    const source = findNodeSealName(described, worlds);
+    const seal = custodians.find((one) => formatSealName(one) === source);
+    return [
+      ...(seal === undefined
+        ? []
+        : [{ node, kind: 'seal', source, threshold: seal.threshold, holders: seal.holders } as const]),
+      ...(backup === undefined ? [] : [{ node, kind: 'backup', source: node, ...backup } as const]),
+    ];
+  });
+}

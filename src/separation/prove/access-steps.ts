@@ -1,0 +1,22 @@
+import type { NamespacedPolicyRule } from '../policy/acl.ts';
+import type { ModelledCredential } from './cluster-model.ts';
+
+/** One step of the chain that leads to a share. */
+export interface AccessStep {
+  /** `writes sys/policies/acl/node-1`. */
+  readonly text: string;
+  /** The rule that allows the step; none for a root token. */
+  readonly rule?: NamespacedPolicyRule;
+}
+
+/** A credential, and the steps that obtain it. */
+export interface ObtainedCredential {
+  readonly credential: ModelledCredential;
+  readonly trail: readonly AccessStep[];
+}
+
+/** Appends the second chain to the first, without repeating their common start. */
+export function joinAccessSteps(one: readonly AccessStep[], other: readonly AccessStep[]): readonly AccessStep[] {
+  const same = other.findIndex((step, index) => step !== one[index]);
+  return same < 0 ? one : [...one, ...other.slice(same)];
+}

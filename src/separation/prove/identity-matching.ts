@@ -1,0 +1,351 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import type { ExportedEntity } from '../export-schema.ts';
+import type { ResolvedEntity, NamespacedRole, ClusterAccessModel } from './cluster-model.ts';
+
+/** Whom a login lets in, or who somebody is. */
+export interface IdentityProfile {
+  /** All names of the one that it is. Nobody else has one of them. */
+  readonly names?: readonly string[];
+  /** Names of which they have one, as far as their names are known; `*` is any text. */
+  readonly oneOf?: readonly string[];
+  /** A token has several names of its owner: a role that asks for another of them can let in the same one. */
+  readonly isCalledOtherwise?: true;
+  readonly kinds: readonly IdentityKind[];
+  readonly marks: IdentityConstraints;
+}
+
+/** A machine has a secret of one cluster; a job and a person have what somebody else signs, or what they know. */
+export type IdentityKind = 'person' | 'job' | 'machine';
+
+/** Anybody at all. */
+const ANY_IDENTITY: IdentityProfile = { kinds: ['person', 'job', 'machine'], marks: {} };
+
+const HUMAN_AUTH_TYPES = new Set(['userpass', 'ldap', 'radius', 'kerberos']);
+/** Claims by which people are called, the clearest first. */
+const NAME_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name', 'username', 'user', 'login', 'sub'];
+/** Claims by which jobs are known, at GitHub, GitLab and Kubernetes. */
+const JOB_CLAIMS = [
+  'repository',
+  'repository_id',
+  'repository_owner',
+  'repository_owner_id',
+  'project_path',
+  'project_id',
+  'namespace_path',
+  'namespace_id',
+  '/kubernetes.io/namespace',
+  '/kubernetes.io/serviceaccount/name',
+  '/kubernetes.io/serviceaccount/uid',
+];
+/** Of these a token has one value. Of all others, groups and the like, it can have several at once. */
+const SINGLE_VALUED_CLAIMS = new Set([...NAME_CLAIMS, ...JOB_CLAIMS, 'oid', 'client_id', 'azp', 'appid']);
+const JOB_SUBJECT = /^(?:repo|project_path|system:serviceaccount|organization|spiffe):/i;
+
+/** By the mount, which no other cluster has. */
+function localName(world: ClusterAccessModel, accessor: string, name: string): string {
+  return `login ${world.export.clusterId} ${accessor} ${name.toLowerCase()}`;
+}
+
+/** `CORP\alice` is `alice@corp`. */
+function personName(name: string): string {
+  const plain = name.normalize('NFKC').toLowerCase().trim();
+  const [domain, user, ...more] = plain.split('\\');
+  return `person ${user === undefined || more.length > 0 ? plain : `${user}@${domain ?? ''}`}`;
+}
+
+/** The name that stands for who logs in so, on whatever cluster. */
+function commonName(type: string, issuer: string, name: string): string | undefined {
+  if (type === 'kubernetes') return undefined;
+  return JOB_SUBJECT.test(name) ? `job ${issuer} ${name}` : personName(name);
+}
+
+/**
+ * Whom a role lets in.
+ * @param isNode it is the login of a node, as `quorate.yaml` describes it: nobody else's, unless the export says that it
+ * is open, or whose tokens it takes.
+ */
+export function buildRoleProfile(world: ClusterAccessModel, role: NamespacedRole, isNode: boolean): IdentityProfile {
+  const { type, kind, name, accessor, bound } = role;
+  const fixed = [localName(world, accessor, role.roleId ?? name)];
+  const trusts = trustsOf(world, accessor);
+  if (type === 'approle') return role.open ? ANY_IDENTITY : { names: fixed, kinds: ['machine'], marks: {} };
+  if (isNode && (trusts === undefined || type === 'cert')) {
+    return { names: [`node ${fixed[0] ?? ''} ${role.mount}${name}`], kinds: ['machine'], marks: {} };
+  }
+  if (kind === 'user') return { names: [...fixed, personName(name)], kinds: ['person'], marks: {} };
+  // Who is in the groups of a directory is not in the export.
+  if (HUMAN_AUTH_TYPES.has(type)) return { kinds: ['person'], marks: {} };
+  if (type === 'kubernetes') return { kinds: ['job'], marks: { ...issuerMarks(trusts), ...serviceAccount(bound) } };
+  if (type === 'cert') return buildCertificateProfile(bound);
+  return buildClaimsProfile(role, trusts);
+}
+
+function serviceAccount(bound: NamespacedRole['bound']): IdentityConstraints {
+  const [names, namespaces] = [bound['bound_service_account_names'], bound['bound_service_account_namespaces']];
+  // A selector lets in namespaces that are not named.
+  const open = bound['bound_service_account_namespace_selector'] !== undefined;
+  return {
+    ...omitUndefined({ 'service account': names }),
+    ...(namespaces === undefined || open ? {} : { 'its namespace': namespaces }),
+  };
+}
+
+function buildCertificateProfile(bound: NamespacedRole['bound']): IdentityProfile {
+  const common = bound['allowed_common_names'] ?? bound['allowed_names'];
+  if (common !== undefined) {
+    return { oneOf: common.map(personName), kinds: ['person', 'job'], marks: { 'certificate name': common } };
+  }
+  const authority = bound['certificate'];
+  return { kinds: ['person', 'job'], marks: omitUndefined({ authority }) };
+}
+
+function buildClaimsProfile({ bound, type }: NamespacedRole, trusts: readonly string[] | undefined): IdentityProfile {
+  const claims = new Map(Object.entries(bound).flatMap(([key, values]) => claimOf(key, values)));
+  const issuer = trusts?.join(' ') ?? '';
+  const marks: Record<string, readonly string[]> = {};
+  const userClaim = bound['user_claim']?.[0] ?? '';
+  for (const [claim, values] of claims) {
+    if (SINGLE_VALUED_CLAIMS.has(claim) || claim === userClaim) marks[`claim ${claim}`] = values;
+  }
+  const named = [userClaim, ...NAME_CLAIMS].map((claim) => claims.get(claim)).find((values) => values !== undefined);
+  const isJob =
+    JOB_CLAIMS.some((claim) => claims.has(claim)) ||
+    (named !== undefined && named.length > 0 && named.every((name) => JOB_SUBJECT.test(name)));
+  const oneOf = named?.flatMap((name) => commonName(type, issuer, name) ?? []);
+  return {
+    ...(oneOf === undefined ? {} : { oneOf, isCalledOtherwise: true }),
+    kinds: isJob ? ['job'] : ['person', 'job'],
+    // People can have accounts with several issuers; a job has its tokens of one.
+    marks: isJob ? { ...marks, ...issuerMarks(trusts) } : marks,
+  };
+}
+
+/** An issuer is told by its name or by its keys: only what is told in the same way can be compared. */
+function issuerMarks(trusts: readonly string[] = []): IdentityConstraints {
+  const [names, keys] = ['issuer:', 'key:'].map((start) => trusts.filter((one) => one.startsWith(start)));
+  return {
+    ...(names === undefined || names.length === 0 ? {} : { issuer: names }),
+    ...(keys === undefined || keys.length === 0 ? {} : { "issuer's key": keys }),
+  };
+}
+
+function claimOf(key: string, values: readonly string[]): readonly (readonly [string, readonly string[]])[] {
+  if (key === 'bound_subject') return [['sub', values]];
+  return key.startsWith('claim ') ? [[key.slice('claim '.length), values]] : [];
+}
+
+/** Who an entity is, by its own name and those of its logins. */
+export function buildEntityProfile(world: ClusterAccessModel, { entity }: ResolvedEntity): IdentityProfile {
+  const kinds = new Set<IdentityKind>(hasGeneratedName(entity) ? [] : ['person']);
+  const names = entity.aliases.flatMap(({ name, mountAccessor }) => {
+    const type = world.mountType(mountAccessor);
+    const local = localName(world, mountAccessor, name);
+    if (type === 'approle' || type === 'token') {
+      kinds.add('machine');
+      return [local];
+    }
+    const common = commonName(type, trustsOf(world, mountAccessor)?.join(' ') ?? '', name);
+    if (!HUMAN_AUTH_TYPES.has(type)) kinds.add('job');
+    if (common?.startsWith('person') === true) kinds.add('person');
+    return [local, ...(common === undefined ? [] : [common])];
+  });
+  const own = hasGeneratedName(entity) ? [] : [personName(entity.name)];
+  return { names: [`entity ${world.export.clusterId} ${entity.id}`, ...own, ...names], kinds: [...kinds], marks: {} };
+}
+
+/** What the server calls an entity that it makes at a first login. */
+function hasGeneratedName({ name }: ExportedEntity): boolean {
+  return /^entity_[0-9a-f]{8}$/.test(name);
+}
+
+/** Somebody who has all these names. */
+export function buildPersonProfile(names: readonly string[]): IdentityProfile {
+  return { names: names.map(personName), kinds: ['person'], marks: {} };
+}
+
+/** Whoever has the token. */
+export function buildTokenProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
+  return { names: [`token ${world.export.clusterId} ${accessor}`], kinds: ['machine'], marks: {} };
+}
+
+/** Whom a directory or an issuer puts into a group: that is not in the export. */
+export function buildGroupProfile(world: ClusterAccessModel, accessor: string): IdentityProfile {
+  return { kinds: HUMAN_AUTH_TYPES.has(world.mountType(accessor)) ? ['person'] : ['person', 'job'], marks: {} };
+}
+
+function trustsOf(world: ClusterAccessModel, accessor: string): readonly string[] | undefined {
+  const trusts = world.mount(accessor)?.trusts;
+  return trusts === undefined || trusts.length === 0 ? undefined : trusts;
+}
+
+/**
+ * What is so of whom a login lets in: for each mark the values of which they have one, where `*` is any text. What is not
+ * marked can be anything: what is not known separates nobody.
+ */
+export type IdentityConstraints = Readonly<Record<string, readonly string[]>>;
+
+export interface ConstrainedIdentity {
+  readonly marks: IdentityConstraints;
+}
+
+/** How many steps a search may take before it gives up. */
+const MAX_SEARCH_STEPS = 2_000_000;
+
+interface CompatibleIdentitySets<T> {
+  /** Each set can be one somebody's, and nothing can be added to it. */
+  readonly sets: readonly (readonly T[])[];
+  /** False where there were too many to look at all. */
+  readonly isWhole: boolean;
+  readonly steps: number;
+}
+
+/**
+ * All logins that can be one somebody's together, in every way in which marks separate some. Sets that are not
+ * `enough` are not looked into.
+ */
+export function groupCompatibleIdentities<T extends ConstrainedIdentity>(
+  all: readonly T[],
+  enough: (some: readonly T[]) => boolean,
+): CompatibleIdentitySets<T> {
+  const sets: (readonly T[])[] = [];
+  let steps = 0;
+  const split = (some: readonly T[], settled: readonly string[]): void => {
+    steps += some.length;
+    if (steps > MAX_SEARCH_STEPS || !enough(some)) return;
+    const mark = findSeparatingConstraint(some, settled);
+    if (mark === undefined) {
+      sets.push(some);
+      return;
+    }
+    const sides = partitionByConstraint(some, mark);
+    for (const side of sides) split(side, [...settled, mark]);
+  };
+  split(all, []);
+  return { sets, isWhole: steps <= MAX_SEARCH_STEPS, steps };
+}
+
+/** The mark that most have, of those that separate some. */
+function findSeparatingConstraint(
+  some: readonly ConstrainedIdentity[],
+  settled: readonly string[],
+): string | undefined {
+  const counts = new Map<string, { count: number; readonly values: Set<string> }>();
+  for (const { marks } of some) {
+    for (const [mark, values] of Object.entries(marks)) {
+      if (settled.includes(mark)) continue;
+      const there = counts.get(mark) ?? { count: 0, values: new Set<string>() };
+      there.count += 1;
+      there.values.add(values.join('\n'));
+      counts.set(mark, there);
+    }
+  }
+  const [first] = [...counts].filter(([, { values }]) => values.size > 1).sort(([, a], [, b]) => b.count - a.count);
+  return first?.[0];
+}
+
+/**
+ * Who is let in for each value of a mark. A text that several globs allow is looked at by the narrowest of them: a wider
+ * one lets it in too.
+ */
+function partitionByConstraint<T extends ConstrainedIdentity>(
+  some: readonly T[],
+  mark: string,
+): readonly (readonly T[])[] {
+  const plain = new Map<string, Set<T>>();
+  const wild: { readonly glob: string; readonly login: T }[] = [];
+  const open: T[] = [];
+  for (const login of some) {
+    const values = login.marks[mark];
+    if (values === undefined) open.push(login);
+    for (const value of values ?? []) {
+      if (value.includes('*')) wild.push({ glob: value, login });
+      else append(plain, value, login);
+    }
+  }
+  const globs = new Set(wild.map(({ glob }) => glob));
+  const candidates = [...plain.keys(), ...globs, ...(plain.size + globs.size === 0 ? [''] : [])];
+  return candidates.map((value) => {
+    const fits = (glob: string): boolean =>
+      globCovers(glob, value) || (globsOverlap(glob, value) && !globCovers(value, glob));
+    const inside = new Set([
+      ...(plain.get(value) ?? []),
+      ...wild.filter(({ glob }) => fits(glob)).map(({ login }) => login),
+    ]);
+    return [...inside, ...open];
+  });
+}
+
+function append<T>(map: Map<string, Set<T>>, key: string, value: T): void {
+  const there = map.get(key);
+  if (there === undefined) map.set(key, new Set([value]));
+  else there.add(value);
+}
+
+/** Names, and which of them are known to be of one somebody. */
+export class IdentityNameSets {
+  readonly #parents = new Map<string, string>();
+
+  /** Says that all these are one's. */
+  join(names: readonly string[]): void {
+    const [first, ...more] = names;
+    if (first === undefined) return;
+    for (const name of more) this.#parents.set(this.of(name), this.of(first));
+    this.of(first);
+  }
+
+  /** One name for everybody: the same for all names that were joined. */
+  of(name: string): string {
+    let at = name;
+    for (let above = this.#parents.get(at); above !== undefined && above !== at; above = this.#parents.get(at)) {
+      at = above;
+    }
+    this.#parents.set(name, at);
+    return at;
+  }
+
+  /** Every name that was told. */
+  all(): readonly string[] {
+    return [...this.#parents.keys()];
+  }
+}
+
+/** Texts in which `*` stands for any text, of any length. */
+
+/**
+ * Whether every text that `inner` stands for is one of `outer`'s. It goes back to the last star, in time that grows with both
+ * lengths multiplied.
+ */
+export function globCovers(outer: string, inner: string): boolean {
+  let [at, position, star, from] = [0, 0, -1, 0];
+  while (position < inner.length) {
+    if (outer[at] === '*') {
+      star = at;
+      at += 1;
+      from = position;
+    } else if (outer[at] === inner[position]) {
+      at += 1;
+      position += 1;
+    } else if (star >= 0) {
+      at = star + 1;
+      from += 1;
+      position = from;
+    } else return false;
+  }
+  while (outer[at] === '*') at += 1;
+  return at === outer.length;
+}
+
+/** Whether some text is one of both. */
+export function globsOverlap(one: string, other: string): boolean {
+  if (!one.includes('*')) return globCovers(other, one);
+  if (!other.includes('*')) return globCovers(one, other);
+  // Both have a star: what stands before the first and after the last must fit, and all between can follow each other.
+  const [a, b] = [endsOf(one), endsOf(other)];
+  return (
+    (a.start.startsWith(b.start) || b.start.startsWith(a.start)) && (a.end.endsWith(b.end) || b.end.endsWith(a.end))
+  );
+}
+
+function endsOf(glob: string): { readonly start: string; readonly end: string } {
+  return { start: glob.slice(0, glob.indexOf('*')), end: glob.slice(glob.lastIndexOf('*') + 1) };
+}

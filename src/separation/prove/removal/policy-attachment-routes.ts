@@ -1,0 +1,140 @@
+import { listDirectoryGroups } from '../role-credentials.ts';
+import {
+  type ModelledCredential,
+  buildPolicyKeys,
+  type NamespacedRole,
+  type PolicyKey,
+  buildPolicyKey,
+  type ClusterAccessModel,
+} from '../cluster-model.ts';
+import {
+  type PolicyAttachmentLink,
+  linkEntityToAllPolicies,
+  linkEntityToPolicy,
+  linkGroupToParent,
+  linkGroupToPolicy,
+  linkMemberToGroup,
+  linkRoleToAllPolicies,
+  linkRoleToDefaultPolicy,
+  linkRoleToEntity,
+  linkRoleToPolicy,
+  linkToAliasValues,
+  linkToGroupValues,
+  linkToPolicy,
+  linkUserToDirectoryGroup,
+  type NamespacedGroup,
+} from './policy-removal-requests.ts';
+
+/** One chain of links by which a credential has something. The credential loses it when each of its routes is broken. */
+export interface PolicyAttachmentRoute {
+  /** `token` and `identity` lead to a policy; the other kinds to values that templated rules read. */
+  readonly kind: 'token' | 'identity' | 'entity' | 'group' | 'alias';
+  /** A policy key, or the id of the entity, group or alias. */
+  readonly id: string;
+  readonly links: readonly PolicyAttachmentLink[];
+}
+
+/** Lists the routes to a credential's policies, and to its entity's groups and aliases. */
+export function listPolicyAttachmentRoutes(
+  world: ClusterAccessModel,
+  credential: ModelledCredential,
+): readonly PolicyAttachmentRoute[] {
+  const { role, entity: known } = credential;
+  // A token alone cannot log in again, and the server refuses it once its entity is deleted.
+  const login =
+    role === undefined || known === undefined ? [] : [linkRoleToEntity(role, known.namespace, known.entity)];
+  const memberships = listMemberships(world, credential, login);
+  const toPolicy = (
+    kind: 'token' | 'identity',
+    key: PolicyKey,
+    chains: readonly (readonly PolicyAttachmentLink[])[],
+  ): PolicyAttachmentRoute[] =>
+    (chains.length === 0 ? [[]] : chains).map((links) => ({
+      kind,
+      id: key,
+      links: [linkToPolicy(world, key), ...links],
+    }));
+  const identityChains = (key: PolicyKey): readonly (readonly PolicyAttachmentLink[])[] => [
+    ...(known !== undefined && buildPolicyKeys(known.namespace, known.entity.policies).includes(key)
+      ? [
+          [
+            linkEntityToPolicy(known.namespace, known.entity, key),
+            linkEntityToAllPolicies(known.namespace, known.entity),
+            ...login,
+          ],
+        ]
+      : []),
+    ...memberships
+      .filter(({ placed }) => buildPolicyKeys(placed.namespace, placed.group.policies).includes(key))
+      .map(({ placed, links }) => [linkGroupToPolicy(placed, key), ...links]),
+  ];
+  const policies = [
+    ...credential.token.flatMap((key) =>
+      toPolicy('token', key, role === undefined ? [] : listRoleChains(world, role, key)),
+    ),
+    ...credential.identity.flatMap((key) => toPolicy('identity', key, identityChains(key))),
+  ];
+  if (known === undefined) return policies;
+  return [
+    ...policies,
+    { kind: 'entity', id: known.entity.id, links: login },
+    ...memberships.map(({ placed, links }): PolicyAttachmentRoute => ({
+      kind: 'group',
+      id: placed.group.id,
+      links: [...links, linkToGroupValues(placed)],
+    })),
+    ...known.entity.aliases.map((alias): PolicyAttachmentRoute => ({
+      kind: 'alias',
+      id: alias.id,
+      links: [linkToAliasValues(known.namespace, alias)],
+    })),
+  ];
+}
+
+interface Membership {
+  readonly placed: NamespacedGroup;
+  readonly links: readonly PolicyAttachmentLink[];
+}
+
+/** One entry for each chain of groups, so a group that is reached in two ways appears twice. */
+function listMemberships(
+  world: ClusterAccessModel,
+  { entity, group }: ModelledCredential,
+  login: readonly PolicyAttachmentLink[],
+): readonly Membership[] {
+  const climb = (
+    placed: NamespacedGroup,
+    links: readonly PolicyAttachmentLink[],
+    below: readonly NamespacedGroup[],
+  ): readonly Membership[] => [
+    { placed, links },
+    ...world
+      .parentGroups(placed.group.id)
+      .filter((parent) => parent !== placed && !below.includes(parent))
+      .flatMap((parent) => climb(parent, [linkGroupToParent(placed, parent), ...links], [...below, placed])),
+  ];
+  const direct = [
+    ...(entity === undefined ? [] : world.directGroups(entity.entity.id)),
+    ...world.groups.filter((placed) => placed.group.id === group),
+  ];
+  return direct.flatMap((placed) => climb(placed, [linkMemberToGroup(world, placed), ...login], []));
+}
+
+function listRoleChains(
+  world: ClusterAccessModel,
+  role: NamespacedRole,
+  key: PolicyKey,
+): readonly (readonly PolicyAttachmentLink[])[] {
+  const chainsFrom = (
+    source: NamespacedRole,
+    links: readonly PolicyAttachmentLink[],
+  ): readonly (readonly PolicyAttachmentLink[])[] =>
+    buildPolicyKeys(source.namespace, source.policies).includes(key)
+      ? [[linkRoleToPolicy(source, key), linkRoleToAllPolicies(source), ...links]]
+      : [];
+  return [
+    ...chainsFrom(role, []),
+    ...listDirectoryGroups(world, role).flatMap((group) => chainsFrom(group, [linkUserToDirectoryGroup(role, group)])),
+    ...(key === buildPolicyKey(role.namespace, 'default') && !role.noDefault ? [[linkRoleToDefaultPolicy(role)]] : []),
+  ];
+}

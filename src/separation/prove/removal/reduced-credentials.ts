@@ -1,0 +1,81 @@
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import { CAPABILITY_BITS } from '../../policy/parse.ts';
+import { predictNewEntity } from '../role-credentials.ts';
+import type { ModelledCredential, ResolvedEntity, ClusterAccessModel } from '../cluster-model.ts';
+import type { PolicyAttachmentLink } from './policy-removal-requests.ts';
+import type { PolicyAttachmentRoute } from './policy-attachment-routes.ts';
+
+/** A credential after some of its links were broken. */
+export interface ReducedCredential {
+  readonly credential: ModelledCredential;
+  readonly broken: readonly PolicyAttachmentLink[];
+}
+
+/**
+ * Lists the reduced credentials that may be allowed more than the whole one. All subsets of links would be too many, but
+ * a request needs at most two policies, one that allows it and one that adds sudo, and fewer other policies never
+ * hinder it. So each such choice is kept while everything else is removed. Single links come first, for short reports.
+ */
+export function listReducedCredentials(
+  world: ClusterAccessModel,
+  credential: ModelledCredential,
+  routes: readonly PolicyAttachmentRoute[],
+  canBreak: (link: PolicyAttachmentLink) => boolean,
+): readonly ReducedCredential[] {
+  const breakable = routes.filter(({ links }) => links.some(canBreak));
+  const toPolicies = breakable.filter(({ kind }) => kind === 'token' || kind === 'identity');
+  const withSudo = toPolicies.filter(({ id }) =>
+    world.policies.get(id)?.rules.some(({ bits }) => (bits & CAPABILITY_BITS.sudo) !== 0),
+  );
+  const keptSets = [
+    [],
+    ...toPolicies.map((route) => [route]),
+    ...withSudo.flatMap((sudo) => toPolicies.map((route) => [sudo, route])),
+  ];
+  const breakAllExcept = (
+    kept: readonly PolicyAttachmentRoute[],
+    candidates: readonly PolicyAttachmentRoute[],
+  ): readonly PolicyAttachmentLink[] => {
+    const needed = new Set(kept.flatMap(({ links }) => links.map(({ id }) => id)));
+    const broken = new Map<string, PolicyAttachmentLink>();
+    for (const { links } of candidates) {
+      if (links.some(({ id }) => broken.has(id))) continue;
+      const link = links.find((one) => !needed.has(one.id) && canBreak(one));
+      if (link !== undefined) broken.set(link.id, link);
+    }
+    return [...broken.values()];
+  };
+  const sets = [
+    ...breakable.flatMap(({ links }) => links.filter(canBreak).map((link) => [link])),
+    // A templated grant needs the entity's values, and a templated deny is dropped without them: both are tried.
+    ...[toPolicies, breakable].flatMap((candidates) => keptSets.map((kept) => breakAllExcept(kept, candidates))),
+  ];
+  const distinct = new Map(sets.map((links) => [links.map(({ id }) => id).join('\n'), links]));
+  return [...distinct.values()]
+    .filter((broken) => broken.length > 0)
+    .map((broken) => ({ broken, credential: breakLinks(credential, routes, broken) }));
+}
+
+function breakLinks(
+  credential: ModelledCredential,
+  routes: readonly PolicyAttachmentRoute[],
+  broken: readonly PolicyAttachmentLink[],
+): ModelledCredential {
+  const ids = new Set(broken.map(({ id }) => id));
+  const isLost = (kind: PolicyAttachmentRoute['kind'], id: string): boolean => {
+    const own = routes.filter((route) => route.kind === kind && route.id === id);
+    return own.length > 0 && own.every(({ links }) => links.some((link) => ids.has(link.id)));
+  };
+  const reduceEntity = (known: ResolvedEntity): ResolvedEntity => {
+    if (credential.role !== undefined && isLost('entity', known.entity.id)) return predictNewEntity(credential.role);
+    const groups = known.template.groups.filter(({ id }) => !isLost('group', id));
+    const aliases = known.template.aliases.filter(({ id }) => !isLost('alias', id));
+    return { ...known, template: { ...known.template, groups, aliases } };
+  };
+  return {
+    ...credential,
+    token: credential.token.filter((key) => !isLost('token', key)),
+    identity: credential.identity.filter((key) => !isLost('identity', key)),
+    ...omitUndefined({ entity: credential.entity && reduceEntity(credential.entity) }),
+  };
+}

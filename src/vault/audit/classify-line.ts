@@ -1,0 +1,108 @@
+import { isRecord } from '../responses/field-reader.ts';
+import {
+  type LogCollectorLine,
+  hasCollectorPrefix,
+  isDroppedMessagesNotice,
+  unwrapCriLogLine,
+  unwrapJsonLogLine,
+} from './log-collectors.ts';
+import { type AuditEntry, isAuditEntry } from './entry.ts';
+import { isJsonServerLogLine, isTextServerLogLine, parseRekeyLogLine } from './server-log.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** The content of one line of a log. */
+export type ClassifiedLogLine =
+  | { readonly kind: 'entry'; readonly entry: AuditEntry }
+  /** A line of the server's own log. `entry` stands for an operation that only this log has. */
+  | { readonly kind: 'server'; readonly entry: AuditEntry | undefined }
+  | { readonly kind: 'collected'; readonly line: LogCollectorLine }
+  /** Output without any trace of an entry. Without a collector's prefix it may still be damage in an audit file. */
+  | { readonly kind: 'other'; readonly hasPrefix: boolean }
+  /** `entry` is a whole entry that follows a truncated one on the same line. */
+  | { readonly kind: 'unreadable'; readonly entry?: AuditEntry };
+
+/** Text that an entry has in any encoding that keeps words readable: escaped JSON, JSONx, CSV, logfmt. */
+const ENTRY_TRACE = /hmac-sha256|<json:|\btype\W{1,16}(?:request|response)\b|client_token|mount_type/;
+/** Signs of content that cannot be inspected: JSON that does not parse, or binary data. */
+const OPAQUE = /\{\\*"|[\0-\x08\ufffd]/;
+/** An encoding such as base64. */
+const BLOB = /(?<![\w+/=-])[\w+/=-]{200}/;
+/** Bounds the work for one line. A prefix has few objects, and a truncated entry in front is recognised by its start. */
+const MAX_PARSE_ATTEMPTS = 4;
+/** Servers write these fields first: OpenBao `time`, and Vault the first in alphabetical order. */
+const ENTRY_START = /\{"(?:time|auth|error)":/g;
+
+const UNREADABLE = { kind: 'unreadable' } as const;
+
+/** Finds the audit entry in a line, or determines why the line has none. */
+export function classifyLogLine(line: string | Fields): ClassifiedLogLine {
+  if (typeof line !== 'string') return classifyObject(line) ?? classifyOther(JSON.stringify(line), false);
+  if (line.startsWith('{')) {
+    const object = parseObject(line);
+    if (object !== undefined) return classifyObject(object) ?? classifyOther(line, false);
+  }
+  const cri = unwrapCriLogLine(line);
+  if (cri !== undefined) return { kind: 'collected', line: cri };
+  return classifyPrefixed(line) ?? classifyText(line);
+}
+
+function classifyObject(object: Fields): ClassifiedLogLine | undefined {
+  if (isAuditEntry(object)) return { kind: 'entry', entry: object };
+  if (isJsonServerLogLine(object)) return { kind: 'server', entry: parseRekeyLogLine(object) };
+  const line = unwrapJsonLogLine(object);
+  if (line === undefined) return undefined;
+  // A shipper that has parsed an entry into fields of its own may have left any text in the usual field.
+  const { content } = line;
+  const isElsewhere =
+    !ENTRY_TRACE.test(typeof content === 'string' ? content : JSON.stringify(content)) &&
+    ENTRY_TRACE.test(JSON.stringify(object));
+  return isElsewhere ? UNREADABLE : { kind: 'collected', line };
+}
+
+/** Handles a JSON object behind any text: the `prefix` of the audit device, or the header of a collector. */
+function classifyPrefixed(line: string): ClassifiedLogLine | undefined {
+  const end = line.lastIndexOf('}') + 1;
+  const starts = [line.indexOf('{"'), ...findEntryStarts(line)];
+  for (const start of new Set(starts.filter((one) => one !== -1 && one < end))) {
+    const json = line.slice(start, end);
+    const object = parseObject(json);
+    if (object === undefined) continue;
+    const around = `${line.slice(0, start)} ${line.slice(end)}`;
+    const content = classifyObject(object);
+    if (content?.kind !== 'entry' && isTextServerLogLine(around)) return undefined;
+    if (ENTRY_TRACE.test(around) || OPAQUE.test(around)) {
+      return content?.kind === 'entry' ? { kind: 'unreadable', entry: content.entry } : UNREADABLE;
+    }
+    return content ?? classifyOther(json, hasCollectorPrefix(line));
+  }
+  return undefined;
+}
+
+function findEntryStarts(line: string): number[] {
+  const starts: number[] = [];
+  for (const { index } of line.matchAll(ENTRY_START)) if (starts.push(index) === MAX_PARSE_ATTEMPTS) break;
+  return starts;
+}
+
+function classifyText(line: string): ClassifiedLogLine {
+  // The server quotes paths and errors, so only an HMAC or the start of an entry shows that one has run into its line.
+  if (isTextServerLogLine(line) && !line.includes('hmac-sha256:') && findEntryStarts(line).length === 0) {
+    return { kind: 'server', entry: parseRekeyLogLine(line) };
+  }
+  return OPAQUE.test(line) || isDroppedMessagesNotice(line)
+    ? UNREADABLE
+    : classifyOther(line, hasCollectorPrefix(line));
+}
+
+const classifyOther = (text: string, hasPrefix: boolean): ClassifiedLogLine =>
+  ENTRY_TRACE.test(text) || BLOB.test(text) ? UNREADABLE : { kind: 'other', hasPrefix };
+
+function parseObject(text: string): Fields | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isRecord(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,83 @@
+import { createHash } from 'node:crypto';
+import type { AuthMethodSettings } from '../../config/auth-methods.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { readSecretFile } from '../../core/files/files.ts';
+import { writePath } from '../api/commands.ts';
+import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
+import type { Secret } from '../../core/secret.ts';
+import type { AuthMethodHandler, LoginEnvironment } from './auth-method.ts';
+import { sendLoginRequest, type LoginFailureExplainer } from './login-request.ts';
+
+/**
+ * After five failed logins, less than 15 minutes apart, both servers lock the role for all its clients (user lockout). So a
+ * refused secret ID is not sent again for longer than that. A new one in the file is sent at once.
+ */
+const REFUSAL_PAUSE_MS = 16 * 60_000;
+
+/**
+ * With a role id from the settings and a secret id from a file that is its owner's alone, be it wrapped.
+ * @throws QuorateError as `sendLoginRequest`; `login-wrap-opened`, `outcome-unknown`, as `unwrapSecretId`.
+ */
+export const loginWithAppRole: AuthMethodHandler<'approle'> = async (peer, auth, surroundings, options) => {
+  const secretId = await readSecretId(peer, auth, surroundings, options);
+  const { refusals } = surroundings;
+  const digest =
+    refusals === undefined ? '' : secretId.expose((bytes) => createHash('sha256').update(bytes).digest('hex'));
+  const refusal = refusals?.get(digest);
+  if (refusal !== undefined && Date.now() - refusal.at < REFUSAL_PAUSE_MS) {
+    secretId.wipe();
+    throw refusal.error;
+  }
+  try {
+    const body = { role_id: auth['role-id'], secret_id: secretId };
+    const path = writePath('approleLogin', { mount_point: auth.mount });
+    return await sendLoginRequest(peer, path, body, options, explainAppRoleFailure(peer, auth.mount));
+  } catch (error) {
+    if (isQuorateError(error, 'denied')) {
+      forgetUnwrappedSecretId(auth, surroundings);
+      refusals?.set(digest, { at: Date.now(), error });
+    }
+    throw error;
+  } finally {
+    secretId.wipe();
+  }
+};
+
+/** Servers do not say which of the two is wrong, except Vault 1.14, which names the role id. */
+const explainAppRoleFailure =
+  ({ name }: Peer, mount: string): LoginFailureExplainer =>
+  ({ status, errors }) => {
+    if (status !== 400 || !errors.some((line) => /invalid (?:role|secret)/i.test(line))) return undefined;
+    return new QuorateError('denied', `${name} rejected the role ID or the secret ID at auth/${mount}`, {
+      hint: 'The secret ID may have expired or run out of uses: issue a new one. The role ID does not change.',
+    });
+  };
+
+/** The caller wipes it. */
+async function readSecretId(
+  peer: Peer,
+  auth: AuthMethodSettings<'approle'>,
+  { unwrapped }: LoginEnvironment,
+  options: VaultRequestOptions,
+): Promise<Secret> {
+  const file = auth['wrapped-secret-id-file'];
+  if (file === undefined) return readSecretFile(auth['secret-id-file'] ?? '', { form: 'word' });
+  const known = unwrapped?.get(file);
+  if (known !== undefined) return known.clone();
+  const wrapping = await readSecretFile(file, { form: 'word' });
+  try {
+    const { unwrapSecretId } = await import('./wrapped-secret-id.ts');
+    const secretId = await unwrapSecretId(peer, wrapping, auth.mount, options);
+    // A second login of the same command cannot open it again.
+    unwrapped?.set(file, secretId.clone());
+    return secretId;
+  } finally {
+    wrapping.wipe();
+  }
+}
+
+function forgetUnwrappedSecretId(auth: AuthMethodSettings<'approle'>, { unwrapped }: LoginEnvironment): void {
+  const file = auth['wrapped-secret-id-file'] ?? '';
+  unwrapped?.get(file)?.wipe();
+  unwrapped?.delete(file);
+}

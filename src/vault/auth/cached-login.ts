@@ -1,0 +1,109 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { apiCall, endpointPath } from '../api/commands.ts';
+import { isInvalidTokenResponse, toResponseError } from '../responses/errors.ts';
+import type { Peer, PeerSession } from '../cluster/peer.ts';
+import { tryRevokeOwnToken } from './token-lifecycle.ts';
+import { createReauthenticatingSession } from './reauthenticating-session.ts';
+import type { LoginResult } from './login-request.ts';
+
+/** A token that was made on the leader reaches its standbys a moment later. */
+const REPLICATION_TIMEOUT_MS = 3000;
+const POLL_INTERVAL_MS = 200;
+const LOOKUP_SELF_PATH = endpointPath('tokenLookupSelf');
+
+/**
+ * A login that is made once, with the first call, and serves every peer of the cluster: a secret id that is good for
+ * one use suffices, and a password is asked for once. `end` revokes what was made.
+ */
+export class CachedLogin {
+  readonly #make: (peer: Peer) => Promise<LoginResult>;
+  readonly #made: LoginResult[] = [];
+  #making: Promise<LoginResult> | undefined;
+
+  constructor(make: (peer: Peer) => Promise<LoginResult>) {
+    this.#make = make;
+  }
+
+  /**
+   * A session on that peer, which the caller closes. Where the server no longer knows the token (it expired, or a
+   * snapshot was restored) a new login is made, now and while the session is used.
+   * @throws as `make`, and what a look-up of the token throws.
+   */
+  async login(peer: Peer): Promise<LoginResult> {
+    const login = await this.#open(peer);
+    return {
+      ...login,
+      session: createReauthenticatingSession(login.session, async () => (await this.#open(peer)).session),
+    };
+  }
+
+  async #open(peer: Peer): Promise<LoginResult> {
+    const last = this.#made.at(-1);
+    if (last !== undefined) {
+      const session = last.session.at(peer);
+      if (await isTokenAccepted(session)) return { ...last, session };
+      session.close();
+    }
+    // Peers that are asked side by side share one.
+    this.#making ??= this.#make(peer).finally(() => {
+      this.#making = undefined;
+    });
+    const made = await this.#making;
+    if (!this.#made.includes(made)) this.#made.push(made);
+    return { ...made, session: made.session.at(peer) };
+  }
+
+  /**
+   * Revokes every token that was made, and sees that the servers no longer know it.
+   * @param peers are asked in turn, the one that made it first.
+   * @returns what names those that may live on, until they expire.
+   */
+  async end(peers: readonly Peer[]): Promise<readonly string[]> {
+    return revokeLoginTokens(this.#made.splice(0).map((login) => ({ login, peers })));
+  }
+}
+
+/** Revokes logins and closes them: see `CachedLogin.end`. */
+export async function revokeLoginTokens(
+  logins: readonly { readonly login: LoginResult; readonly peers: readonly Peer[] }[],
+): Promise<readonly string[]> {
+  const left: string[] = [];
+  for (const { login, peers } of logins) {
+    const { session, accessor } = login;
+    try {
+      if (!(await revokeOnAnyPeer(login, peers))) left.push(accessor ?? 'none');
+    } finally {
+      session.close();
+    }
+  }
+  return left;
+}
+
+async function isTokenAccepted(session: PeerSession): Promise<boolean> {
+  const deadline = Date.now() + REPLICATION_TIMEOUT_MS;
+  for (;;) {
+    try {
+      const look = await session.request(...apiCall('tokenLookupSelf'));
+      if (look.status === 200) return true;
+      if (look.status !== 403) throw toResponseError(session.peer.name, `GET ${LOOKUP_SELF_PATH}`, look);
+      if (!isInvalidTokenResponse(look)) return true;
+    } catch (error) {
+      session.close();
+      throw error;
+    }
+    if (Date.now() > deadline) return false;
+    await sleep(POLL_INTERVAL_MS);
+  }
+}
+
+async function revokeOnAnyPeer({ session, accessor }: LoginResult, peers: readonly Peer[]): Promise<boolean> {
+  for (const peer of [session.peer, ...peers.filter((one) => one !== session.peer)]) {
+    const own = session.at(peer);
+    try {
+      if (await tryRevokeOwnToken(own, accessor)) return true;
+    } finally {
+      own.close();
+    }
+  }
+  return false;
+}

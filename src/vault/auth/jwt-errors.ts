@@ -1,0 +1,145 @@
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
+import { type UnverifiedJwtClaims, readJwtClaims } from './jwt-claims.ts';
+import type { LoginFailureExplainer } from './login-request.ts';
+import type { Secret } from '../../core/secret.ts';
+
+/** A login with a signed token. */
+interface JwtLoginAttempt {
+  readonly peer: Peer;
+  readonly mount: string;
+  readonly role: string;
+  readonly token: Secret;
+  readonly options: VaultRequestOptions;
+  /** Whether the server has the token reviewed by Kubernetes. */
+  readonly reviewed?: boolean;
+}
+
+/** What clocks may differ by before that is blamed: servers forgive about a minute. */
+const MAX_CLOCK_SKEW_MS = 30_000;
+
+/**
+ * Why a server refused a signed token. Texts of OpenBao 2.7.2 and Vault 1.14.0, which say the same.
+ * @returns `login-audience`, `login-claims` (what the role is bound to), `login-expired`, `login-clock`,
+ * `login-untrusted` (its signer, its issuer, or Kubernetes' review), `login-role`; undefined for all else.
+ */
+export function explainJwtLoginFailure(login: JwtLoginAttempt): LoginFailureExplainer {
+  const { peer, mount, role, token, reviewed = false } = login;
+  const at = `auth/${mount}`;
+  return async ({ status, errors }) => {
+    if (status !== 400 && status !== 403) return undefined;
+    const says = (text: RegExp): RegExpExecArray | undefined =>
+      errors.map((line) => text.exec(line)).find((match) => match !== null) ?? undefined;
+    const claims = readJwtClaims(token);
+    if (says(/\(exp\) claim|token is expired|\(nbf\) claim|\(iat\) claim/)) {
+      const early = says(/\(nbf\)|\(iat\)/) !== undefined;
+      return createJwtValidityError({ peer: peer.name, at, early, claims, skew: await measureClockSkew(login) });
+    }
+    if (says(/audience/i)) {
+      return new QuorateError('login-audience', `the JWT's audience does not match the role ${role}`, {
+        hint: `Request a JWT with an audience from the role's bound_audiences.${describeClaim(claims, 'aud')}`,
+      });
+    }
+    if (says(/service account name not authorized|namespace not authorized/i)) {
+      return new QuorateError('login-claims', `the role ${role} at ${at} does not allow this service account`, {
+        hint: `Check the role's bound service account names and namespaces.${describeClaim(claims, 'sub')}`,
+      });
+    }
+    const [, claim] = says(/claim "([\w./:-]{1,80})" (?:does not match|is missing|not found)/) ?? [];
+    if (claim !== undefined || says(/validating claims/i)) {
+      const named = claim === undefined ? 'a claim' : `the claim ${claim}`;
+      return new QuorateError('login-claims', `the role ${role} at ${at} rejects this JWT: ${named} does not match`, {
+        hint: `Check the repository, branch and environment in the role's bound_claims.${describeClaim(claims, claim ?? 'sub')}`,
+      });
+    }
+    if (says(/issuer/i)) {
+      return new QuorateError('login-untrusted', `${at} does not trust the issuer of this JWT`, {
+        hint: `Check bound_issuer in the auth method's configuration.${describeClaim(claims, 'iss')}`,
+      });
+    }
+    if (says(/invalid role name|role .{0,80}could not be found|unknown role/i)) {
+      return new QuorateError('login-role', `${peer.name} has no role ${role} at ${at}`, {
+        hint: 'Check the role name and the mount path.',
+      });
+    }
+    if (says(/signature|three parts|malformed/i)) {
+      return new QuorateError(
+        'login-untrusted',
+        claims === undefined ? 'the supplied token is not a JWT' : `this JWT is not signed by a key that ${at} trusts`,
+        {
+          hint: `Check that the auth method is configured for the JWT's issuer.${describeClaim(claims, 'iss')}`,
+        },
+      );
+    }
+    if (!reviewed || status !== 403) return undefined;
+    // The server gives its reason to its own log only.
+    if ((claims?.expires ?? Infinity) < Date.now()) {
+      return createJwtValidityError({ peer: peer.name, at, early: false, claims, skew: undefined });
+    }
+    return new QuorateError(
+      'login-untrusted',
+      `${peer.name} denied the login at ${at}: Kubernetes did not validate the service account token`,
+      {
+        hint: 'Check that the auth method is enabled there, the server can reach the Kubernetes API, its token reviewer can create TokenReviews, and the service account still exists. The server logs the cause at debug level.',
+      },
+    );
+  };
+}
+
+function describeClaim(claims: UnverifiedJwtClaims | undefined, name: string): string {
+  const value = claims?.show(name);
+  return value === undefined ? '' : ` The JWT has ${name} = ${value}.`;
+}
+
+/** Milliseconds that the server is ahead of this machine; undefined where it does not say. */
+async function measureClockSkew({ peer, options }: JwtLoginAttempt): Promise<number | undefined> {
+  try {
+    const { serverTime, localTime } = await peer.health(options);
+    return serverTime === undefined ? undefined : serverTime - localTime;
+  } catch (error) {
+    rethrowUnexpected(error);
+    return undefined;
+  }
+}
+
+/** What a token is refused for that has ended, or has not begun, by the server's clock. */
+export function createJwtValidityError(seen: {
+  readonly peer: string;
+  readonly at: string;
+  /** Whether it has not begun. */
+  readonly early: boolean;
+  readonly claims: Pick<UnverifiedJwtClaims, 'expires' | 'begins'> | undefined;
+  /** As `measureClockSkew`. */
+  readonly skew: number | undefined;
+  readonly now?: number;
+}): QuorateError {
+  const { peer, at, early, claims, skew = 0, now = Date.now() } = seen;
+  const seconds = (ms: number): string => `${Math.round(Math.abs(ms) / 1000)} s`;
+  const clocks =
+    Math.abs(skew) < MAX_CLOCK_SKEW_MS
+      ? ''
+      : ` The clock of ${peer} is ${seconds(skew)} ${skew > 0 ? 'ahead of' : 'behind'} this machine's.`;
+  if (early) {
+    const ahead = (claims?.begins ?? now) - now;
+    const issuer =
+      ahead > MAX_CLOCK_SKEW_MS && clocks === ''
+        ? ` The JWT becomes valid in ${seconds(ahead)}: the issuer's clock is ahead.`
+        : '';
+    return new QuorateError('login-clock', `${peer} reports that the JWT for ${at} is not valid yet`, {
+      hint: `Synchronise the clocks (NTP).${clocks}${issuer}`,
+    });
+  }
+  if (claims?.expires !== undefined && claims.expires > now) {
+    return new QuorateError(
+      'login-clock',
+      `${peer} reports that the JWT for ${at} has expired, but by this machine's clock it is still valid`,
+      {
+        hint: `Synchronise the clocks (NTP).${clocks}`,
+      },
+    );
+  }
+  const since = claims?.expires === undefined ? '' : ` ${seconds(now - claims.expires)} ago`;
+  return new QuorateError('login-expired', `the JWT for ${at} expired${since}`, {
+    hint: `Log in soon after the JWT is issued: CI tokens expire within minutes.${clocks}`,
+  });
+}

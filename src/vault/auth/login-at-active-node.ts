@@ -1,0 +1,56 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { openClusterSession } from '../cluster/cluster-session.ts';
+import { findLeader } from '../cluster/find-leader.ts';
+import type { Peer } from '../cluster/peer.ts';
+import { CONNECT_TIMEOUT_MS } from '../http/retry-transient.ts';
+import type { ClusterLoginResult, LoginResult } from './login-request.ts';
+
+/** An election takes a second or two. */
+const ELECTION_TIMEOUT_MS = 15_000;
+const ELECTION_POLL_INTERVAL_MS = 500;
+
+/**
+ * Logs in to a cluster, at the peer that leads; where none says so, at the first that can be reached and is unsealed, which
+ * passes on what it cannot serve. While the cluster elects a leader, the peers are asked again.
+ * @throws QuorateError as `logInAt`; the last peer's fault when none answers.
+ */
+export async function loginAtActiveNode(
+  peers: readonly Peer[],
+  logInAt: (peer: Peer) => Promise<LoginResult>,
+  signal: AbortSignal,
+): Promise<ClusterLoginResult> {
+  const started = Date.now();
+  for (;;) {
+    const faults: QuorateError[] = [];
+    for (const peer of await leaderFirst(peers, signal)) {
+      try {
+        const login = await logInAt(peer);
+        return { ...login, session: openClusterSession(login.session, peers) };
+      } catch (error) {
+        if (!isUnavailableError(error)) throw error;
+        faults.push(error);
+      }
+    }
+    // A standby that has lost its leader sends elsewhere; where there is no other peer, so does a load balancer.
+    const elects = faults.some(({ code }) => code === 'not-ready' || (code === 'server-redirect' && peers.length > 1));
+    const isUnreachable = faults.every(({ code }) => code === 'server-unreachable');
+    if (Date.now() - started >= (elects ? ELECTION_TIMEOUT_MS : isUnreachable ? CONNECT_TIMEOUT_MS : 0)) {
+      throw faults.at(-1) ?? new QuorateError('cluster-unknown', 'the cluster has no peers');
+    }
+    await pause(ELECTION_POLL_INTERVAL_MS, undefined, { signal }).catch(() => {
+      throw new QuorateError('cancelled', 'cancelled while the cluster elects a leader');
+    });
+  }
+}
+
+async function leaderFirst(peers: readonly Peer[], signal: AbortSignal): Promise<readonly Peer[]> {
+  const { leader } = peers.length > 1 ? await findLeader(peers, signal) : {};
+  return leader === undefined ? peers : [leader, ...peers.filter((one) => one !== leader)];
+}
+
+const UNAVAILABLE_CODES = new Set<string>(['server-unreachable', 'sealed', 'not-ready', 'server-redirect']);
+
+function isUnavailableError(error: unknown): error is QuorateError {
+  return isQuorateError(error) && UNAVAILABLE_CODES.has(error.code);
+}

@@ -1,0 +1,34 @@
+import type { AuthMethod, AuthSettings } from '../../config/auth-methods.ts';
+import type { Peer } from '../cluster/peer.ts';
+import type { AuthMethodHandler, LoginEnvironment } from './auth-method.ts';
+import type { LoginResult } from './login-request.ts';
+import { loginWithExistingToken, loginWithTokenFile } from './token.ts';
+
+/** Every way to log in; what is not used is not loaded. */
+const METHODS: { readonly [M in AuthMethod]: () => AuthMethodHandler<M> | Promise<AuthMethodHandler<M>> } = {
+  'token': () => loginWithExistingToken,
+  'token-file': () => loginWithTokenFile,
+  'approle': async () => (await import('./approle.ts')).loginWithAppRole,
+  'userpass': async () => (await import('./userpass.ts')).loginWithUserpass,
+  'jwt': async () => (await import('./jwt.ts')).loginWithJwt,
+  'cert': async () => (await import('./cert.ts')).loginWithCertificate,
+  'kubernetes': async () => (await import('./jwt.ts')).loginWithServiceAccount,
+};
+
+/**
+ * Logs in on one server. The caller closes the session.
+ * @throws QuorateError `token-missing` (no token anywhere, no password, the CI system gives none); `denied`;
+ * `login-audience`, `login-claims`, `login-expired`, `login-clock`, `login-untrusted`, `login-role` as the method
+ * understands the refusal; `login-wrap-opened`; `server-unsupported` (the server wants a second factor); `not-ready` (a
+ * standby without a leader); the file errors of `readSecretFile`; `program-failed` (the token helper); and what the
+ * peer's calls throw.
+ */
+export async function loginToPeer(
+  peer: Peer,
+  auth: AuthSettings,
+  surroundings: LoginEnvironment,
+): Promise<LoginResult> {
+  const { signal } = surroundings;
+  const method = (await METHODS[auth.method]()) as AuthMethodHandler<AuthMethod>;
+  return method(peer, auth, surroundings, { signal });
+}

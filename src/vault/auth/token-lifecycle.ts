@@ -1,0 +1,110 @@
+import { rethrowBug } from '../../core/errors.ts';
+import { apiCall, endpointPath } from '../api/commands.ts';
+import type { VaultRequestOptions, ClusterSession, VaultResponse, PeerSession } from '../cluster/peer.ts';
+import { isInvalidTokenResponse, toResponseError } from '../responses/errors.ts';
+import { type ResponseFields, getResponseSection, getResponseData } from '../responses/parse.ts';
+
+/** The part of a cluster session that credentials use. */
+export type TokenSession = Pick<ClusterSession, 'request' | 'atOthers' | 'withToken' | 'close'>;
+
+type Requester = Pick<PeerSession, 'request'>;
+
+const LOOKUP_PATH = endpointPath('tokenLookupSelf');
+const RENEW_PATH = endpointPath('tokenRenewSelf');
+const REVOKE_TIMEOUT_MS = 5_000;
+
+/** Sends `lookup-self`, and returns the reply whatever its status. */
+export const requestTokenLookupSelf = (session: Requester, options?: VaultRequestOptions): Promise<VaultResponse> =>
+  session.request(...apiCall('tokenLookupSelf'), undefined, options);
+
+/** Returns the properties of the session's token. @throws QuorateError as `refusal`. */
+export async function lookUpOwnToken(session: Requester, options?: VaultRequestOptions): Promise<ResponseFields> {
+  const reply = await requestTokenLookupSelf(session, options);
+  if (reply.status !== 200) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, reply);
+  return getResponseData(reply);
+}
+
+export const isRootToken = ({ policies }: ResponseFields): boolean =>
+  Array.isArray(policies) && policies.includes('root');
+
+/** Whether the server itself rejected the token. A proxy's denial has no error text. */
+export const isTokenRejected = (reply: VaultResponse): boolean =>
+  reply.errors.length > 0 && isInvalidTokenResponse(reply);
+
+/**
+ * Whether a `lookup-self` reply describes another token than the one that was sent. Vault Agent and Vault Proxy put their
+ * auto-auth token on every request with `use_auto_auth_token = "force"`, and remove its accessor from the reply
+ * (OpenBao 2.7.2, Vault 2.0.1).
+ */
+export function isTokenSubstituted(reply: VaultResponse, accessor?: string): boolean {
+  const actual = getResponseData(reply)['accessor'];
+  return reply.status === 200 && (actual === undefined || (accessor !== undefined && actual !== accessor));
+}
+
+/** The result of a renewal. */
+export interface RenewalResult {
+  /** 0 if the token or lease no longer exists; Infinity if it never expires. */
+  readonly ttlMs: number;
+  /** Whether further renewals cannot extend it. */
+  readonly isFinal: boolean;
+}
+
+/**
+ * Renews the session's token, by `incrementMs` or by its own TTL.
+ * @throws QuorateError `denied` if the token can neither renew itself nor look itself up; as `refusal`.
+ */
+export async function renewOwnToken(
+  session: Requester,
+  incrementMs?: number,
+  options?: VaultRequestOptions,
+): Promise<RenewalResult> {
+  const body = incrementMs === undefined ? {} : { increment: `${Math.ceil(incrementMs / 1000)}s` };
+  const reply = await session.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
+  // In a token's last second, both servers answer with status 500.
+  const isPastMaximum = reply.errors.some((line) => line.includes('past the max TTL'));
+  if (isPastMaximum || isTokenRejected(reply)) return { ttlMs: 0, isFinal: true };
+  if (reply.status === 400 || (reply.status === 403 && reply.errors.length > 0)) {
+    const seconds = Number((await lookUpOwnToken(session, options))['ttl'] ?? 0);
+    return { ttlMs: seconds === 0 ? Infinity : seconds * 1000, isFinal: true };
+  }
+  if (reply.status !== 200) throw toResponseError('the server', `POST ${RENEW_PATH}`, reply);
+  const ttlMs = Number(getResponseSection(reply, 'auth')['lease_duration'] ?? 0) * 1000;
+  // The server rounds to whole seconds.
+  return { ttlMs, isFinal: incrementMs !== undefined && ttlMs < incrementMs - 1000 };
+}
+
+/**
+ * `revoked`: the server accepted the token before, and rejects it now. `rejected`: the server rejected it from the start.
+ * `substituted`: an agent replaces the token, so nothing was revoked. `valid`: the server still accepts it.
+ */
+export type TokenRevocationResult = 'revoked' | 'rejected' | 'substituted' | 'valid';
+
+/**
+ * Revokes a token that quorate created, and checks the result. It first checks which token the server sees, because
+ * `revoke-self` through an agent could revoke the agent's token, and every other client's leases with it.
+ * @throws QuorateError if the server does not answer.
+ */
+export async function revokeOwnToken(
+  session: Requester,
+  accessor?: string,
+  options?: VaultRequestOptions,
+): Promise<TokenRevocationResult> {
+  const limited = { timeout: REVOKE_TIMEOUT_MS, ...options };
+  const before = await requestTokenLookupSelf(session, limited);
+  if (isTokenRejected(before)) return 'rejected';
+  if (isTokenSubstituted(before, accessor)) return 'substituted';
+  if (before.status !== 200 && before.status !== 403) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, before);
+  // The look-up that follows settles a lost reply.
+  await session.request(...apiCall('tokenRevokeSelf'), {}, { ...limited, repeatable: true }).catch(rethrowBug);
+  return isTokenRejected(await requestTokenLookupSelf(session, limited)) ? 'revoked' : 'valid';
+}
+
+/** Runs `revokeOwnToken`. @returns whether the server is known to reject the token now. Throws only bugs. */
+export async function tryRevokeOwnToken(session: Requester, accessor?: string): Promise<boolean> {
+  try {
+    return ['revoked', 'rejected'].includes(await revokeOwnToken(session, accessor));
+  } catch (error) {
+    rethrowBug(error);
+    return false;
+  }
+}

@@ -1,0 +1,109 @@
+import { join, resolve } from 'node:path';
+import { readPath } from '../api/commands.ts';
+import { type Environment, readVaultPathVariable, readVaultVariable } from '../cluster/environment-variables.ts';
+import { rethrowUnexpected, isQuorateError, QuorateError } from '../../core/errors.ts';
+import { readSecretFile } from '../../core/files/files.ts';
+import { findTokenHelper, runTokenHelper } from './token-helper.ts';
+import type { AuthMethodHandler } from './auth-method.ts';
+import type { LoginResult } from './login-request.ts';
+import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
+import { getResponseData, parseTokenLookup } from '../responses/parse.ts';
+import { Secret } from '../../core/secret.ts';
+import { isInvalidTokenResponse } from '../responses/errors.ts';
+import { getVaultVariableName, getVaultCliName } from '../cluster/cli-name.ts';
+import { requestTokenLookupSelf } from './token-lifecycle.ts';
+import { retryTransientErrors } from '../http/retry-transient.ts';
+
+/** With the token that is at hand, or without one through Vault Agent or Vault Proxy. */
+export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _auth, surroundings, options) => {
+  const { env, unchecked = false } = surroundings;
+  const token = await findExistingToken(surroundings);
+  if (token !== undefined) return loginWithToken(peer, token, options, unchecked);
+  // Ceremonies talk to the peers themselves, where a request without a token would only be audited as denied.
+  const mayBeAgent = unchecked || readVaultVariable(env, 'AGENT_ADDR') !== undefined;
+  const login = mayBeAgent ? await loginWithAutoAuth(peer, options) : undefined;
+  if (login !== undefined) return login;
+  throw new QuorateError('token-missing', 'no token was found', {
+    hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or configure an auth method under auth in quorate.yaml. An agent needs use_auto_auth_token = true.`,
+  });
+};
+
+/** With a token from a file. Its group may read it: an agent's sink has mode 0640 by default. */
+export const loginWithTokenFile: AuthMethodHandler<'token-file'> = async (peer, { file }, { unchecked }, options) =>
+  loginWithToken(peer, await readSecretFile(file, { form: 'word', allowsGroupRead: true }), options, unchecked);
+
+/** Returns a session without a token, if an agent adds its auto-auth token to requests. */
+async function loginWithAutoAuth(peer: Peer, options: VaultRequestOptions): Promise<LoginResult | undefined> {
+  const session = peer.session();
+  const reply = await retryTransientErrors(() => requestTokenLookupSelf(session, options), options, 0).catch(
+    rethrowUnexpected,
+  );
+  if (reply === undefined || (reply.status !== 200 && (reply.status !== 403 || isInvalidTokenResponse(reply))))
+    return undefined;
+  const policies = reply.status === 200 ? parseTokenLookup(peer.name, getResponseData(reply)).policies : [];
+  return { session, accessor: undefined, policies, own: false };
+}
+
+/**
+ * Opens a session with `token` (which is wiped here) after the server has said whose it is, or with `unchecked` without.
+ * @throws QuorateError `denied` when the server does not know the token, or it may not look itself up.
+ */
+async function loginWithToken(
+  peer: Peer,
+  token: Secret,
+  options: VaultRequestOptions,
+  unchecked = false,
+): Promise<LoginResult> {
+  try {
+    checkToken(token);
+    const session = peer.session(token);
+    if (unchecked) return { session, accessor: undefined, policies: [], own: false };
+    try {
+      const data = await session.read(readPath('tokenLookupSelf'), options);
+      const { accessor, policies } = parseTokenLookup(peer.name, data);
+      return { session, accessor: accessor || undefined, policies, own: false };
+    } catch (error) {
+      session.close();
+      throw error;
+    }
+  } finally {
+    token.wipe();
+  }
+}
+
+/**
+ * Where `bao` and `vault` look, in their order: BAO_TOKEN, VAULT_TOKEN, the token helper that BAO_CONFIG_PATH
+ * (default ~/.bao, then ~/.vault) names, the file that BAO_TOKEN_PATH names (default ~/.vault-token).
+ * @throws QuorateError `file-mode` for a token file that others can read; `program-failed`.
+ */
+async function findExistingToken(
+  surroundings: Readonly<{ env: Environment; home: string; signal?: AbortSignal | undefined }>,
+): Promise<Secret | undefined> {
+  const { env, home, signal } = surroundings;
+  const given = readVaultVariable(env, 'TOKEN');
+  if (given !== undefined) return Secret.fromText(given);
+  const helper = await findTokenHelper(env, home);
+  const found = helper === undefined ? await fromTokenFile(env, home) : await runTokenHelper(helper, env, signal);
+  return found !== undefined && found.length > 0 ? found : undefined;
+}
+
+async function fromTokenFile(env: Environment, home: string): Promise<Secret | undefined> {
+  const named = readVaultPathVariable(env, 'TOKEN_PATH');
+  const file = named === undefined ? join(home, '.vault-token') : resolve(named);
+  try {
+    return await readSecretFile(file, { form: 'word', allowsGroupRead: named !== undefined });
+  } catch (error) {
+    if (named === undefined && isQuorateError(error, 'file-missing')) return undefined;
+    throw error;
+  }
+}
+
+/** A token is sent as a header: visible ASCII only, so that nothing in it becomes another header. */
+function checkToken(token: Secret): void {
+  const fine = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
+  if (!fine) {
+    throw new QuorateError('file-invalid', 'the token is empty or contains invalid characters', {
+      hint: `Provide the token as one line without spaces, as ${getVaultCliName()} login stores it.`,
+    });
+  }
+}

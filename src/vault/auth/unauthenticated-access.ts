@@ -1,0 +1,29 @@
+import { apiCall } from '../api/commands.ts';
+import { isLegacyEndpoint, type EndpointPurpose } from '../cluster/server-product.ts';
+import type { Peer } from '../cluster/peer.ts';
+import { toResponseError } from '../responses/errors.ts';
+
+/**
+ * Whether the server takes shares for an operation without a token. HashiCorp Vault does before 2.0, and later where its
+ * configuration says so (`enable_unauthenticated_access`); OpenBao does by the paths that it had before `sys/rotate/root`
+ * and `sys/generate-root-token`. In a namespace nobody does anything without one.
+ * @throws QuorateError as a request does; `server-error`.
+ */
+export async function allowsUnauthenticatedAccess(
+  peer: Peer,
+  purpose: EndpointPurpose,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  if (peer.namespace !== '') return false;
+  const endpoint = await peer.endpoint(purpose);
+  if (!isLegacyEndpoint(endpoint)) return false;
+  const command = purpose === 'generate-root' ? 'readRootAttempt' : 'readRotationStatus';
+  const [method, path] = apiCall(command, { operation: endpoint });
+  const anonymous = peer.session();
+  const reply = await anonymous.request(method, path, undefined, { signal });
+  // Without a token: 403, on some releases 400 `missing client token`.
+  if (reply.status === 403 || reply.errors.some((line) => line.includes('missing client token'))) return false;
+  // A seal without recovery keys says so to anybody (400).
+  if (reply.status === 200 || reply.status === 400) return true;
+  throw toResponseError(peer.name, `GET ${path}`, reply);
+}

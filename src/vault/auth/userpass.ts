@@ -1,0 +1,30 @@
+import type { AuthMethodSettings } from '../../config/auth-methods.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { readSecretFile } from '../../core/files/files.ts';
+import { writePath } from '../api/commands.ts';
+import type { AuthMethodHandler } from './auth-method.ts';
+import { sendLoginRequest } from './login-request.ts';
+import type { Secret } from '../../core/secret.ts';
+
+/** With a password from a file that is its owner's alone, or from a person. */
+export const loginWithUserpass: AuthMethodHandler<'userpass'> = async (peer, auth, { password: ask }, options) => {
+  const password = await readPassword(auth, ask);
+  try {
+    const path = writePath('userpassLogin', { mount_point: auth.mount, username: auth.username });
+    return await sendLoginRequest(peer, path, { password }, options);
+  } finally {
+    password.wipe();
+  }
+};
+
+async function readPassword(
+  auth: AuthMethodSettings<'userpass'>,
+  ask: (() => Promise<Secret>) | undefined,
+): Promise<Secret> {
+  const file = auth['password-file'];
+  if (file !== undefined) return readSecretFile(file);
+  if (ask !== undefined) return ask();
+  throw new QuorateError('token-missing', `no password was provided for ${auth.username}`, {
+    hint: 'Set password-file to a file with mode 0600, or run the command in a terminal.',
+  });
+}

@@ -1,0 +1,76 @@
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { apiCall, endpointPath } from '../api/commands.ts';
+import { ResponseFieldReader } from '../responses/field-reader.ts';
+import { findNoActiveNodeError } from './login-request.ts';
+import type { VaultRequestOptions, Peer } from '../cluster/peer.ts';
+import { unwrapResponseData } from '../responses/parse.ts';
+import { Secret } from '../../core/secret.ts';
+import { toResponseError } from '../responses/errors.ts';
+
+const LOOKUP = endpointPath('lookUpWrappingToken');
+const UNWRAP = endpointPath('unwrap');
+
+/**
+ * Opens the wrapping of a secret id, which can be done once. Looks first where it was made, which does not open it:
+ * whoever opened the right one could have put one of their own in its place.
+ * @returns the secret id, which the caller wipes.
+ * @throws QuorateError `login-wrap-opened` (it is no longer valid, or was not made by the AppRole method at `mount`);
+ * `outcome-unknown` when it was sent to be opened and no answer came; `sealed`, `not-ready`, `server-error`.
+ */
+export async function unwrapSecretId(
+  peer: Peer,
+  wrapping: Secret,
+  mount: string,
+  options: VaultRequestOptions,
+): Promise<Secret> {
+  const anonymous = peer.session();
+  const lookup = apiCall('lookUpWrappingToken');
+  const look = await anonymous.request(...lookup, { token: wrapping }, { ...options, repeatable: true });
+  if (look.status >= 500) throw findNoActiveNodeError(peer, look) ?? toResponseError(peer.name, `POST ${LOOKUP}`, look);
+  if (look.status !== 200) throw unusableWrappingTokenError('the wrapping token is no longer valid');
+  const path = new ResponseFieldReader(unwrapResponseData(look.body)).textIfAny('creation_path') ?? '';
+  if (!isSecretIdPath(path, mount))
+    throw unusableWrappingTokenError(`the wrapping token was not created for a secret ID of auth/${mount}`);
+  const session = peer.session(wrapping);
+  try {
+    const reply = await unwrap(session, options);
+    if (reply.status >= 500) throw toResponseError(peer.name, `POST ${UNWRAP}`, reply);
+    if (reply.status !== 200) throw unusableWrappingTokenError('another client has just unwrapped it');
+    const secretId = new ResponseFieldReader(unwrapResponseData(reply.body)).textIfAny('secret_id');
+    if (secretId === undefined || secretId === '')
+      throw unusableWrappingTokenError('the unwrapped response contains no secret ID');
+    return Secret.fromText(secretId);
+  } finally {
+    session.close();
+  }
+}
+
+async function unwrap(
+  session: ReturnType<Peer['session']>,
+  options: VaultRequestOptions,
+): ReturnType<typeof session.request> {
+  const seen = { sent: false };
+  const onSent = (): void => {
+    seen.sent = true;
+  };
+  try {
+    return await session.request(...apiCall('unwrap'), {}, { ...options, onSent });
+  } catch (error) {
+    if (!seen.sent || !isQuorateError(error) || error.code === 'bug') throw error;
+    throw new QuorateError('outcome-unknown', 'the request to unwrap the secret ID was sent, but no response arrived', {
+      hint: 'The secret ID may have been unwrapped and lost: destroy it on the server, and issue a new one.',
+    });
+  }
+}
+
+/** `auth/MOUNT/role/NAME/secret-id`, without the namespace (OpenBao 2.7.2). */
+function isSecretIdPath(path: string, mount: string): boolean {
+  const start = `auth/${mount}/role/`;
+  return path.startsWith(start) && /^[^/]+\/secret-id$/.test(path.slice(start.length));
+}
+
+function unusableWrappingTokenError(why: string): QuorateError {
+  return new QuorateError('login-wrap-opened', `the wrapped secret ID cannot be used: ${why}`, {
+    hint: "Unless it expired or an earlier run unwrapped it, treat it as stolen: destroy the role's secret IDs, search the audit log for sys/wrapping/unwrap, and issue a new one.",
+  });
+}

@@ -1,0 +1,161 @@
+import { randomUUID } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { findLeader } from './find-leader.ts';
+import type {
+  VaultRequestOptions,
+  ClusterSession,
+  HttpMethod,
+  Peer,
+  ReplicationIndex,
+  VaultResponse,
+  PeerSession,
+} from './peer.ts';
+import { createRequestMethods } from './peer-session.ts';
+import { isNoActiveNodeResponse } from '../responses/errors.ts';
+import { retryTransientErrors } from '../http/retry-transient.ts';
+
+/** An election takes a second or two, and some more where a machine was lost. */
+const ELECTION_TIMEOUT_MS = 15_000;
+const ELECTION_POLL_INTERVAL_MS = 250;
+/** So long a look at who leads is good for, in milliseconds. */
+const LEADER_CACHE_TTL_MS = 1000;
+
+/** Where the requests of a cluster go, for all logins and namespaces of a command. */
+interface ClusterRouting {
+  readonly peers: readonly Peer[];
+  readonly progress: ReplicationIndex;
+  peer: Peer;
+  /** When somebody last looked who leads; local clock. */
+  looked: number;
+}
+
+/**
+ * A login at one peer, as a login at its cluster: see `ClusterSession`.
+ * @param login is the session's to close from now on.
+ * @param peers of the cluster, `login.peer` among them, which leads as far as anybody knows.
+ */
+export function openClusterSession(login: PeerSession, peers: readonly Peer[]): ClusterSession {
+  return openAt({ peers, progress: {}, peer: login.peer, looked: Date.now() }, login);
+}
+
+function openAt(place: ClusterRouting, login: PeerSession): ClusterSession {
+  const logins = new Map([[login.peer, login]]);
+  const at = (peer: Peer): PeerSession => {
+    const there = logins.get(peer) ?? login.at(peer);
+    logins.set(peer, there);
+    return there;
+  };
+  const within = (enter: (session: PeerSession) => PeerSession): ClusterSession => {
+    const here = (): PeerSession => enter(at(place.peer));
+    const request = (
+      method: HttpMethod,
+      path: string,
+      body?: unknown,
+      options: VaultRequestOptions = {},
+    ): Promise<VaultResponse> => {
+      const keyed = { ...options, idempotencyKey: options.idempotencyKey ?? randomUUID() };
+      const send = (): Promise<VaultResponse> =>
+        sendToActiveNode(place, method, keyed, (sent) => here().request(method, path, body, sent));
+      return (options.repeatable ?? isRead(method)) ? retryTransientErrors(send, options) : send();
+    };
+    return {
+      get peer() {
+        return place.peer;
+      },
+      ...createRequestMethods(() => place.peer.name, request),
+      download: (path, sink, options) => here().download(path, sink, options),
+      upload: (path, source, options) => here().upload(path, source, options),
+      inNamespace: (namespace) => within((session) => session.inNamespace(namespace)),
+      at: (peer) => login.at(peer),
+      withToken: (token) => openAt(place, place.peer.session(token)),
+      async atOthers(method, path, body, options) {
+        const others = place.peers.filter((peer) => peer !== place.peer);
+        const asked = others.map((peer) => enter(at(peer)).request(method, path, body, options));
+        const outcomes = await Promise.allSettled(asked);
+        return others.map((peer, index) => {
+          const outcome = outcomes[index];
+          return { peer, reply: outcome?.status === 'fulfilled' ? outcome.value : undefined };
+        });
+      },
+      close() {
+        for (const one of logins.values()) one.close();
+      },
+    };
+  };
+  return within((session) => session);
+}
+
+const isRead = (method: HttpMethod): boolean => method === 'GET' || method === 'LIST';
+
+/** Sends a request to the peer that leads, also when that is another one by now. */
+async function sendToActiveNode(
+  place: ClusterRouting,
+  method: HttpMethod,
+  options: VaultRequestOptions,
+  send: (options: VaultRequestOptions) => Promise<VaultResponse>,
+): Promise<VaultResponse> {
+  const { peers } = place;
+  const { signal } = options;
+  const repeatable = options.repeatable ?? isRead(method);
+  const look = async (): Promise<{ readonly moved: boolean; readonly elects: boolean }> => {
+    const { leader, hopeful } = await findLeader([place.peer, ...peers.filter((one) => one !== place.peer)], signal);
+    place.looked = Date.now();
+    const moved = leader !== undefined && leader !== place.peer;
+    if (moved) place.peer = leader;
+    return { moved, elects: leader === undefined && hopeful };
+  };
+  if (peers.length > 1 && !(isRead(method) && repeatable) && Date.now() - place.looked > LEADER_CACHE_TTL_MS)
+    await look();
+  let waited = 0;
+  for (let moves = 0; ;) {
+    const outcome = await attempt({ ...options, progress: place.progress }, repeatable, peers.length > 1, send);
+    if ('reply' in outcome && !isUnavailableResponse(outcome.reply)) return outcome.reply;
+    const isLeaderless = 'reply' in outcome && isNoActiveNodeResponse(outcome.reply);
+    const { moved, elects } = isLeaderless || peers.length > 1 ? await look() : { moved: false, elects: false };
+    if (moved && moves < 2 * peers.length) {
+      moves += 1;
+      continue;
+    }
+    // What the leader itself says is so.
+    if (!(elects || isLeaderless) || waited >= Math.min(ELECTION_TIMEOUT_MS, options.timeout ?? ELECTION_TIMEOUT_MS)) {
+      if ('reply' in outcome) return outcome.reply;
+      throw outcome.fault;
+    }
+    await pause(ELECTION_POLL_INTERVAL_MS, undefined, { signal }).catch(() => {
+      throw new QuorateError('cancelled', 'cancelled while the cluster elects a leader');
+    });
+    waited += ELECTION_POLL_INTERVAL_MS;
+  }
+}
+
+/** A reply, or the fault of a request that did nothing, or may be sent again. */
+type Outcome = { readonly reply: VaultResponse } | { readonly fault: QuorateError };
+
+async function attempt(
+  options: VaultRequestOptions,
+  repeatable: boolean,
+  isCluster: boolean,
+  send: (options: VaultRequestOptions) => Promise<VaultResponse>,
+): Promise<Outcome> {
+  const seen = { sent: false };
+  const onSent = (): void => {
+    seen.sent = true;
+    options.onSent?.();
+  };
+  try {
+    return { reply: await send({ ...options, onSent }) };
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    // A standby that has lost its leader names the one that it last knew, and has done nothing. So does a load balancer.
+    const turnedAway = error.code === 'server-redirect' && isCluster;
+    const isUnreachable = error.code === 'server-unreachable' || error.code === 'server-timeout';
+    if (turnedAway || (isUnreachable && (repeatable || !seen.sent))) return { fault: error };
+    throw error;
+  }
+}
+
+/** Sealed, behind the leader, or a standby that knows nobody to pass a request on to: nothing was done. */
+function isUnavailableResponse(reply: VaultResponse): boolean {
+  return reply.status === 503 || reply.status === 412 || isNoActiveNodeResponse(reply);
+}

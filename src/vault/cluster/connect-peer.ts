@@ -1,0 +1,251 @@
+import { apiCall, type ApiCall, endpointPath } from '../api/commands.ts';
+import { type VaultRequest, type TimedVaultResponse, VaultClient } from '../http/client.ts';
+import { resolveEndpointPath, identifyServer, type ServerInfo } from './server-product.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { VaultRequestOptions, InitResponse, InitRequest, Peer, SealStatus } from './peer.ts';
+import {
+  getResponseData,
+  parseHealthStatus,
+  parseInitResponse,
+  parseLeaderStatus,
+  parseSealStatus,
+} from '../responses/parse.ts';
+import { Secret } from '../../core/secret.ts';
+import { toResponseError } from '../responses/errors.ts';
+import { findAutoUnsealError } from '../responses/auto-unseal-error.ts';
+import { rememberServerProduct } from './cli-name.ts';
+import { openPeerSession, requireSuccessStatus } from './peer-session.ts';
+import type { PeerSettings } from './peer-settings.ts';
+
+const UNSEAL = endpointPath('unsealServer');
+
+const toCall = ([method, path]: ApiCall): Pick<VaultRequest, 'method' | 'path'> => ({ method, path });
+
+/**
+ * A peer to speak to. Nothing is sent and no file is read before the first call; the files' faults (`file-missing`,
+ * `file-mode`, `file-invalid`) come from there. Calls on the peer itself carry no token and no namespace.
+ * @throws QuorateError `usage` for a bad address.
+ */
+export function connectPeer(settings: PeerSettings): Peer {
+  const { name } = settings;
+  const client = new VaultClient(settings);
+  /** It does not change while a peer runs: found out once. */
+  let known: ServerInfo | undefined;
+
+  const sealStatus = async (options?: VaultRequestOptions): Promise<SealStatus> => {
+    const reply = await client.call({ ...options, ...toCall(apiCall('status')) });
+    // It takes no token, and every server has it.
+    const { base, origin } = client.transport.address;
+    if (base !== '' && [403, 404].includes(reply.status)) {
+      throw new QuorateError('server-response', `${name} has no OpenBao or Vault API under the path ${base}`, {
+        hint: `Remove the path from the address: ${origin}`,
+      });
+    }
+    requireSuccessStatus(name, 'GET', 'sys/seal-status', reply);
+    known ??= await identify(client, reply, options);
+    rememberServerProduct(known.flavour);
+    return parseSealStatus(name, reply.body, known.flavour);
+  };
+
+  const server = async (options?: VaultRequestOptions): Promise<ServerInfo> => {
+    if (known === undefined) await sealStatus({ signal: options?.signal });
+    if (known === undefined)
+      throw new QuorateError('bug', 'the server type is unknown after a successful status request');
+    return known;
+  };
+
+  const unsealCall = async (
+    body: Readonly<Record<string, unknown>>,
+    options?: VaultRequestOptions,
+  ): Promise<SealStatus> => {
+    const call: VaultRequest = { ...options, ...toCall(apiCall('unsealServer')), body, repeatable: false };
+    const reply = await client.call(call);
+    if (reply.status !== 200) throw toUnsealError(name, reply);
+    // A share was given: what it takes to know the server better may wait.
+    const { flavour } = known ?? identifyServer(getResponseData(reply)) ?? { flavour: 'vault' };
+    return parseSealStatus(name, reply.body, flavour);
+  };
+
+  /** Below a path that is too much nothing is there: that must not be taken for the server's answer. */
+  const calls: Pick<VaultClient, 'call'> = {
+    async call(call) {
+      const reply = await client.call(call);
+      if (client.transport.address.base !== '' && [403, 404].includes(reply.status)) await server(call);
+      return reply;
+    },
+  };
+
+  const peer: Peer = {
+    name,
+    address: client.transport.address.text,
+    settings,
+    namespace: '',
+    initPath: endpointPath('initialiseServer'),
+    sealPath: endpointPath('sealServer'),
+    unsealPath: UNSEAL,
+    get certificate() {
+      return client.transport.certificate;
+    },
+    get certificateName() {
+      return client.transport.certificateName;
+    },
+    sealStatus,
+    async health(options) {
+      const reply = await client.call({ ...options, ...toCall(apiCall('health')) });
+      return parseHealthStatus(name, reply.status, reply.body, (reply.sentAt + reply.receivedAt) / 2);
+    },
+    async leader(options) {
+      const reply = await client.call({ ...options, ...toCall(apiCall('leader')) });
+      if (reply.status === 503) {
+        throw new QuorateError('sealed', `${name} is sealed and cannot report the active node`, {
+          hint: 'Unseal it first.',
+        });
+      }
+      return parseLeaderStatus(name, requireSuccessStatus(name, 'GET', 'sys/leader', reply).body);
+    },
+    initialise: (request, options) => initialise(name, client, request, options),
+    unseal(share, options = {}) {
+      const { migrate, ...rest } = options;
+      return unsealCall({ key: share, ...(migrate === true ? { migrate } : {}) }, rest);
+    },
+    resetUnseal: (options) => unsealCall({ reset: true }, options),
+    async endpoint(purpose) {
+      return resolveEndpointPath(await server(), purpose);
+    },
+    session: (token) => openPeerSession({ peer, client: calls, proveNamespaces }, token?.clone(), settings.namespace),
+    reconnect() {
+      client.transport.reconnect();
+    },
+    close() {
+      client.transport.close();
+    },
+  };
+
+  const proveNamespaces = async (options?: VaultRequestOptions): Promise<void> => {
+    // Vault's free edition ignores the namespace header and acts in the root namespace (observed on 1.14.0).
+    if (!(await server(options)).hasNamespaces) throw noNamespaces(name);
+  };
+  return peer;
+}
+
+/** @throws QuorateError as the calls of a peer. */
+async function identify(
+  client: VaultClient,
+  sealStatus: TimedVaultResponse,
+  options?: VaultRequestOptions,
+): Promise<ServerInfo> {
+  const said = getResponseData(sealStatus);
+  const server = identifyServer(said);
+  if (server !== undefined) return server;
+  const health = await client.call({ ...options, ...toCall(apiCall('health')) });
+  return identifyServer(said, getResponseData(health)) ?? { flavour: 'vault', version: '', hasNamespaces: false };
+}
+
+function noNamespaces(name: string): QuorateError {
+  return new QuorateError(
+    'server-unsupported',
+    `${name} does not support namespaces, and would use the root namespace`,
+    {
+      hint: 'Namespaces require OpenBao 2.3 or later, or HashiCorp Vault Enterprise. Omit the namespace.',
+    },
+  );
+}
+
+async function initialise(
+  name: string,
+  client: VaultClient,
+  request: InitRequest,
+  options?: VaultRequestOptions,
+): Promise<InitResponse> {
+  const seen: { sent: boolean; raw?: Secret } = { sent: false };
+  let reply: TimedVaultResponse | undefined;
+  try {
+    reply = await client.call({
+      ...options,
+      ...toCall(apiCall('initialiseServer')),
+      body: initBody(request),
+      repeatable: false,
+      onSent: () => {
+        seen.sent = true;
+      },
+      onRaw: (bytes) => {
+        seen.raw = new Secret(bytes);
+      },
+    });
+  } catch (error) {
+    // A whole answer in an unknown shape is kept all the same: it may be the only copy of the shares.
+    const kept = seen.raw !== undefined && isQuorateError(error, 'server-response');
+    // A redirect is a whole answer, and no init happened.
+    if (!kept) throw seen.sent && !isQuorateError(error, 'server-redirect') ? replyLost(name, error) : error;
+  }
+  const { raw } = seen;
+  if (reply !== undefined && reply.status !== 200) {
+    raw?.wipe();
+    throw initError(name, reply);
+  }
+  if (raw === undefined) throw replyLost(name);
+  const parts = reply === undefined ? undefined : parseInitResponse(reply.body);
+  return {
+    raw,
+    shares: (parts?.shares ?? []).map((share) => Secret.fromText(share)),
+    rootToken: Secret.fromText(parts?.rootToken ?? ''),
+  };
+}
+
+function initBody(request: InitRequest): Readonly<Record<string, unknown>> {
+  const { shares, threshold, pgpKeys, rootTokenPgpKey, recovery } = request;
+  const common = { root_token_pgp_key: rootTokenPgpKey };
+  return recovery
+    ? { ...common, recovery_shares: shares, recovery_threshold: threshold, recovery_pgp_keys: pgpKeys }
+    : { ...common, secret_shares: shares, secret_threshold: threshold, pgp_keys: pgpKeys };
+}
+
+function initError(name: string, reply: TimedVaultResponse): QuorateError {
+  if (reply.errors.some((line) => line.includes('already initialized'))) {
+    return new QuorateError('already-initialised', `${name} is already initialised`, {
+      hint: 'Its key shares were issued when it was initialised. Run quorate status to see its state.',
+    });
+  }
+  const said = reply.errors.length === 0 ? '' : `: ${reply.errors.join('; ')}`;
+  const message = `${name} responded to the init request with status ${reply.status}${said}`;
+  return new QuorateError('server-error', message, {
+    hint: 'Run quorate status. If the server is now initialised, its keys are lost: wipe its storage.',
+  });
+}
+
+function replyLost(name: string, error?: unknown): QuorateError {
+  const why = isQuorateError(error) ? `: ${error.message}` : '';
+  return new QuorateError(
+    'init-reply-lost',
+    `the init request was sent to ${name}, but no complete response arrived${why}`,
+    {
+      hint: 'If quorate status shows the server as initialised, its key shares are lost: stop it, wipe its storage and start again.',
+    },
+  );
+}
+
+// Texts observed on OpenBao 2.7.2 and Vault 1.14.0; both put the cause of a failed unsealing into an error line.
+const NOT_A_SHARE = ['shorter than minimum', 'longer than maximum', 'must be a valid hex or base64 string'];
+const WRONG_SET = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
+
+/** What a refused share means: `not-initialised`, `share-invalid`, `shares-wrong`, a `AutoUnsealError`, or as `refusal`. */
+export function toUnsealError(name: string, reply: Pick<TimedVaultResponse, 'status' | 'errors'>): QuorateError {
+  const says = (texts: readonly string[]): boolean =>
+    reply.errors.some((line) => texts.some((text) => line.toLowerCase().includes(text)));
+  if (says(['is not initialized'])) {
+    return new QuorateError('not-initialised', `${name} is not initialised`, { hint: 'Initialise the cluster first.' });
+  }
+  if (says(NOT_A_SHARE)) {
+    return new QuorateError('share-invalid', `${name} rejected the input: it is not a valid key share`, {
+      hint: 'A share is 33 bytes: 66 hexadecimal digits or 44 base64 characters. The input did not count towards the threshold.',
+    });
+  }
+  const sealFailure = findAutoUnsealError(name, reply);
+  if (sealFailure !== undefined) return sealFailure;
+  if (says(WRONG_SET)) {
+    return new QuorateError('shares-wrong', `the shares submitted to ${name} do not unseal it`, {
+      hint: 'At least one share is wrong, duplicated, or from another cluster or generation. Submit all shares again.',
+    });
+  }
+  return toResponseError(name, `POST ${UNSEAL}`, reply);
+}

@@ -1,0 +1,198 @@
+import { existsSync, statSync } from 'node:fs';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { parseServerAddress } from '../http/address.ts';
+import { getVaultVariableName } from './cli-name.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { createContentAsPathError } from '../../core/files/file-errors.ts';
+import { detectContentAsPath } from '../../core/secret-detection.ts';
+import { exposeProxyUrl, parseProxyUrl } from '../http/proxy.ts';
+import type { PeerSettings } from './peer-settings.ts';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+const UNITS: Readonly<Record<string, number>> = {
+  ns: 1e-6,
+  us: 1e-3,
+  µs: 1e-3,
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
+/** The proxy variables of other programs. They are set for a whole machine, often without Vault in mind. */
+const GENERAL_PROXY_VARIABLES = ['HTTPS_PROXY', 'https_proxy', 'ALL_PROXY', 'all_proxy'];
+const YES = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
+const NO = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
+
+/**
+ * The value of `BAO_name`, else of `VAULT_name`. A BAO_ variable that is there wins even when it is empty
+ * (as in OpenBao's own command line); an empty value counts as none.
+ */
+export function readVaultVariable(env: Environment, name: string): string | undefined {
+  const value = env[`BAO_${name}`] ?? env[`VAULT_${name}`];
+  return value === '' ? undefined : value;
+}
+
+/**
+ * `readVaultVariable` for one that names a file.
+ * @throws QuorateError `file-missing` where it holds what belongs into the file, as a variable of a CI system may.
+ */
+export function readVaultPathVariable(env: Environment, name: string): string | undefined {
+  const value = readVaultVariable(env, name);
+  const content = value === undefined ? undefined : detectContentAsPath(value);
+  if (value === undefined || content === undefined || existsSync(value)) return value;
+  throw createContentAsPathError(content, getEffectiveVariableName(env, name));
+}
+
+/** The one of the two variables that counts. */
+const getEffectiveVariableName = (env: Environment, name: string): string =>
+  `${env[`BAO_${name}`] === undefined ? 'VAULT' : 'BAO'}_${name}`;
+
+/** The server that the environment names, and by which variable: an agent before the server, as for `bao`. */
+export function readAddressVariable(
+  env: Environment,
+): { readonly address: string; readonly variable: string } | undefined {
+  for (const name of ['AGENT_ADDR', 'ADDR']) {
+    const address = readVaultVariable(env, name);
+    if (address !== undefined) return { address, variable: getEffectiveVariableName(env, name) };
+  }
+  return undefined;
+}
+
+/**
+ * How the server at `address` is reached, by the variables of the servers' own command lines: CACERT (wins over
+ * CACERT_BYTES, which wins over CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT.
+ * @throws QuorateError `environment-hostile` when SKIP_VERIFY asks for unverified TLS; `usage` for a value that
+ * cannot be read; as `readVaultPathVariable`.
+ */
+export function readPeerSettingsFromEnv(address: string, env: Environment): PeerSettings {
+  const { kind, authority, socket } = parseServerAddress(address);
+  const serverName = readVaultVariable(env, 'TLS_SERVER_NAME');
+  const namespace = readVaultVariable(env, 'NAMESPACE');
+  return {
+    name: kind === 'unix' ? socket : authority,
+    address,
+    ...readTlsVariables(env),
+    ...omitUndefined({ serverName, namespace }),
+    ...readTimeoutSettings(env),
+  };
+}
+
+/** Reads the variables that name the CAs and the client certificate. @throws QuorateError as `readPeerSettingsFromEnv`. */
+export function readTlsVariables(
+  env: Environment,
+): Pick<PeerSettings, 'ca' | 'authorities' | 'clientCertificate' | 'clientKey'> {
+  const clientCertificate = readVaultPathVariable(env, 'CLIENT_CERT');
+  const clientKey = readVaultPathVariable(env, 'CLIENT_KEY');
+  return { ...readCaVariables(env), ...omitUndefined({ clientCertificate, clientKey }) };
+}
+
+/**
+ * Chooses a peer's proxy: the cluster's setting, else PROXY_ADDR, else the older VAULT_HTTP_PROXY.
+ * @param configured the `proxy` setting of quorate.yaml, which has no credentials: a variable for the same proxy adds them.
+ * @throws QuorateError `usage`.
+ */
+export function chooseProxy(
+  env: Environment,
+  configured?: string,
+): Pick<PeerSettings, 'proxy' | 'ignoredProxyVariable'> {
+  if (configured === 'none') return {};
+  const name = readVaultVariable(env, 'PROXY_ADDR') === undefined ? 'HTTP_PROXY' : 'PROXY_ADDR';
+  const url = readVaultVariable(env, name);
+  const inherited = url === undefined ? undefined : parseProxyUrl(url, getEffectiveVariableName(env, name));
+  const own = configured === undefined ? undefined : parseProxyUrl(configured, 'quorate.yaml');
+  const proxy = own === undefined || own.url === inherited?.url ? inherited : own;
+  if (proxy !== undefined) return { proxy };
+  return omitUndefined({
+    ignoredProxyVariable: GENERAL_PROXY_VARIABLES.find((variable) => (env[variable] ?? '') !== ''),
+  });
+}
+
+/**
+ * The variables by which `bao`, `vault` and their libraries reach the same server, as `readPeerSettingsFromEnv` reads them.
+ * @param address in place of that of the settings, which may have no scheme.
+ * @throws QuorateError `usage` where only a pinned certificate says which server is the right one, and for a pod.
+ */
+export function buildVaultClientEnv(settings: PeerSettings, address: string): ReadonlyMap<string, string> {
+  const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace, proxy } = settings;
+  if (settings.pod !== undefined) {
+    throw new QuorateError('usage', `other programs cannot use quorate's connection to the pod ${settings.name}`, {
+      hint: "Give --address with the URL of the cluster's Service or Ingress.",
+    });
+  }
+  if (pin !== undefined && ca === undefined && authorities === undefined) {
+    throw new QuorateError('usage', "other programs cannot verify the server with quorate's certificate pin", {
+      hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
+    });
+  }
+  const isFolder = ca !== undefined && existsSync(ca) && statSync(ca).isDirectory();
+  const values = {
+    ADDR: address,
+    [isFolder ? 'CAPATH' : 'CACERT']: ca,
+    CACERT_BYTES: authorities,
+    TLS_SERVER_NAME: serverName,
+    CLIENT_CERT: clientCertificate,
+    CLIENT_KEY: clientKey,
+    NAMESPACE: namespace,
+    PROXY_ADDR: proxy === undefined ? undefined : exposeProxyUrl(proxy),
+  };
+  const variables = new Map<string, string>();
+  for (const [name, value] of Object.entries(values)) {
+    if (value !== undefined) for (const prefix of ['BAO', 'VAULT']) variables.set(`${prefix}_${name}`, value);
+  }
+  return variables;
+}
+
+/** What counts for every server, whoever describes it. @throws QuorateError as `readPeerSettingsFromEnv`. */
+export function readTimeoutSettings(env: Environment): Pick<PeerSettings, 'timeout'> {
+  assertTlsVerificationEnabled(env);
+  const timeout = readVaultVariable(env, 'CLIENT_TIMEOUT');
+  // As for `bao`, none means the usual one.
+  return timeout === undefined || /^0+s?$/.test(timeout) ? {} : { timeout: parseDuration(timeout) };
+}
+
+function readCaVariables(env: Environment): Pick<PeerSettings, 'ca' | 'authorities'> {
+  const file = readVaultPathVariable(env, 'CACERT');
+  if (file !== undefined) return { ca: file };
+  const given = readVaultVariable(env, 'CACERT_BYTES');
+  if (given !== undefined)
+    return { authorities: decodePemVariable(given, getEffectiveVariableName(env, 'CACERT_BYTES')) };
+  const folder = readVaultPathVariable(env, 'CAPATH');
+  return omitUndefined({ ca: folder });
+}
+
+/** Certificates in PEM, or that in base64, as Kubernetes has them; CI systems may write newlines as `\n`. */
+function decodePemVariable(given: string, variable: string): string {
+  const text = given.includes('-----BEGIN') ? given : Buffer.from(given, 'base64').toString('latin1');
+  if (text.includes('-----BEGIN CERTIFICATE-----')) return text.replaceAll('\\n', '\n');
+  throw new QuorateError('usage', `${variable} contains no PEM certificate`, {
+    hint: `To give a file path, use ${variable.replace('_BYTES', '')}.`,
+  });
+}
+
+function assertTlsVerificationEnabled(env: Environment): void {
+  const text = readVaultVariable(env, 'SKIP_VERIFY') ?? '';
+  if (NO.has(text)) return;
+  if (YES.has(text)) {
+    throw new QuorateError('environment-hostile', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY turns TLS verification off', {
+      hint: `Unset it, and specify the CA (${getVaultVariableName('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
+    });
+  }
+  throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY must be true or false');
+}
+
+/** Go's durations (`90s`, `1m30s`), days, or whole seconds; in milliseconds. */
+function parseDuration(text: string): number {
+  const seconds = /^[0-9]+$/.test(text) ? `${text}s` : text;
+  let total = 0;
+  const rest = seconds.replace(/([0-9]+(?:\.[0-9]+)?)(ns|us|µs|ms|s|m|h|d)/g, (_all, amount: string, unit: string) => {
+    total += Number(amount) * (UNITS[unit] ?? 0);
+    return '';
+  });
+  // A timer takes at most 2^31-1 ms.
+  if (rest !== '' || total < 1 || total > 2_147_483_647) {
+    throw new QuorateError('usage', 'BAO_CLIENT_TIMEOUT or VAULT_CLIENT_TIMEOUT must be a duration such as 90s or 2m');
+  }
+  return Math.round(total);
+}

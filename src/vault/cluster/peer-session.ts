@@ -1,0 +1,138 @@
+import { createHash } from 'node:crypto';
+import type { VaultRequest, TimedVaultResponse, VaultClient } from '../http/client.ts';
+import { isWholeListRequest, readAllListPages } from '../http/list-pagination.ts';
+import { encodeApiPath } from '../http/path-encoding.ts';
+import type { VaultRequestOptions, HttpMethod, Peer, VaultResponse, PeerSession } from './peer.ts';
+import { unwrapResponseData, parseListResponse } from '../responses/parse.ts';
+import type { Secret } from '../../core/secret.ts';
+import { toResponseError } from '../responses/errors.ts';
+import { isBuiltInMountPath, retryUntilMounted } from '../http/retry-transient.ts';
+
+/** For downloads and uploads. */
+const STREAM_TIMEOUT_MS = 3_600_000;
+
+/** What a session needs of the peer it belongs to. */
+interface SessionHost {
+  readonly peer: Peer;
+  readonly client: Pick<VaultClient, 'call'>;
+  /** Resolves where namespaces exist. @throws QuorateError `server-unsupported`. */
+  readonly proveNamespaces: (options?: VaultRequestOptions) => Promise<void>;
+}
+
+/**
+ * A session that owns `token` (none for a login's own request). Sessions in other namespaces share the token:
+ * closing one closes all.
+ */
+export function openPeerSession(
+  host: SessionHost,
+  token: Secret | undefined,
+  namespace: string | undefined,
+): PeerSession {
+  const { peer, client } = host;
+  const inner = namespace === undefined ? '' : namespace.replace(/^\/+|\/+$/g, '');
+
+  const request = async (
+    method: HttpMethod,
+    path: string,
+    body?: unknown,
+    options?: VaultRequestOptions,
+  ): Promise<TimedVaultResponse> => {
+    if (inner !== '') await host.proveNamespaces(options);
+    const call: VaultRequest = { ...options, method, path, body, token, namespace: inner };
+    const send = (): Promise<TimedVaultResponse> =>
+      isWholeListRequest(method, options)
+        ? readAllListPages(peer.name, path, (query) => client.call({ ...call, query: { ...call.query, ...query } }))
+        : client.call(call);
+    return inner !== '' && isBuiltInMountPath(path) ? retryUntilMounted(send, options) : send();
+  };
+
+  /** Sent once, and hashed by whoever asks. */
+  const stream = async (
+    method: 'GET' | 'POST',
+    path: string,
+    options: VaultRequestOptions | undefined,
+    way: Pick<VaultRequest, 'sink' | 'source'>,
+  ): Promise<void> => {
+    if (inner !== '') await host.proveNamespaces(options);
+    const common = { method, path, token, namespace: inner, repeatable: false };
+    requireSuccessStatus(
+      peer.name,
+      method,
+      path,
+      await client.call({ timeout: STREAM_TIMEOUT_MS, ...options, ...common, ...way }),
+    );
+  };
+
+  return {
+    peer,
+    ...createRequestMethods(() => peer.name, request),
+    async download(path, sink, options) {
+      const hash = createHash('sha256');
+      let size = 0;
+      await stream('GET', path, options, {
+        sink: async (chunk) => {
+          hash.update(chunk);
+          size += chunk.length;
+          await sink(chunk);
+        },
+      });
+      return { sha256: hash.digest('hex'), size };
+    },
+    async upload(path, source, options) {
+      const hash = createHash('sha256');
+      const chunks = async function* (): AsyncGenerator<Uint8Array> {
+        for await (const chunk of source.chunks()) {
+          hash.update(chunk);
+          yield chunk;
+        }
+      };
+      await stream('POST', path, options, { source: { size: source.size, chunks } });
+      return { sha256: hash.digest('hex'), size: source.size };
+    },
+    inNamespace: (other) => openPeerSession(host, token, other),
+    at: (other) => other.session(token),
+    close() {
+      token?.wipe();
+    },
+  };
+}
+
+/** A session's requests, and what can be said by them in fewer words. `name` is that of the peer that answered. */
+export function createRequestMethods(
+  name: () => string,
+  request: PeerSession['request'],
+): Pick<PeerSession, 'request' | 'read' | 'list' | 'write' | 'delete'> {
+  return {
+    request,
+    async read(path, options) {
+      const reply = await request('GET', path, undefined, options);
+      if (reply.status === 404) return null;
+      return unwrapResponseData(requireSuccessStatus(name(), 'GET', path, reply).body);
+    },
+    async list(path, options) {
+      // The same to both servers as the method LIST, which not everything on the way knows.
+      const reply = await request('GET', path, undefined, { ...options, query: { list: 'true' } });
+      if (reply.status === 404) return [];
+      return parseListResponse(name(), path, requireSuccessStatus(name(), 'LIST', path, reply).body);
+    },
+    async write(path, body, options) {
+      return unwrapResponseData(
+        requireSuccessStatus(name(), 'POST', path, await request('POST', path, body, options)).body,
+      );
+    },
+    async delete(path, options) {
+      requireSuccessStatus(name(), 'DELETE', path, await request('DELETE', path, undefined, options));
+    },
+  };
+}
+
+/** The reply when it is a success. @throws QuorateError as `refusal` makes it. */
+export function requireSuccessStatus<R extends Pick<VaultResponse, 'status' | 'errors'>>(
+  name: string,
+  method: HttpMethod,
+  path: string,
+  reply: R,
+): R {
+  if (reply.status >= 200 && reply.status < 300) return reply;
+  throw toResponseError(name, `${method} ${encodeApiPath(path)}`, reply);
+}

@@ -1,0 +1,314 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { apiCall, endpointPath } from '../api/commands.ts';
+import { toUnsealError } from './connect-peer.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { ResponseFieldReader } from '../responses/field-reader.ts';
+import { createReauthenticatingSession } from '../auth/reauthenticating-session.ts';
+import type { LoginResult } from '../auth/login-request.ts';
+import type {
+  VaultRequestOptions,
+  InitResponse,
+  InitRequest,
+  HttpMethod,
+  Peer,
+  VaultResponse,
+  SealStatus,
+  PeerSession,
+} from './peer.ts';
+import { unwrapResponseData, getResponseData } from '../responses/parse.ts';
+import { Secret } from '../../core/secret.ts';
+import { toResponseError } from '../responses/errors.ts';
+
+/** Logs in on a server; the caller closes the session. */
+export type PeerAuthenticator = (server: Peer) => Promise<LoginResult>;
+
+/** A cluster's peers as seen from one namespace. */
+export interface NamespacePeers {
+  readonly peers: readonly Peer[];
+  /** A login on one of these peers, whose requests go to the namespace. */
+  login(peer: Peer): Promise<PeerSession>;
+}
+
+/**
+ * The peers of a cluster in a namespace with a seal of its own: what they say of the seal, and what is given to it, is
+ * the namespace's; clocks, leadership and storage are the server's. Sessions of `login` work in the namespace. With an
+ * empty `namespace` the peers are the servers themselves, and sessions work in the root.
+ *
+ * Status and unsealing of a namespace need a token in its parent (OpenBao 2.7.2: 403 without one), and nobody can log in
+ * inside one that is sealed: logins are made in the namespace `home`, and kept for as long as the peer is open.
+ */
+export function scopePeersToNamespace(
+  servers: readonly Peer[],
+  namespace: string,
+  { home, logIn }: { readonly home: string; readonly logIn: PeerAuthenticator },
+): NamespacePeers {
+  const inner = trimSlashes(namespace);
+  const atHome: PeerAuthenticator = (server) => logIn(startingIn(server, home));
+  const entries = servers.map((server) => {
+    const peer = inner === '' ? server : namespacePeer(server, inner, async () => (await atHome(server)).session);
+    return { server, peer };
+  });
+  return {
+    peers: entries.map(({ peer }) => peer),
+    async login(peer) {
+      const entry = entries.find((one) => one.peer === peer);
+      if (entry === undefined) throw new QuorateError('bug', `${peer.name} is not a peer of this cluster`);
+      const { session } = await atHome(entry.server);
+      // One token: closing either closes both.
+      const close = (): void => {
+        session.close();
+      };
+      return { ...session.inNamespace(inner), peer, close };
+    },
+  };
+}
+
+/** `/team/a/` as `team/a`. */
+function trimSlashes(namespace: string): string {
+  return namespace.replace(/^\/+|\/+$/g, '');
+}
+
+/** The same server, whose sessions start in this namespace, whatever its settings say. */
+function startingIn(server: Peer, namespace: string): Peer {
+  return {
+    ...server,
+    get certificate() {
+      return server.certificate;
+    },
+    session: (token) => server.session(token).inNamespace(namespace),
+  };
+}
+
+function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<PeerSession>): Peer {
+  const { name } = server;
+  const segments = namespace.split('/');
+  const child = segments.pop() ?? '';
+  const parent = segments.join('/');
+  const own = endpointPath('readNamespace', { name: child });
+  const fromRoot = parent === '' ? own : `${parent}/${own}`;
+  let uuid: string | undefined;
+  let known: SealStatus | undefined;
+
+  /** Logged in when it is first needed, and again when the server no longer knows the token. */
+  let atHome: Promise<PeerSession> | undefined;
+  const open = async (): Promise<PeerSession> => {
+    atHome ??= logIn().then((session) => createReauthenticatingSession(session, logIn));
+    try {
+      return await atHome;
+    } catch (error) {
+      atHome = undefined;
+      throw error;
+    }
+  };
+
+  /** A request in the parent. */
+  const ask = async (
+    method: HttpMethod,
+    path: string,
+    body?: unknown,
+    options?: VaultRequestOptions,
+  ): Promise<VaultResponse> => {
+    // Where there are none, nothing is sent: the free edition of Vault would act in the root namespace.
+    await server.endpoint('namespaces');
+    return (await open()).inNamespace(parent).request(method, path, body, options);
+  };
+
+  /** The namespace's id, which a sealed one tells too; another one of the same name has another. */
+  const identity = async (options?: VaultRequestOptions): Promise<string> => {
+    if (uuid !== undefined) return uuid;
+    const reply = await ask(...apiCall('readNamespace', { name: child }), undefined, options);
+    if (reply.status !== 200) throw namespaceRefusal(name, 'GET', fromRoot, namespace, reply);
+    const it = new ResponseFieldReader(unwrapResponseData(reply.body));
+    const found = it.text('uuid');
+    it.settle(name, fromRoot);
+    uuid = found;
+    return found;
+  };
+
+  const read = async (status: SealStatus, body: unknown, options?: VaultRequestOptions): Promise<SealStatus> => {
+    const it = new ResponseFieldReader(unwrapResponseData(body));
+    const seal = {
+      type: it.text('type'),
+      initialised: it.flag('initialized'),
+      sealed: it.flag('sealed'),
+      shares: it.count('n'),
+      threshold: it.count('t'),
+      progress: it.count('progress'),
+      nonce: it.text('nonce'),
+    };
+    it.settle(name, `${fromRoot}/seal-status`);
+    known = { ...status, ...seal, migration: false, recoverySeal: false, clusterId: await identity(options) };
+    return known;
+  };
+
+  const sealStatus = async (options?: VaultRequestOptions): Promise<SealStatus> => {
+    const status = await server.sealStatus(options);
+    if (status.sealed || !status.initialised) {
+      throw new QuorateError(
+        'not-ready',
+        `the server ${name} is ${status.initialised ? 'sealed' : 'not initialised'}`,
+        {
+          hint: 'Unseal the cluster before its namespaces: quorate unseal.',
+        },
+      );
+    }
+    const reply = await ask(...apiCall('readNamespaceSealStatus', { name: child }), undefined, options);
+    if (isMissing(reply)) return { ...status, ...MISSING_NAMESPACE_STATUS };
+    if (reply.status !== 200) throw namespaceRefusal(name, 'GET', `${fromRoot}/seal-status`, namespace, reply);
+    return read(status, reply.body, options);
+  };
+
+  const unsealCall = async (
+    body: Readonly<Record<string, unknown>>,
+    options?: VaultRequestOptions,
+  ): Promise<SealStatus> => {
+    const status = known ?? (await sealStatus(options));
+    const reply = await ask(...apiCall('unsealNamespace', { name: child }), body, options);
+    if (says(reply, 'post-unseal')) throw notLoaded(name, namespace);
+    if (reply.status === 400) throw toUnsealError(name, reply);
+    if (reply.status !== 200) throw namespaceRefusal(name, 'PUT', `${fromRoot}/unseal`, namespace, reply);
+    return read(status, reply.body, options);
+  };
+
+  const peer: Peer = {
+    ...server,
+    namespace,
+    initPath: fromRoot,
+    sealPath: `${fromRoot}/seal`,
+    unsealPath: `${fromRoot}/unseal`,
+    get certificate() {
+      return server.certificate;
+    },
+    sealStatus,
+    initialise: (request, options) => create({ name, namespace, child, fromRoot, ask }, request, options),
+    unseal: (share, options = {}) => unsealCall({ key: share }, options),
+    resetUnseal: (options) => unsealCall({ reset: true }, options),
+    session: (inside) => ({ ...server.session(inside).inNamespace(namespace), peer }),
+    close: () => {
+      atHome?.then(
+        (session) => {
+          session.close();
+        },
+        () => undefined,
+      );
+    },
+  };
+  return peer;
+}
+
+/** A namespace that does not exist, as an uninitialised peer. */
+const MISSING_NAMESPACE_STATUS = {
+  type: 'shamir',
+  initialised: false,
+  sealed: true,
+  shares: 0,
+  threshold: 0,
+  progress: 0,
+  nonce: '',
+  migration: false,
+  recoverySeal: false,
+} as const;
+
+interface Creation {
+  readonly name: string;
+  readonly namespace: string;
+  readonly child: string;
+  readonly fromRoot: string;
+  readonly ask: (
+    method: HttpMethod,
+    path: string,
+    body?: unknown,
+    options?: VaultRequestOptions,
+  ) => Promise<VaultResponse>;
+}
+
+/** Creates the namespace, which is sealed then. Its shares are told once: hexadecimal, with keys of OpenPGP messages. */
+async function create(
+  { name, namespace, child, fromRoot, ask }: Creation,
+  { shares, threshold, pgpKeys }: InitRequest,
+  options?: VaultRequestOptions,
+): Promise<InitResponse> {
+  const seal = `seal "shamir" {\n  shares = ${shares}\n  threshold = ${threshold}\n}`;
+  const body = { seal, ...omitUndefined({ pgp_keys: pgpKeys }) };
+  const seen = { sent: false };
+  let reply: VaultResponse;
+  try {
+    reply = await ask(...apiCall('createNamespace', { name: child }), body, {
+      ...options,
+      onSent: () => {
+        seen.sent = true;
+      },
+    });
+  } catch (error) {
+    if (!isQuorateError(error) || !seen.sent) throw error;
+    throw new QuorateError(
+      'init-reply-lost',
+      `the request to create namespace ${namespace} was sent to ${name}, but no response arrived`,
+      {
+        hint: 'If the namespace exists now, its key shares are lost.',
+      },
+    );
+  }
+  if (says(reply, 'cannot modify existing namespace')) {
+    throw new QuorateError('already-initialised', `the namespace ${namespace} already exists`, {
+      hint: 'If it is sealable, its shares were issued when it was created. An existing namespace cannot be made sealable.',
+    });
+  }
+  if (reply.status !== 200) throw namespaceRefusal(name, 'POST', fromRoot, namespace, reply);
+  const { key_shares: list } = getResponseData(reply);
+  const keys = Array.isArray(list) ? list.map(String) : [];
+  return {
+    raw: Secret.fromText(JSON.stringify(reply.body)),
+    shares: keys.map((hex) => Secret.fromText(Buffer.from(hex, 'hex').toString('base64'))),
+    rootToken: Secret.fromText(''),
+  };
+}
+
+/** `namespace "x/" doesn't exist` comes with 500, `namespace not found` (its parent) with 404 (OpenBao 2.7.2). */
+function isMissing(reply: VaultResponse): boolean {
+  return reply.status !== 200 && (says(reply, "doesn't exist") || says(reply, 'namespace not found'));
+}
+
+function namespaceRefusal(
+  name: string,
+  method: HttpMethod,
+  path: string,
+  namespace: string,
+  reply: VaultResponse,
+): QuorateError {
+  if (says(reply, 'not sealable')) {
+    return new QuorateError('server-unsupported', `the namespace ${namespace} is not sealable`, {
+      hint: 'It is sealed and unsealed with the cluster. Only a namespace that was created with a seal has shares.',
+    });
+  }
+  if (isMissing(reply)) {
+    return new QuorateError('server-error', `the namespace ${namespace} does not exist on ${name}`, {
+      hint: 'Check the full path of the namespace. To create a sealable namespace, create its parent, then run quorate init.',
+    });
+  }
+  if (reply.status === 503) {
+    return new QuorateError('not-ready', `${name}: a parent namespace of ${namespace} is sealed`, {
+      hint: 'Unseal the parent first: quorate unseal --namespace PARENT.',
+    });
+  }
+  const hint = `Use a token from the parent namespace whose policy allows this operation on ${path}.`;
+  return toResponseError(name, `${method} ${path}`, reply, reply.status === 403 ? hint : undefined);
+}
+
+/**
+ * The shares were right, and what is inside could not be loaded: so ends the unsealing of a namespace with a sealed one in
+ * it after a restart, whose mounts the server then tries to read with the wrong key (OpenBao 2.7.2).
+ */
+function notLoaded(name: string, namespace: string): QuorateError {
+  return new QuorateError(
+    'server-error',
+    `the shares for ${namespace} are correct, but ${name} cannot load the namespace's contents`,
+    {
+      hint: "OpenBao 2.7.2 fails this way if the namespace contains another sealable namespace. Keep the data, and check the server's log.",
+    },
+  );
+}
+
+function says(reply: VaultResponse, text: string): boolean {
+  return reply.errors.some((line) => line.includes(text));
+}

@@ -1,0 +1,95 @@
+import { QuorateError } from '../../core/errors.ts';
+import { ResponseFieldReader, isRecord } from '../responses/field-reader.ts';
+
+/** The two servers that share Vault's API. */
+export type ServerProduct = 'openbao' | 'vault';
+
+export const SERVER_PRODUCT_NAMES: Record<ServerProduct, string> = { openbao: 'OpenBao', vault: 'HashiCorp Vault' };
+
+/** Which server a peer runs. */
+export interface ServerInfo {
+  readonly flavour: ServerProduct;
+  /** Empty where the listener hides it (Vault from 1.16 on, `redact_version`). */
+  readonly version: string;
+  /** Whether requests in a namespace are carried out there, and not in the root. */
+  readonly hasNamespaces: boolean;
+}
+
+/**
+ * Which path serves which purpose, on OpenBao from the named 2.x release on; earlier ones have Vault's (read in their
+ * source). OpenBao 2.7.2 answers 405 to the legacy paths unless its listener re-enables them; Vault has none of
+ * OpenBao's (both observed).
+ */
+const ENDPOINTS = {
+  'rotate-root-key': { openbao: 'sys/rotate/root', since: 4, vault: 'sys/rekey' },
+  'rotate-recovery-key': { openbao: 'sys/rotate/recovery', since: 4, vault: 'sys/rekey-recovery-key' },
+  'generate-root': { openbao: 'sys/generate-root-token', since: 6, vault: 'sys/generate-root' },
+  'rotate-keyring': { openbao: 'sys/rotate/keyring', since: 4, vault: 'sys/rotate' },
+  'namespaces': { openbao: 'sys/namespaces', since: 6, vault: undefined },
+} as const satisfies Record<string, { openbao: string; since: number; vault: string | undefined }>;
+
+export type EndpointPurpose = keyof typeof ENDPOINTS;
+
+/** OpenBao's first release with namespaces; with a seal of their own they came later. */
+const FIRST_NAMESPACE_VERSION = '2.3';
+
+/**
+ * The path that serves `purpose` on that server, without `/v1/`.
+ * @throws QuorateError `server-unsupported` when it has none: namespaces with a seal of their own.
+ */
+export function resolveEndpointPath(
+  { flavour, version }: Pick<ServerInfo, 'flavour' | 'version'>,
+  purpose: EndpointPurpose,
+): string {
+  const { openbao, since, vault } = ENDPOINTS[purpose];
+  const path = flavour === 'openbao' && !isVersionOlderThan(version, `2.${since}`) ? openbao : vault;
+  if (path !== undefined) return path;
+  const server = `${SERVER_PRODUCT_NAMES[flavour]} ${version}`.trimEnd();
+  throw new QuorateError('server-unsupported', `${server} does not support sealable namespaces`, {
+    hint: `They require OpenBao 2.${since} or later. Omit the namespace.`,
+  });
+}
+
+/** Whether a result of `resolveEndpointPath` is one of Vault's paths for operations that take shares. */
+export const isLegacyEndpoint = (path: string): boolean =>
+  /^sys\/(?:rekey|rekey-recovery-key|generate-root)$/.test(path);
+
+/** Whether `version` is before `release`, such as `1.21`. A version that is hidden or not understood counts as current. */
+export function isVersionOlderThan(version: string, release: string): boolean {
+  const parts = (text: string): number[] => text.split('.', 2).map((part) => Number.parseInt(part, 10));
+  const [[major = NaN, minor = NaN], [releaseMajor = 0, releaseMinor = 0]] = [parts(version), parts(release)];
+  return major < releaseMajor || (major === releaseMajor && minor < releaseMinor);
+}
+
+/** Orders two versions by their numbers, as `localeCompare` orders texts. A suffix such as `+ent` does not count. */
+export function compareVersions(one: string, other: string): number {
+  const numbers = (version: string): string => /^[\d.]*/.exec(version)?.[0] ?? '';
+  return numbers(one).localeCompare(numbers(other), 'en', { numeric: true });
+}
+
+type Answer = Readonly<Record<string, unknown>>;
+
+/**
+ * Tells which server it is by its `sys/seal-status`, which every one answers, sealed or not. OpenBao has `commit_date`
+ * from 2.6 on; before, it has `build_date`, as Vault does, and versions from 2.0 on, as Vault has them since 2026. Those
+ * are told apart by their `sys/health`, in which Vault has fields since 1.16 that OpenBao never had.
+ * @param health undefined where nobody has asked yet.
+ * @returns undefined where it takes the health to tell.
+ */
+export function identifyServer(sealStatus: Answer, health?: Answer): ServerInfo | undefined {
+  const version = new ResponseFieldReader(sealStatus).label('version') ?? '';
+  if ('commit_date' in sealStatus) return openbao(version);
+  const vault: ServerInfo = { flavour: 'vault', version, hasNamespaces: /\+(?:ent|prem)/.test(version) };
+  if (version.startsWith('1.') || version.startsWith('0.')) return vault;
+  if (!isRecord(health)) return undefined;
+  if (VAULT_HEALTH_FIELDS.some((field) => field in health)) {
+    return { ...vault, hasNamespaces: vault.hasNamespaces || health['enterprise'] === true };
+  }
+  return version === '' && 'build_date' in sealStatus ? vault : openbao(version);
+}
+
+const VAULT_HEALTH_FIELDS = ['enterprise', 'echo_duration_ms', 'clock_skew_ms'];
+
+function openbao(version: string): ServerInfo {
+  return { flavour: 'openbao', version, hasNamespaces: !isVersionOlderThan(version, FIRST_NAMESPACE_VERSION) };
+}

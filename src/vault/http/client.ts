@@ -1,0 +1,246 @@
+import { randomUUID } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import nodeVault from 'node-vault';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { encodeJsonBody, collectBodySecrets } from './json-body.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { findEdgeRefusal } from '../responses/edge-errors.ts';
+import { IDEMPOTENCY_HEADER } from './idempotency-header.ts';
+import { encodeApiPath, encodeQueryString } from './path-encoding.ts';
+import type { VaultRequestOptions, HttpMethod, VaultResponse, UploadSource } from '../cluster/peer.ts';
+import { detectProductFromToken } from '../cluster/cli-name.ts';
+import type { Secret } from '../../core/secret.ts';
+import type { PeerSettings } from '../cluster/peer-settings.ts';
+import { HttpTransport, type TransportResponse, type TransportRequest } from './transport.ts';
+import { sanitiseServerLines, maskSecretBytes } from '../responses/sanitise.ts';
+
+export interface VaultRequest extends VaultRequestOptions {
+  readonly method: HttpMethod;
+  /** An API path without `/v1/`, not encoded. */
+  readonly path: string;
+  /** JSON with `Secret` values anywhere. */
+  readonly body?: unknown;
+  readonly token?: Secret | undefined;
+  readonly namespace?: string | undefined;
+  /** As `TransportRequest` has it. */
+  readonly sink?: (chunk: Uint8Array) => Promise<void>;
+  readonly source?: UploadSource;
+}
+
+export interface TimedVaultResponse extends VaultResponse {
+  /** Local clock, milliseconds. */
+  readonly sentAt: number;
+  readonly receivedAt: number;
+}
+
+/** What travels through node-vault's options to our transport. */
+interface Options {
+  readonly path: string;
+  readonly method: string;
+  readonly headers: Record<string, string>;
+  readonly call: VaultRequest;
+  /** Set by node-vault. */
+  readonly uri?: string;
+}
+
+/** How long a rate limit is waited for, in milliseconds, by a call that names no time. */
+const RATE_LIMIT_RETRY_TIMEOUT_MS = 60_000;
+/** How long a standby may take to follow the leader, and how soon it is asked again. */
+const STANDBY_LAG_TIMEOUT_MS = 10_000;
+const FIRST_RETRY_DELAY_MS = 50;
+
+/**
+ * Calls to one peer through node-vault 0.12.0, of which only the composing of the request is left: whatever it
+ * would do with sockets, redirects, environment, tokens, logging, schemas or statuses is taken from it here.
+ * The contract tests name each point. Only this file and api/commands.ts import node-vault.
+ */
+export class VaultClient {
+  readonly transport: HttpTransport;
+  readonly #name: string;
+  readonly #node: nodeVault.client;
+
+  /** @throws QuorateError `usage` for a bad address. */
+  constructor(settings: PeerSettings) {
+    this.#name = settings.name;
+    this.transport = new HttpTransport(settings);
+    const { origin, base } = this.transport.address;
+    const options = {
+      'endpoint': `${origin}${base}`,
+      // Commands are resolved in api/commands.ts, before the session selects a peer.
+      'commands': {},
+      'debug': () => undefined,
+      // Its validator would walk bodies and keep what it found wrong; answers are checked by our own schemas.
+      'tv4': { validate: () => true },
+      'rpDefaults': { strictSSL: true },
+      'request-promise': { defaults: () => (sent: Options) => this.#send(sent) },
+    };
+    this.#node = nodeVault(options as unknown as nodeVault.VaultOptions);
+    // An empty setting makes node-vault look into VAULT_TOKEN, VAULT_NAMESPACE and VAULT_PREFIX: undo that.
+    Object.assign(this.#node, { token: undefined, namespace: undefined, pathPrefix: '' });
+  }
+
+  /**
+   * One request. Resolves for every HTTP status.
+   * @throws QuorateError as `HttpTransport`; `server-response` for a success that is no JSON; `usage` for a bad path;
+   *   `edge-refused`.
+   */
+  async call(call: VaultRequest): Promise<TimedVaultResponse> {
+    const options: Options = {
+      path: `/${encodeApiPath(call.path)}${encodeQueryString(call.query)}`,
+      method: call.method,
+      headers: buildRequestHeaders(call),
+      call,
+    };
+    let reply: TransportResponse;
+    try {
+      reply = await this.#patiently(options);
+    } catch (error) {
+      if (error instanceof QuorateError) throw error;
+      throw new QuorateError('bug', 'the node-vault client library failed');
+    }
+    const index = reply.headers['x-vault-index'];
+    if (call.progress !== undefined && isWrite(call) && typeof index === 'string') call.progress.index = index;
+    try {
+      call.onRaw?.(reply.body);
+      const understood = this.#understand(call, reply);
+      // Callers would read this 403 as the server's verdict on their token or its policies.
+      const refused = findEdgeRefusal(call.method, encodeApiPath(call.path), understood);
+      if (refused !== undefined) throw refused;
+      return understood;
+    } finally {
+      reply.body.fill(0);
+    }
+  }
+
+  /**
+   * What a rate limit refuses, or a standby that lags behind, was not begun: it is asked again when the server says, or in
+   * a second where it does not (OpenBao 2.7.2, unless it was told to), until the call's time is up.
+   */
+  async #patiently(options: Options): Promise<TransportResponse> {
+    const { path, source, timeout = RATE_LIMIT_RETRY_TIMEOUT_MS, impatient = false, signal } = options.call;
+    for (let [waited, looks] = [0, 0]; ; looks += 1) {
+      const reply = normaliseLagStatus(options.call, (await this.#node.request({ ...options })) as TransportResponse);
+      const lags = reply.status === 412;
+      // A standby says of its health by the same status.
+      const mayPass = lags || (reply.status === 429 && path !== 'sys/health' && !impatient);
+      const wait =
+        (lags ? Math.min(FIRST_RETRY_DELAY_MS * 2 ** looks, 1000) : retryAfter(reply)) * (1 + Math.random() / 4);
+      // What was streamed is gone.
+      const isOver = waited + wait > (lags ? Math.min(timeout, STANDBY_LAG_TIMEOUT_MS) : timeout);
+      if (!mayPass || source !== undefined || isOver) return reply;
+      reply.body.fill(0);
+      await pause(wait, undefined, { signal }).catch(() => undefined);
+      waited += wait;
+    }
+  }
+
+  /** Node-vault's view of the reply is always a success without a path, so that it judges nothing. */
+  async #send(options: Options): Promise<unknown> {
+    const { origin, base } = this.transport.address;
+    const { call, uri } = options;
+    if (uri?.startsWith(`${origin}${base}/v1/`) !== true) {
+      throw new QuorateError('bug', 'the node-vault client library built an unexpected URL');
+    }
+    const body = call.body === undefined ? undefined : encodeJsonBody(call.body);
+    try {
+      const request: TransportRequest = {
+        method: call.method,
+        target: uri.slice(origin.length),
+        headers: options.headers,
+        repeatable: call.repeatable ?? (call.method === 'GET' || call.method === 'LIST'),
+        ...omitUndefined({
+          body,
+          timeout: call.timeout,
+          signal: call.signal,
+          onSent: call.onSent,
+          sink: call.sink,
+          source: call.source,
+        }),
+      };
+      const reply = await this.transport.request(request);
+      return { statusCode: 200, body: reply, request: { path: '' } };
+    } finally {
+      body?.fill(0);
+    }
+  }
+
+  #understand(call: VaultRequest, reply: TransportResponse): TimedVaultResponse {
+    const { status, body: bytes, sentAt, receivedAt } = reply;
+    const failed = status >= 400;
+    if (failed) {
+      for (const secret of [...collectBodySecrets(call.body), ...(call.token === undefined ? [] : [call.token])]) {
+        secret.expose((value) => {
+          maskSecretBytes(bytes, value);
+        });
+      }
+    }
+    const body = parseJson(bytes);
+    if (body === undefined && !failed) {
+      throw new QuorateError('server-response', `${this.#name} sent a response that is not JSON`, {
+        hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server.',
+      });
+    }
+    const { errors } = (body ?? {}) as { errors?: unknown };
+    return { status, body: body ?? null, errors: sanitiseServerLines(errors), sentAt, receivedAt };
+  }
+}
+
+/** A GET that makes something is told by that it may not be repeated. */
+function isWrite({ method, repeatable }: VaultRequest): boolean {
+  return repeatable === false || (method !== 'GET' && method !== 'LIST');
+}
+
+/**
+ * A standby that has not followed so far says 412 (Vault Enterprise, for a new token too), or as OpenBao 2.7.2 does 429
+ * without a word, where a rate limit has some: 412 for both.
+ */
+function normaliseLagStatus({ progress }: VaultRequest, reply: TransportResponse): TransportResponse {
+  const isWordless =
+    reply.status === 429 && progress?.index !== undefined && reply.body.length <= EMPTY_ERROR_BODY_BYTES;
+  return isWordless ? { ...reply, status: 412 } : reply;
+}
+
+/** `{"errors":[]}` and the end of the line. */
+const EMPTY_ERROR_BODY_BYTES = 14;
+
+/** Milliseconds, at least a second. */
+function retryAfter({ headers }: TransportResponse): number {
+  const text = headers['retry-after'];
+  return typeof text === 'string' && /^\d{1,6}$/.test(text) ? Math.max(1, Number(text)) * 1000 : 1000;
+}
+
+function buildRequestHeaders(call: VaultRequest): Record<string, string> {
+  const headers: Record<string, string> = { 'X-Vault-Request': 'true', 'User-Agent': 'quorate' };
+  if (isWrite(call)) headers[IDEMPOTENCY_HEADER] = call.idempotencyKey ?? randomUUID();
+  if (call.token !== undefined) {
+    headers['X-Vault-Token'] = call.token.exposeText();
+    detectProductFromToken(headers['X-Vault-Token']);
+  }
+  if (call.namespace !== undefined && call.namespace !== '') headers['X-Vault-Namespace'] = call.namespace;
+  if (call.progress?.index !== undefined) headers['X-Vault-Index'] = call.progress.index;
+  if (call.wrapTtl !== undefined) headers['X-Vault-Wrap-TTL'] = `${call.wrapTtl}s`;
+  if (call.body !== undefined) {
+    headers['Content-Type'] = call.method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+  }
+  if (call.source !== undefined) headers['Content-Type'] = 'application/octet-stream';
+  return headers;
+}
+
+/**
+ * Parsed JSON; null for no bytes; undefined for what is no JSON (the parser's error quotes its input: it is dropped).
+ * Whole numbers beyond 2^53 become strings of their digits, for a double would change them.
+ */
+function parseJson(bytes: Uint8Array): unknown {
+  if (bytes.length === 0) return null;
+  try {
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return /[0-9]{16}/.test(text) ? JSON.parse(text, keepDigits) : JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function keepDigits(_key: string, value: unknown, context?: { readonly source?: string }): unknown {
+  const exact = typeof value !== 'number' || Number.isSafeInteger(value) || !/^-?[0-9]+$/.test(context?.source ?? '');
+  return exact ? value : context?.source;
+}

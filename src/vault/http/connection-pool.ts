@@ -1,0 +1,219 @@
+import { Agent, type ClientRequestArgs } from 'node:http';
+import { connect as connectPlain, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { type SecureContext, TLSSocket } from 'node:tls';
+import type { ServerAddress } from './address.ts';
+import { isQuorateError, QuorateError, readSystemErrorCode } from '../../core/errors.ts';
+import { type ForwardProxy, addIgnoredProxyToError, addProxyToError } from './proxy.ts';
+import type { PortForwarder } from '../kubernetes/port-forward.ts';
+import {
+  findCertifiedPodName,
+  getLeafFingerprint,
+  openTlsConnection,
+  findTlsVerificationError,
+  type PeerTlsConfig,
+} from './tls.ts';
+import { createTlsError } from './tls-errors.ts';
+
+/** An idle connection is dropped after this, so that a request seldom meets one the server has just closed. */
+const IDLE_TIMEOUT_MS = 15_000;
+/** As many as a process that asks for many nodes or jobs at once has use for; a command has one or two. */
+const MAX_IDLE_CONNECTIONS = 64;
+
+/**
+ * A request option of ours: ends a connection that is still being made. Node's own `signal` does not reach an agent,
+ * and its request would wait for the connection before it ends.
+ */
+export interface ConnectAbortOptions {
+  readonly abandon?: AbortSignal;
+}
+
+type Created = (error: Error | null, socket: Duplex) => void;
+
+interface ConnectionSettings {
+  /** The peer's name, for messages. */
+  readonly name: string;
+  readonly address: ServerAddress;
+  /** Needed for https. */
+  readonly identity: PeerTlsConfig | undefined;
+  readonly portForwarder: PortForwarder | undefined;
+  readonly proxy: ForwardProxy | undefined;
+  /** Needed for an https proxy. */
+  readonly proxyContext: SecureContext | undefined;
+  readonly ignoredProxyVariable: string | undefined;
+  /** Milliseconds for TCP and TLS together; a proxy gets as many for its tunnel. */
+  readonly timeout: number;
+  /** Told the leaf certificate's SHA-256 and verified name of each TLS connection that may be used. */
+  readonly onCertificate: (fingerprint: string, name: string) => void;
+}
+
+/**
+ * Keep-alive connections to one peer and nowhere else: whatever a request says, its host and port are the peer's.
+ * A connection is handed out only after TLS, authority and pin are settled, so that no byte of a request leaves
+ * before. Only the proxy of the settings is used, never that of HTTPS_PROXY or NODE_USE_ENV_PROXY.
+ */
+export class PeerHttpAgent extends Agent {
+  readonly #settings: ConnectionSettings;
+
+  constructor(settings: ConnectionSettings) {
+    super({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS, timeout: IDLE_TIMEOUT_MS });
+    this.#settings = settings;
+  }
+
+  override createConnection(options: ClientRequestArgs & ConnectAbortOptions, created?: Created): undefined {
+    this.#open(options.abandon).then(
+      (socket) => created?.(null, socket),
+      // Node's own type wants a socket with an error too; its code does not look at it.
+      (error: unknown) => created?.(error as Error, undefined as unknown as Duplex),
+    );
+    return undefined;
+  }
+
+  async #open(signal: AbortSignal | undefined): Promise<Socket> {
+    const { address, identity, name, timeout, proxy, proxyContext, ignoredProxyVariable, portForwarder } =
+      this.#settings;
+    if (portForwarder !== undefined) {
+      const socket = await this.#establish(await portForwarder.connect(), signal, undefined);
+      return identity === undefined
+        ? socket
+        : this.#establish(openTlsConnection(address, identity, socket), signal, identity);
+    }
+    if (proxy !== undefined) {
+      const { openProxyTunnel } = await import('./tunnel.ts');
+      const tunnel = await openProxyTunnel(
+        { peerName: name, address, proxy, proxyContext, timeoutMs: timeout },
+        signal,
+      );
+      return identity === undefined
+        ? tunnel
+        : this.#establish(openTlsConnection(address, identity, tunnel), signal, identity);
+    }
+    try {
+      return await this.#establish(start(address, identity), signal, identity);
+    } catch (error) {
+      if (ignoredProxyVariable === undefined || !isQuorateError(error)) throw error;
+      throw addIgnoredProxyToError(error, ignoredProxyVariable);
+    }
+  }
+
+  /** Waits until the socket is connected and, for TLS, the peer is verified. */
+  #establish(socket: Socket, signal: AbortSignal | undefined, identity: PeerTlsConfig | undefined): Promise<Socket> {
+    const { name, proxy, timeout, onCertificate, portForwarder } = this.#settings;
+    const isPod = portForwarder !== undefined;
+    return new Promise((resolve, reject) => {
+      const settle = (error?: QuorateError): void => {
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', onAbort);
+        socket.off('error', onError).off('close', onClose);
+        // Until the request listens itself, and after a refusal, an error must not end the process.
+        socket.on('error', () => undefined);
+        if (error === undefined) {
+          resolve(socket);
+        } else {
+          socket.destroy();
+          reject(error);
+        }
+      };
+      const onAbort = (): void => {
+        settle(new QuorateError('cancelled', `connecting to ${name} was cancelled`));
+      };
+      const onError = (error: Error): void => {
+        const code = readSystemErrorCode(error);
+        settle(
+          isPod && isTlsCode(code)
+            ? createTlsError(name, code, undefined, isPod)
+            : toConnectionError(name, error, proxy),
+        );
+      };
+      const onClose = (): void => {
+        settle(new QuorateError('server-unreachable', `${name} closed the connection`, UNREACHABLE));
+      };
+      const timer = setTimeout(() => {
+        settle(new QuorateError('server-timeout', `connecting to ${name} timed out`, UNREACHABLE));
+      }, timeout);
+      signal?.addEventListener('abort', onAbort);
+      socket.on('error', onError).on('close', onClose);
+      socket.once(identity === undefined ? 'connect' : 'secureConnect', () => {
+        socket.setNoDelay(true);
+        if (identity === undefined) {
+          settle();
+          return;
+        }
+        if (!(socket instanceof TLSSocket)) {
+          settle(new QuorateError('bug', 'the connection is not TLS'));
+          return;
+        }
+        const refused = findTlsVerificationError(name, socket, identity, isPod);
+        const fingerprint = getLeafFingerprint(socket);
+        if (refused === undefined && fingerprint !== undefined) {
+          const podName = isPod ? findCertifiedPodName(identity, socket.getPeerCertificate()) : undefined;
+          onCertificate(fingerprint, podName ?? identity.expected);
+        }
+        settle(refused);
+      });
+      if (signal?.aborted === true) onAbort();
+    });
+  }
+}
+
+const UNREACHABLE = { hint: 'Check that the server is running and that the address is correct.' };
+
+/** What system calls say, and what to look at. */
+const NETWORK_ERROR_MESSAGES: Readonly<Record<string, readonly [said: string, hint: string]>> = {
+  ECONNREFUSED: [
+    'refused the connection',
+    'Check that the server is running and that the port is correct. Servers listen on 8200 by default; an https address without a port uses 443.',
+  ],
+  ENOTFOUND: [
+    'has a host name that does not resolve',
+    'Check the spelling of the host name, and the DNS and VPN settings of this machine.',
+  ],
+  EAI_AGAIN: [
+    'has a host name that DNS temporarily cannot resolve',
+    'Check that this machine is online, and try again.',
+  ],
+  EHOSTUNREACH: [
+    'cannot be reached from this network',
+    'Check whether a VPN is required, or a firewall blocks the connection.',
+  ],
+  ENETUNREACH: [
+    'cannot be reached from this network',
+    'Check that this machine is online, and whether a VPN is required.',
+  ],
+  ENOENT: [
+    'has no socket at this path',
+    'Check that the server is running and that its listener uses this socket path.',
+  ],
+  EACCES: ['denies this user access to its socket', "Check the socket's permissions and group."],
+};
+
+/** What a fault of the network or of TLS means, in a fresh error that carries nothing of the old one. */
+export function toConnectionError(name: string, error: unknown, proxy?: ForwardProxy): QuorateError {
+  if (error instanceof QuorateError) return error;
+  if (proxy !== undefined) return addProxyToError(toConnectionError(name, error), proxy);
+  const code = readSystemErrorCode(error);
+  const known = Object.hasOwn(NETWORK_ERROR_MESSAGES, code) ? NETWORK_ERROR_MESSAGES[code] : undefined;
+  if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });
+  if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE);
+  if (code.startsWith('HPE_')) {
+    return new QuorateError('server-response', `${name} did not send a valid HTTP response (${code})`, {
+      hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server, and whether it needs https.',
+    });
+  }
+  return isTlsCode(code)
+    ? createTlsError(name, code)
+    : new QuorateError('server-unreachable', `the connection to ${name} failed (${code})`, UNREACHABLE);
+}
+
+// Node's TLS codes are OpenSSL's verification names (CERT_HAS_EXPIRED, DEPTH_ZERO_SELF_SIGNED_CERT...), ERR_TLS_*,
+// ERR_SSL_*, and EPROTO where the other side does not speak TLS; system calls and the HTTP parser have E..., HPE_....
+function isTlsCode(code: string): boolean {
+  return /CERT|^ERR_(TLS|SSL)|^EPROTO$|SIGNATURE|ISSUER|CRL|CHAIN|HOSTNAME_MISMATCH/.test(code);
+}
+
+function start(address: ServerAddress, identity: PeerTlsConfig | undefined): Socket {
+  if (address.kind === 'unix') return connectPlain({ path: address.socket });
+  if (address.kind === 'http') return connectPlain({ host: address.host, port: address.port });
+  if (identity === undefined) throw new QuorateError('bug', 'the TLS settings of an https connection are missing');
+  return openTlsConnection(address, identity);
+}

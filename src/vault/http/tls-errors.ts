@@ -1,0 +1,90 @@
+import type { X509Certificate } from 'node:crypto';
+import { QuorateError } from '../../core/errors.ts';
+import { POD_ERROR_HINTS } from '../kubernetes/error-hints.ts';
+import { getVaultVariableName } from '../cluster/cli-name.ts';
+
+/** As a certificate has them: they come from a server that is not proved, and go onto a screen. */
+const NAME = /(?:DNS|IP Address):([\w.*:-]{1,100})/g;
+const MAX_SHOWN_NAMES = 5;
+
+const formatCaHint = (): string =>
+  `Specify its CA (ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}), or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
+
+/** What a code of Node's or OpenSSL's means: the first whose pattern fits. The reason goes on after the server's name. */
+const TLS_ERROR_MESSAGES: readonly (readonly [
+  code: RegExp,
+  fault: (shown: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
+  podHint?: string,
+])[] = [
+  [
+    /ALTNAME_INVALID|HOSTNAME_MISMATCH/,
+    (shown) => ({
+      reason: `has a certificate that is valid only for other names${formatCertificateNames(shown)}`,
+      hint: `Use one of these names in the address, or set the expected name: server-name in quorate.yaml, or ${getVaultVariableName('TLS_SERVER_NAME')}.`,
+    }),
+    POD_ERROR_HINTS.wrongName,
+  ],
+  [
+    /^CERT_HAS_EXPIRED$/,
+    (shown) =>
+      shown !== undefined && Date.parse(shown.validTo) < Date.now()
+        ? {
+            reason: `has a certificate that expired on ${day(shown.validTo)}`,
+            hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${getVaultVariableName('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
+          }
+        : {
+            reason: 'has a certificate whose CA has expired',
+            hint: `Specify the new CA certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
+          },
+  ],
+  [
+    /^CERT_NOT_YET_VALID$/,
+    (shown) => ({
+      reason: `has a certificate that is not valid yet${shown === undefined ? '' : ` (valid from ${day(shown.validFrom)})`}`,
+      hint: "Check this machine's clock. If it is correct, wait until the certificate is valid, or issue a new one.",
+    }),
+  ],
+  [
+    /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|^EPROTO$/,
+    () => ({
+      reason: 'does not use TLS',
+      hint: 'If the listener has TLS disabled, start the address with http:// (the default is https). Tokens and shares then travel in plaintext, so do this only on localhost.',
+    }),
+    POD_ERROR_HINTS.noTls,
+  ],
+  [
+    /ALERT_(?:CERTIFICATE_REQUIRED|BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_(?:UNKNOWN|EXPIRED|REVOKED))/,
+    () => ({
+      reason: 'requires a client certificate from a CA that it trusts',
+      hint: `Specify the certificate and its key: client-certificate and client-key in quorate.yaml, or ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')}.`,
+    }),
+  ],
+  [
+    /^DEPTH_ZERO_SELF_SIGNED_CERT$/,
+    () => ({
+      reason: 'has an untrusted self-signed certificate',
+      hint: formatCaHint(),
+    }),
+  ],
+  [
+    /ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY/,
+    () => ({ reason: 'has a certificate signed by an untrusted CA', hint: formatCaHint() }),
+  ],
+];
+
+/** An error for a connection that TLS refused. @param shown the certificate of the other side, where it came to that. */
+export function createTlsError(name: string, code: string, shown?: X509Certificate, isPod = false): QuorateError {
+  const [, describe, podHint] = TLS_ERROR_MESSAGES.find(([pattern]) => pattern.test(code)) ?? [];
+  const known = describe?.(shown);
+  const { reason, hint } = known ?? { reason: `failed TLS verification (${code})`, hint: formatCaHint() };
+  return new QuorateError('server-identity', `${name} ${reason}`, { hint: isPod ? (podHint ?? hint) : hint });
+}
+
+/** `: a.example, 10.0.0.1`, or nothing where it has none. */
+function formatCertificateNames(shown: X509Certificate | undefined): string {
+  const names = [...(shown?.subjectAltName ?? '').matchAll(NAME)].map(([, name]) => name ?? '');
+  if (names.length === 0) return '';
+  return `: ${names.slice(0, MAX_SHOWN_NAMES).join(', ')}${names.length > MAX_SHOWN_NAMES ? ' and more' : ''}`;
+}
+
+const day = (date: string): string => new Date(date).toISOString().slice(0, 10);

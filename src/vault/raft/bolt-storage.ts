@@ -1,0 +1,128 @@
+import { type FileHandle, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+
+/*
+ * What a peer has on its disk, without asking it: bbolt's file, as Raft has applied it so far. Both servers put every
+ * entry of their storage into one bucket of it. The peer may be running, and writing.
+ */
+
+const MAGIC = 0xed0cdaed;
+/** Of a page, and of each element at its beginning. */
+const [HEADER, ELEMENT] = [16, 16];
+const LEAF = 2;
+/** How often a file is read that changes meanwhile. */
+const MAX_READ_ATTEMPTS = 50;
+/** No page is longer than what the servers let one entry have. */
+const MAX_PAGE_BYTES = 64 << 20;
+
+interface Meta {
+  readonly pageSize: number;
+  readonly root: number;
+  readonly transaction: bigint;
+}
+
+/**
+ * Values in the storage of a peer, as the server has put them there; those are left out that it does not have, and all
+ * while it has no storage.
+ * @param folder the `path` of its `storage "raft"` stanza.
+ * @throws QuorateError `file-invalid` when the file is damaged, or changes too fast; `file-missing` when it may not
+ *   be read.
+ */
+export async function readRaftStorage(
+  folder: string,
+  keys: readonly string[],
+): Promise<ReadonlyMap<string, Uint8Array>> {
+  const path = join(folder, 'vault.db');
+  const file = await open(path).catch((error: unknown) => {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw new QuorateError('file-missing', `${path} cannot be read`, { hint: 'Run this as root.' });
+  });
+  if (file === undefined) return new Map();
+  try {
+    for (let left = MAX_READ_ATTEMPTS; left > 0; left -= 1) {
+      const before = await newestMeta(file);
+      const values = await readValues(file, before, keys).catch((error: unknown) => {
+        if (error instanceof RangeError) return undefined;
+        throw error;
+      });
+      // What a transaction has freed, only the one after it writes over.
+      const after = await newestMeta(file);
+      if (before.transaction !== after.transaction) continue;
+      if (values === undefined) throw new QuorateError('file-invalid', `${path} is corrupt`);
+      return values;
+    }
+  } finally {
+    await file.close();
+  }
+  throw new QuorateError('file-invalid', `cannot read ${path}: it keeps changing during the read`);
+}
+
+async function newestMeta(file: FileHandle): Promise<Meta> {
+  const first = await metaAt(file, 0);
+  const second = await metaAt(file, first?.pageSize ?? 4096);
+  const [newest] = [first, second].flatMap((one) => one ?? []).sort((a, b) => (a.transaction < b.transaction ? 1 : -1));
+  if (newest === undefined) throw new QuorateError('file-invalid', "the server's vault.db is not a Raft storage file");
+  return newest;
+}
+
+async function metaAt(file: FileHandle, position: number): Promise<Meta | undefined> {
+  const bytes = await bytesAt(file, position + HEADER, 64);
+  if (bytes.length < 64 || bytes.readUInt32LE(0) !== MAGIC) return undefined;
+  return {
+    pageSize: bytes.readUInt32LE(8),
+    root: Number(bytes.readBigUInt64LE(16)),
+    transaction: bytes.readBigUInt64LE(48),
+  };
+}
+
+async function readValues(
+  file: FileHandle,
+  { pageSize, root }: Meta,
+  keys: readonly string[],
+): Promise<ReadonlyMap<string, Uint8Array>> {
+  const values = new Map<string, Uint8Array>();
+  const bucket = await findValue(file, pageSize, root, 'data');
+  const top = bucket === undefined ? 0 : Number(bucket.readBigUInt64LE(0));
+  // A bucket without a page of its own is too small for what a server stores.
+  if (top === 0) return values;
+  for (const key of keys) {
+    const value = await findValue(file, pageSize, top, key);
+    if (value !== undefined) values.set(key, Uint8Array.from(value));
+  }
+  return values;
+}
+
+/** Goes down the tree from a page. @throws RangeError where there is no tree. */
+async function findValue(file: FileHandle, pageSize: number, top: number, key: string): Promise<Buffer | undefined> {
+  const wanted = Buffer.from(key);
+  let id = top;
+  for (let depth = 0; depth < 32; depth += 1) {
+    const header = await bytesAt(file, id * pageSize, HEADER);
+    const [flags, count, more] = [header.readUInt16LE(8), header.readUInt16LE(10), header.readUInt32LE(12)];
+    const length = (more + 1) * pageSize;
+    if (length > MAX_PAGE_BYTES) throw new RangeError('a bbolt page exceeds the size limit');
+    const page = await bytesAt(file, id * pageSize, length);
+    let next: number | undefined;
+    for (let index = 0; index < count; index += 1) {
+      const element = HEADER + index * ELEMENT;
+      const isLeaf = (flags & LEAF) !== 0;
+      const start = element + page.readUInt32LE(element + (isLeaf ? 4 : 0));
+      const end = start + page.readUInt32LE(element + (isLeaf ? 8 : 4));
+      const order = Buffer.compare(page.subarray(start, end), wanted);
+      if (isLeaf && order === 0) return page.subarray(end, end + page.readUInt32LE(element + 12));
+      if (isLeaf) continue;
+      // The child whose first key is the last one that is not behind it.
+      if (order <= 0 || next === undefined) next = Number(page.readBigUInt64LE(element + 8));
+      if (order > 0) break;
+    }
+    if (next === undefined) return undefined;
+    id = next;
+  }
+  throw new RangeError('the bbolt tree exceeds the depth limit');
+}
+
+async function bytesAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
+  return buffer.subarray(0, bytesRead);
+}

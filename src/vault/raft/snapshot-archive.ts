@@ -1,0 +1,72 @@
+import { pipeline } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import { QuorateError } from '../../core/errors.ts';
+
+/** A piece of a file in a snapshot. */
+export interface SnapshotFileChunk {
+  /** `state.bin` is the storage; `meta.json` comes before it, and two files with checksums after it. */
+  readonly file: string;
+  readonly bytes: Uint8Array;
+  /** When the server wrote the file, in milliseconds since 1970. */
+  readonly modified: number;
+}
+
+/** The checksums as the server's seal has encrypted them, whichever seal that is. */
+const LAST_FILE = 'SHA256SUMS.sealed';
+const TAR_BLOCK_BYTES = 512;
+
+/**
+ * The files in a Raft snapshot of either server (a tar archive under gzip), piece by piece.
+ * @throws QuorateError `file-invalid` at the end, when that is not the end of a whole snapshot; whatever `compressed`
+ *   throws.
+ */
+export async function* readRaftSnapshotFiles(compressed: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotFileChunk> {
+  const archive = pipeline(compressed, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
+  let header = Buffer.alloc(0);
+  let [file, left, padding, modified] = ['', 0, 0, 0];
+  /** What stands before the header of a file whose size has no room in that: 8 GiB and more. */
+  let extension = '';
+  try {
+    for await (let chunk of archive) {
+      while (chunk.length > 0) {
+        if (left > 0) {
+          const bytes = chunk.subarray(0, left);
+          if (isExtension(header)) extension += bytes.toString('latin1');
+          else yield { file, bytes, modified };
+          left -= bytes.length;
+          chunk = chunk.subarray(bytes.length);
+        } else if (padding > 0) {
+          const skipped = Math.min(padding, chunk.length);
+          padding -= skipped;
+          chunk = chunk.subarray(skipped);
+        } else {
+          if (header.length === TAR_BLOCK_BYTES) header = Buffer.alloc(0);
+          const missing = TAR_BLOCK_BYTES - header.length;
+          header = Buffer.concat([header, chunk.subarray(0, missing)]);
+          chunk = chunk.subarray(missing);
+          // The archive ends with blocks of zeros.
+          if (header.length < TAR_BLOCK_BYTES || header[0] === 0) continue;
+          if (header.toString('latin1', 257, 262) !== 'ustar') throw incompleteSnapshotError();
+          file = textAt(header, 0, 100);
+          left = Number(/ size=(\d+)\n/.exec(extension)?.[1] ?? parseInt(textAt(header, 124, 12), 8));
+          if (Number.isNaN(left) || left < 0) throw incompleteSnapshotError();
+          modified = (parseInt(textAt(header, 136, 12), 8) || 0) * 1000;
+          padding = (TAR_BLOCK_BYTES - (left % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES;
+          extension = '';
+        }
+      }
+    }
+  } catch (error) {
+    throw (error as NodeJS.ErrnoException).code?.startsWith('Z_') === true ? incompleteSnapshotError() : error;
+  }
+  if (file !== LAST_FILE || left > 0) throw incompleteSnapshotError();
+}
+
+const isExtension = (header: Uint8Array): boolean => header[156] === 0x78;
+
+const textAt = (header: Buffer, start: number, length: number): string =>
+  header.toString('latin1', start, start + length).replace(/\0[^]*$/, '');
+
+function incompleteSnapshotError(): QuorateError {
+  return new QuorateError('file-invalid', 'the file is not a Raft snapshot, or is incomplete');
+}

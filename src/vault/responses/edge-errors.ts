@@ -1,0 +1,36 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { VaultResponse } from '../cluster/peer.ts';
+
+/** The errors of HAProxy's `clients` frontend. Deployed proxies send these exact texts, so they must not change. */
+export const EDGE_ERROR_TEXTS = {
+  unlistedPath: 'the edge does not let this path through',
+  ambiguousPath: 'this path is not written plainly',
+  certificateLimit: 'too many requests with this certificate',
+  addressLimit: 'too many requests from this address',
+  noActiveNode: 'the edge finds no active node',
+} as const;
+
+/** Returns the error for a request that the `clients` frontend refused, or undefined for any other reply. */
+export function findEdgeRefusal(
+  method: string,
+  path: string,
+  { status, errors }: VaultResponse,
+): QuorateError | undefined {
+  const [text] = errors;
+  const refused = `the edge's clients frontend refused ${method} ${path}`;
+  if (status === 403 && text === EDGE_ERROR_TEXTS.unlistedPath) {
+    return new QuorateError('edge-refused', `${refused}: the path is not on its allowlist`, {
+      hint: 'Add the path to clients.paths of the edge in quorate.yaml (for an auth method: limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
+    });
+  }
+  if (status === 400 && text === EDGE_ERROR_TEXTS.ambiguousPath) {
+    return new QuorateError('edge-refused', `${refused}: the path is ambiguous`, {
+      hint: "Use a name without a backslash, or connect to the active node's frontend.",
+    });
+  }
+  return undefined;
+}
+
+/** Whether a rate limit of the `clients` frontend refused the request, rather than a server's quota. */
+export const isEdgeRateLimit = ({ errors: [text] }: Pick<VaultResponse, 'errors'>): boolean =>
+  text === EDGE_ERROR_TEXTS.certificateLimit || text === EDGE_ERROR_TEXTS.addressLimit;

@@ -1,0 +1,76 @@
+import { QuorateError } from '../../core/errors.ts';
+import { EDGE_ERROR_TEXTS, isEdgeRateLimit } from './edge-errors.ts';
+import type { VaultResponse } from '../cluster/peer.ts';
+
+type ErrorResponse = Pick<VaultResponse, 'status' | 'errors'>;
+
+/**
+ * Whether a denial means that the server does not know the token, so that it has ended. OpenBao and Vault 1.14 then say
+ * `permission denied` alone; Vault 1.21 and 2.0 add `invalid token`. A live token without a policy for the call gets
+ * `1 error occurred`, or from the lookup of a mount a failed `preflight capability check`.
+ */
+export const isInvalidTokenResponse = ({ status, errors }: ErrorResponse): boolean =>
+  status === 403 &&
+  (errors.some((line) => line.includes('invalid token')) ||
+    !errors.some((line) => /errors? occurred|preflight/.test(line)));
+
+/**
+ * A standby that knows nobody to pass a request on to, as in an election: nothing was done. OpenBao 2.7.2 and Vault 1.14.0
+ * say `local node not active but active cluster node not found`.
+ */
+export const isNoActiveNodeResponse = ({ status, errors }: ErrorResponse): boolean =>
+  status === 500 && errors.some((line) => /not active|no active|standby/i.test(line));
+
+/**
+ * What a refusal means that has no meaning of its own for who asked: `denied` (403), `rate-limited` (429), `not-ready` (412, a
+ * standby that lags behind), `sealed` (503 of a sealed server or namespace), `server-error` for the rest.
+ * @param who the peer's name, or `the server`.
+ * @param asked such as `GET sys/mounts`.
+ * @param hint what to do about a `denied` of a token that lives, or a `server-error`, in place of the general advice.
+ */
+export function toResponseError(who: string, asked: string, reply: ErrorResponse, hint?: string): QuorateError {
+  const { status, errors } = reply;
+  const said = errors.length === 0 ? '' : `: ${errors.join('; ')}`;
+  // A proxy's own denial has no words.
+  if (errors.length > 0 && isInvalidTokenResponse(reply)) {
+    return new QuorateError('denied', `${who} denied ${asked}: the token is not valid${said}`, {
+      hint: 'The token has expired, was revoked, belongs to another cluster, or is bound to other addresses (token_bound_cidrs). Log in again.',
+    });
+  }
+  if (status === 403) {
+    return new QuorateError('denied', `${who} denied ${asked}${said}`, {
+      hint: hint ?? "Check that the token's policies allow this request.",
+    });
+  }
+  if (status === 429) {
+    const limit = isEdgeRateLimit(reply) ? "edge's limits (quorate.yaml)" : 'quota (sys/quotas/rate-limit)';
+    return new QuorateError('rate-limited', `${who} rate-limited the request ${asked}${said}`, {
+      hint: `quorate has already retried. Wait, or raise the ${limit}, and run the command again.`,
+    });
+  }
+  if (status === 412) {
+    return new QuorateError('not-ready', `${who} has not caught up with the active node, and cannot serve ${asked}`, {
+      hint: 'quorate has already retried. Run quorate status, and check that this peer can reach the active node.',
+    });
+  }
+  if (status === 503 && errors.includes(EDGE_ERROR_TEXTS.noActiveNode)) {
+    return new QuorateError('not-ready', `${who} cannot serve ${asked}${said}`, {
+      hint: "The peers are sealed, offline or in an election. Run quorate status with the peers' own frontends.",
+    });
+  }
+  if (status === 503 && errors.some((line) => line.includes('sealed'))) {
+    return new QuorateError('sealed', `${who} cannot serve ${asked}${said}`, { hint: 'Unseal it first.' });
+  }
+  // Servers say why, except for what is not there (404).
+  const isStranger = errors.length === 0 && status !== 404;
+  const stranger =
+    'This response is not from OpenBao or Vault. Check for a load balancer or proxy, and connect to each peer directly.';
+  return new QuorateError('server-error', `${who} responded to ${asked} with status ${status}${said}`, {
+    hint: hint ?? (isStranger ? stranger : undefined),
+  });
+}
+
+/** Whether no engine or auth method is mounted at the request's path. */
+export function isNoRouteResponse({ status, errors }: ErrorResponse): boolean {
+  return status === 404 && errors.some((line) => line.includes('no handler for route'));
+}

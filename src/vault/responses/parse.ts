@@ -1,0 +1,147 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { ResponseFieldReader, isRecord } from './field-reader.ts';
+import type { ServerProduct } from '../cluster/server-product.ts';
+import type { HealthStatus, LeaderStatus, SealStatus } from '../cluster/peer.ts';
+import { sanitiseServerLines } from './sanitise.ts';
+
+const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
+
+/** The members of an answer, or of a part of it, of whose values nothing is known. */
+export type ResponseFields = Readonly<Record<string, unknown>>;
+
+/**
+ * `.data`, or the body itself of an answer without an envelope; null for none. Some endpoints (`sys/key-status`) answer both
+ * ways at once; then `.data` is taken.
+ */
+export function unwrapResponseData(body: unknown): unknown {
+  if (isRecord(body) && ('data' in body || 'request_id' in body)) return body['data'] ?? null;
+  return body;
+}
+
+/** The members of what an answer holds; none where it has no such. */
+export function getResponseData(reply: { readonly body: unknown } | undefined): ResponseFields {
+  const found = unwrapResponseData(reply?.body);
+  return isRecord(found) ? found : {};
+}
+
+/** The part of an answer that stands beside its data; without members where it has none such. */
+export function getResponseSection({ body }: { readonly body: unknown }, part: 'auth' | 'wrap_info'): ResponseFields {
+  const found = isRecord(body) ? body[part] : undefined;
+  return isRecord(found) ? found : {};
+}
+
+/** Returns a reply's warnings, cleaned for display. */
+export const getResponseWarnings = ({ body }: { readonly body: unknown }): readonly string[] =>
+  sanitiseServerLines(isRecord(body) ? body['warnings'] : undefined);
+
+/** The names in an answer to LIST. */
+export function getListKeys(reply: { readonly body: unknown } | undefined): readonly string[] {
+  const { keys } = getResponseData(reply);
+  return Array.isArray(keys) ? keys.map(String) : [];
+}
+
+/** @throws QuorateError `server-response`. */
+export function parseSealStatus(name: string, body: unknown, flavour: ServerProduct): SealStatus {
+  const it = new ResponseFieldReader(unwrapResponseData(body));
+  const clusterName = it.label('cluster_name');
+  const clusterId = it.label('cluster_id', UUID);
+  const status = {
+    version: it.label('version') ?? '',
+    type: it.text('type'),
+    initialised: it.flag('initialized'),
+    sealed: it.flag('sealed'),
+    shares: it.count('n'),
+    threshold: it.count('t'),
+    progress: it.count('progress'),
+    nonce: it.text('nonce'),
+    migration: it.flagIfAny('migration'),
+    recoverySeal: it.flagIfAny('recovery_seal'),
+    storageType: it.label('storage_type', /^[a-z][\w-]{0,40}$/) ?? '',
+    ...(it.claim('removed_from_cluster') === true ? { removed: true as const } : {}),
+    ...omitUndefined({ clusterName, clusterId }),
+  };
+  it.settle(name, 'sys/seal-status');
+  return { flavour, ...status };
+}
+
+/** `localTime` in milliseconds. @throws QuorateError `server-response`. */
+export function parseHealthStatus(name: string, status: number, body: unknown, localTime: number): HealthStatus {
+  const it = new ResponseFieldReader(unwrapResponseData(body));
+  const seconds = it.measure('server_time_utc');
+  const health = {
+    status,
+    initialised: it.flag('initialized'),
+    sealed: it.flag('sealed'),
+    standby: it.flag('standby'),
+    localTime,
+    ...omitUndefined({
+      serverTime: seconds === undefined ? undefined : seconds * 1000,
+      enterprise: it.claim('enterprise'),
+      reachesLeader: it.claim('ha_connection_healthy'),
+    }),
+  };
+  it.settle(name, 'sys/health');
+  return health;
+}
+
+/** @throws QuorateError `server-response`. */
+export function parseLeaderStatus(name: string, body: unknown): LeaderStatus {
+  const it = new ResponseFieldReader(unwrapResponseData(body));
+  const leaderAddress = it.label('leader_address');
+  const activeTime = it.timestamp('active_time');
+  const haEnabled = it.flag('ha_enabled');
+  const elected = it.flagIfAny('is_self');
+  // Between its election and the moment from which it serves, a leader tells the zero time (both servers).
+  const serves = activeTime?.startsWith('0001-') !== true;
+  const appliedIndex = it.measure('raft_applied_index');
+  const committedIndex = it.measure('raft_committed_index');
+  const leader = {
+    haEnabled,
+    isSelf: !haEnabled || (elected && serves),
+    ...(elected && serves && activeTime !== undefined ? { activeTime } : {}),
+    ...omitUndefined({ leaderAddress, appliedIndex, committedIndex }),
+  };
+  it.settle(name, 'sys/leader');
+  return leader;
+}
+
+/** Base64 texts of the shares (recovery shares under an auto-unseal seal) and the root token. Undefined when it is no such answer. */
+export function parseInitResponse(
+  body: unknown,
+): { readonly shares: readonly string[]; readonly rootToken: string } | undefined {
+  const it = new ResponseFieldReader(unwrapResponseData(body));
+  const unseal = it.textsIfAny('keys_base64');
+  const recovery = it.textsIfAny('recovery_keys_base64');
+  const rootToken = it.text('root_token');
+  return it.sound ? { shares: recovery.length > 0 ? recovery : unseal, rootToken } : undefined;
+}
+
+/** @throws QuorateError `server-response`. */
+export function parseListResponse(name: string, path: string, body: unknown): readonly string[] {
+  const it = new ResponseFieldReader(unwrapResponseData(body));
+  const keys = it.texts('keys');
+  it.settle(name, path);
+  return keys;
+}
+
+/** A login's answer; undefined where it has no token (the server wants a second factor). */
+export function parseAuthResponse(
+  body: unknown,
+): { readonly token: string; readonly accessor: string; readonly policies: readonly string[] } | undefined {
+  const it = new ResponseFieldReader(isRecord(body) ? body['auth'] : undefined);
+  const token = it.text('client_token');
+  const [accessor, policies] = [it.textIfAny('accessor') ?? '', it.textsIfAny('policies')];
+  return it.sound && token !== '' ? { token, accessor, policies } : undefined;
+}
+
+/** `auth/token/lookup-self`. @throws QuorateError `server-response`. */
+export function parseTokenLookup(
+  name: string,
+  data: unknown,
+): { readonly accessor: string; readonly policies: readonly string[] } {
+  const it = new ResponseFieldReader(data);
+  const accessor = it.textIfAny('accessor') ?? '';
+  const policies = [...it.textsIfAny('policies'), ...it.textsIfAny('identity_policies')];
+  it.settle(name, 'auth/token/lookup-self');
+  return { accessor, policies: [...new Set(policies)] };
+}

@@ -1,0 +1,117 @@
+import { isDeepStrictEqual } from 'node:util';
+import { diffLines, matchesServerField, matchesServerValue } from '../../core/documents/diff.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { readPath } from '../api/commands.ts';
+import { toResponseError } from '../responses/errors.ts';
+import type { PeerSession } from '../cluster/peer.ts';
+import type { VaultResource } from './resource.ts';
+
+/** What a resource needs, found by asking the server. */
+export interface ResourceChange {
+  readonly resource: VaultResource;
+  readonly state: 'same' | 'new' | 'changed';
+  /** What would change, each line after `+ ` or `- `. No secrets: what is compared holds none. */
+  readonly lines: readonly string[];
+  /** Of a policy, where the server counts them (OpenBao): what is there is replaced only while it is still this one. */
+  readonly version?: number;
+  /** Makes it and reads it back, where that takes more than writing the resource's data. */
+  readonly make?: (signal: AbortSignal) => Promise<void>;
+}
+
+type Live = Readonly<Record<string, unknown>>;
+
+/** @throws QuorateError `preflight-failed` where something else is in the way; `denied`, `server-error`. */
+export async function diffResources(
+  session: PeerSession,
+  resources: readonly VaultResource[],
+  signal: AbortSignal,
+): Promise<readonly ResourceChange[]> {
+  const changes: ResourceChange[] = [];
+  for (const resource of resources) changes.push(await diffResource(session, resource, signal));
+  return changes;
+}
+
+/** @throws as `diffResources`. */
+export async function diffResource(
+  session: PeerSession,
+  resource: VaultResource,
+  signal: AbortSignal,
+): Promise<ResourceChange> {
+  const { path, data, kind } = resource;
+  const live = await readLive(session, path, signal);
+  if (live === undefined) {
+    if (kind === 'foreign') {
+      throw new QuorateError('preflight-failed', `${path} does not exist, and this setup does not create it`, {
+        hint: 'Enable and configure the auth method first, so that it trusts the correct JWT issuer.',
+      });
+    }
+    const lines = Object.entries(data).flatMap(([key, value]) => diffLines('', formatField(key, value)));
+    return { resource, state: 'new', lines };
+  }
+  if (kind === 'mount' || kind === 'foreign') {
+    if (Object.entries(data).every(([key, value]) => matchesServerValue(value, live[key]))) {
+      return { resource, state: 'same', lines: [] };
+    }
+    throw new QuorateError('preflight-failed', `the existing mount at ${path} has a different type or version`, {
+      hint: 'Choose another mount path in the setup file, or move the existing mount.',
+    });
+  }
+  const different = Object.entries(data).filter(([key, value]) => !isSame(key, value, live));
+  const lines = different.flatMap(([key, value]) => diffLines(formatField(key, live[key]), formatField(key, value)));
+  const { version } = live;
+  return {
+    resource,
+    state: different.length === 0 ? 'same' : 'changed',
+    lines,
+    ...(isAclPolicyPath(path) && typeof version === 'number' ? { version } : {}),
+  };
+}
+
+/** Statements run in their order; of everything else only the members matter. */
+function isSame(key: string, wanted: unknown, live: Live): boolean {
+  const there = live[key];
+  if (key.endsWith('_statements')) return isDeepStrictEqual(wanted, there);
+  if (Array.isArray(wanted) && wanted.length === 0)
+    return there === undefined || there === null || matchesServerValue([], there) || isEmpty(there);
+  return matchesServerField(key, wanted, live);
+}
+
+const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
+
+function formatField(key: string, value: unknown): string {
+  if (value === undefined || value === null) return '';
+  if (typeof value === 'string' && value.includes('\n')) return `${key}:\n${value}`;
+  if (key.endsWith('_statements') && Array.isArray(value))
+    return `${key}:\n${value.map((one) => `  ${String(one)}`).join('\n')}`;
+  return `${key}: ${typeof value === 'string' ? value : JSON.stringify(value)}`;
+}
+
+/** What servers say with status 400 where there is no mount, no audited header, or no mount to tune. */
+const NOT_FOUND_ERRORS = /no (?:secret|auth) engine|not find header|cannot fetch sysview/i;
+
+export const isAclPolicyPath = (path: string): boolean => path.startsWith('sys/policies/acl/');
+
+/** What is there; undefined for nothing. Connections and mounts answer with a part of it nested. */
+async function readLive(session: PeerSession, path: string, signal: AbortSignal): Promise<Live | undefined> {
+  // An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all.
+  const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
+  const reply = await session.request('GET', device === undefined ? path : readPath('audits'), undefined, { signal });
+  if (reply.status === 404 || (reply.status === 400 && reply.errors.some((line) => NOT_FOUND_ERRORS.test(line)))) {
+    return undefined;
+  }
+  if (reply.status !== 200) {
+    const hint = "Use a token that can read and write mounts, policies, roles and the mounts' contents.";
+    throw toResponseError(session.peer.name, `GET ${path}`, reply, hint);
+  }
+  const body = reply.body as { readonly data?: unknown };
+  const data = (body.data ?? body) as Live;
+  if (device !== undefined) return data[`${device}/`] as Live | undefined;
+  // A header that is audited answers under its own name.
+  const header = /^sys\/config\/auditing\/request-headers\/(.+)$/.exec(path)?.[1];
+  if (header !== undefined) return data[header] as Live | undefined;
+  // What is written nested is read flat (OpenBao 2.7.2, Vault 1.14.0).
+  const { user_lockout_disable: unlocked } = data;
+  if (unlocked !== undefined) return { ...data, user_lockout_config: { lockout_disable: unlocked } };
+  const details = data['connection_details'];
+  return typeof details === 'object' && details !== null ? { ...data, ...details } : data;
+}

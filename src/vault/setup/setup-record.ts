@@ -1,0 +1,122 @@
+import { randomBytes } from 'node:crypto';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import * as v from 'valibot';
+import { readTextFile, writeExclusive } from '../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import { readPath } from '../api/commands.ts';
+import type { AuditEntry } from '../audit/entry.ts';
+import type { PeerSession } from '../cluster/peer.ts';
+import { parseTokenLookup } from '../responses/parse.ts';
+import { rethrowUnexpected } from '../../core/errors.ts';
+import { CLOCK_TOLERANCE_MS, fetchAuditHashes, type AuditHashes, AUDIT_HMAC_PATTERN } from '../audit/hmacs.ts';
+
+/** Below the folder of the records. */
+const FOLDER = 'setups';
+/** No setup takes longer: what the same login does later is its own affair. */
+const MAX_SETUP_DURATION_MS = 15 * 60_000;
+const MAX_SETUP_FILE_BYTES = 1 << 20;
+
+const text = v.pipe(v.string(), v.minLength(1));
+const hash = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
+
+const statement = v.strictObject({
+  version: v.literal(1),
+  /** `quorate db setup`. */
+  command: text,
+  time: v.pipe(v.string(), v.isoTimestamp()),
+  /** What it is about to write or delete, as the API names it. */
+  paths: v.array(text),
+  /** What stands for the accessor of its login in the log of each audit device. */
+  login: v.record(text, hash),
+});
+type Statement = v.InferOutput<typeof statement>;
+
+/** The paths that a setup may write: roles, mounts and secrets engines, but no users, plugins or audit devices. */
+const SETUP_WRITABLE_PATH =
+  /^(?:sys\/(?:policies\/acl\/quorate-|(?:auth|mounts)\/|quotas\/rate-limit\/quorate-|config\/auditing\/request-headers\/idempotency-key$)|auth\/.+\/(?:role|roles|certs|config)(?:\/|$)|(?!sys\/|auth\/|identity\/))/;
+
+/**
+ * Says in the folder of the records, before a setup changes anything, what it will change and with which login. The login
+ * is named as audit logs name it, by an HMAC whose key only the server has: whoever can write the file, and neither
+ * reads the logs nor may ask for such HMACs, cannot excuse a change with it.
+ * @returns why nothing was written, where that is so. @throws QuorateError as files do.
+ */
+export async function recordSetup(
+  records: string,
+  session: PeerSession,
+  { command, paths }: Pick<Statement, 'command' | 'paths'>,
+): Promise<AuditHashes['missing']> {
+  const { hashes, missing } = await fetchAccessorHashes(session);
+  if (Object.keys(hashes).length === 0) return missing ?? 'no answer';
+  const time = new Date().toISOString();
+  const folder = join(records, FOLDER);
+  await ensurePrivateFolder(folder);
+  const name = `${time.slice(0, 19).replaceAll(':', '')}Z-${randomBytes(4).toString('hex')}.json`;
+  const said: Statement = { version: 1, command, time, paths, login: hashes };
+  await writeExclusive(join(folder, name), `${JSON.stringify(said, undefined, 2)}\n`);
+  return undefined;
+}
+
+async function fetchAccessorHashes(session: PeerSession): Promise<AuditHashes> {
+  try {
+    const { accessor } = parseTokenLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
+    // A batch token has none.
+    if (accessor === '') return { hashes: {}, missing: 'no login' };
+    return await fetchAuditHashes(session, accessor);
+  } catch (error) {
+    rethrowUnexpected(error);
+    return { hashes: {}, missing: error.code === 'denied' ? 'denied' : 'no answer' };
+  }
+}
+
+interface Setup extends Statement {
+  /** By path, the calls that were taken for its own. */
+  readonly made: Map<string, Set<string>>;
+}
+
+/** The setups that `recordSetup` has left word of. */
+export class RecordedSetups {
+  readonly #folder: string;
+  /** Files never change once they are there. */
+  readonly #read = new Set<string>();
+  readonly #byLogin = new Map<string, Setup[]>();
+
+  /** @param records the folder, which need not be there yet. */
+  constructor(records: string) {
+    this.#folder = join(records, FOLDER);
+  }
+
+  /** Reads what was added since the last time. What cannot be read explains nothing. */
+  async refresh(): Promise<void> {
+    const names = await readdir(this.#folder).catch(() => []);
+    for (const name of names.filter((one) => one.endsWith('.json') && !this.#read.has(one))) {
+      const content = await readTextFile(join(this.#folder, name), MAX_SETUP_FILE_BYTES).catch(() => '');
+      const read = v.safeParse(v.pipe(v.string(), v.parseJson(), statement), content);
+      // It may be that it is being copied here.
+      if (!read.success) continue;
+      this.#read.add(name);
+      const setup: Setup = { ...read.output, made: new Map() };
+      for (const login of new Set(Object.values(setup.login))) {
+        this.#byLogin.set(login, [...(this.#byLogin.get(login) ?? []), setup]);
+      }
+    }
+  }
+
+  /**
+   * The command that makes this change, by its login, path and time. A setup writes each path once: whoever has stolen its
+   * login, and writes there too, is not excused.
+   */
+  commandOf({ auth, request: { id = '', path }, time }: AuditEntry): string | undefined {
+    if (!SETUP_WRITABLE_PATH.test(path)) return undefined;
+    const at = Date.parse(time);
+    return this.#byLogin.get(auth?.accessor ?? '')?.find((setup) => {
+      const from = Date.parse(setup.time);
+      const planned = setup.paths.filter((one) => one === path).length;
+      if (planned === 0 || at < from - CLOCK_TOLERANCE_MS || at > from + MAX_SETUP_DURATION_MS) return false;
+      const made = setup.made.get(path) ?? new Set();
+      if (made.size < planned) setup.made.set(path, made.add(id));
+      return made.has(id);
+    })?.command;
+  }
+}

@@ -1,0 +1,92 @@
+import { mapConcurrent } from '../../core/map-concurrent.ts';
+import { readPath } from '../api/commands.ts';
+import type { PeerSession } from '../cluster/peer.ts';
+import type { ResponseFields } from '../responses/parse.ts';
+import { type RoleBasedAuthMethod, ROLE_PATH_BY_AUTH_METHOD } from './auth-roles.ts';
+import { waitUntilChangeVisible } from './read-back.ts';
+
+/** Something on the server that a setup made, and that its file no longer has. */
+export interface StaleResource {
+  readonly path: string;
+  /** What it allowed, each line after `- `. */
+  readonly lines: readonly string[];
+}
+
+/** The enabled auth methods of a namespace, by mount path with a trailing slash. */
+export type AuthMounts = Readonly<Record<string, ResponseFields | undefined>>;
+
+/** A role of an auth method, as the server returns it. */
+export interface AuthRole {
+  readonly path: string;
+  readonly settings: ResponseFields;
+}
+
+export const MAX_CONCURRENT_READS = 8;
+
+/** @throws QuorateError `denied`, `server-error`, and as a request does. */
+export async function readAuthMounts(session: PeerSession, signal: AbortSignal): Promise<AuthMounts> {
+  return ((await session.read(readPath('auths'), { signal })) as AuthMounts | null) ?? {};
+}
+
+/**
+ * Reads the roles on all mounts of the given methods, except the paths in `skipped`.
+ * @throws as `readAuthMounts`.
+ */
+export async function readAuthRoles(
+  session: PeerSession,
+  search: {
+    readonly mounts: AuthMounts;
+    readonly methods: readonly RoleBasedAuthMethod[];
+    readonly skipped: ReadonlySet<string>;
+  },
+  signal: AbortSignal,
+): Promise<readonly AuthRole[]> {
+  const folders = Object.entries(search.mounts).flatMap(([mount, about]) =>
+    search.methods
+      .filter((method) => method === about?.['type'])
+      .map((method) => `auth/${mount}${ROLE_PATH_BY_AUTH_METHOD[method]}`),
+  );
+  const listed = await mapConcurrent(folders, MAX_CONCURRENT_READS, async (folder) =>
+    (await session.list(folder, { signal })).map((name) => `${folder}/${name}`),
+  );
+  const paths = listed.flat().filter((path) => !search.skipped.has(path));
+  const roles = await mapConcurrent(paths, MAX_CONCURRENT_READS, async (path) => {
+    const settings = (await session.read(path, { signal })) as ResponseFields | null;
+    return settings === null ? [] : [{ path, settings }];
+  });
+  return roles.flat();
+}
+
+export function describeStaleRole({ path, settings }: AuthRole): StaleResource {
+  return { path, lines: [`- token_policies: ${JSON.stringify(settings['token_policies'])}`] };
+}
+
+/**
+ * Finds the roles that `isOurs` attributes to a setup file and whose paths are not `wanted`.
+ * @throws as `readAuthMounts`.
+ */
+export async function findStaleAuthRoles(
+  session: PeerSession,
+  isOurs: (login: ResponseFields) => boolean,
+  wanted: ReadonlySet<string>,
+  signal: AbortSignal,
+): Promise<readonly StaleResource[]> {
+  const mounts = await readAuthMounts(session, signal);
+  // A setup file cannot describe a Kubernetes role, so such a role is never its leftover.
+  const roles = await readAuthRoles(session, { mounts, methods: ['approle', 'jwt', 'cert'], skipped: wanted }, signal);
+  return roles.filter(({ settings }) => isOurs(settings)).map(describeStaleRole);
+}
+
+/** @throws QuorateError `denied`, `server-error`; `outcome-unknown` when it is still there afterwards. */
+export async function deleteStaleResources(
+  session: PeerSession,
+  leftovers: readonly StaleResource[],
+  { signal, onDone }: { readonly signal: AbortSignal; readonly onDone: (path: string) => void },
+): Promise<void> {
+  for (const { path } of leftovers) {
+    await session.delete(path, { signal });
+    const look = (): Promise<unknown> => session.read(path, { signal });
+    await waitUntilChangeVisible(path, look, (left) => left !== null, { signal, what: 'deleted' });
+    onDone(path);
+  }
+}

@@ -1,0 +1,115 @@
+import { slugifyCustodianName } from '../../config/wallet-backup.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { decodeHex, encodeSecretHex } from '../../core/hex.ts';
+import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
+import type { Secret } from '../../core/secret.ts';
+import { combineShares, splitSecret } from '../../core/shamir.ts';
+import { tryConvertToUtf8, trimWhitespaceBytes } from '../../core/text-encoding.ts';
+import { assertSaltedShare, sha256 } from '../shares/envelope.ts';
+import { invalidBackupError, type BackupManifest, type ManifestCustodian, BACKUP_SHARES_FILE } from './manifest.ts';
+
+/*
+ * A backup's passphrase is 32 random bytes in hexadecimal. A piece is one Shamir share of these bytes, as a line of 66
+ * hexadecimal digits: 32 values, and then the x-coordinate.
+ */
+
+export const BACKUP_PASSPHRASE_BYTES = 32;
+
+/** The caller wipes the pieces. */
+export async function splitPassphrase(bytes: Uint8Array, count: number, threshold: number): Promise<Secret[]> {
+  return (await splitSecret(bytes, count, threshold)).map((share) => {
+    try {
+      return encodeSecretHex(share, '\n');
+    } finally {
+      share.fill(0);
+    }
+  });
+}
+
+/** The bytes of a piece as a person may have typed or saved it; undefined for any other text. */
+function decodePiece(piece: Secret): Uint8Array | undefined {
+  const text = piece.expose(tryConvertToUtf8);
+  try {
+    return decodeHex(trimWhitespaceBytes(text), BACKUP_PASSPHRASE_BYTES + 1);
+  } finally {
+    text.fill(0);
+  }
+}
+
+/** @throws QuorateError `share-owner` for a name that the manifest does not have. */
+export function findBackupCustodian({ custodians }: BackupManifest, name: string): ManifestCustodian {
+  const found = custodians.find(
+    (one) => slugifyCustodianName(one.name) === slugifyCustodianName(name.normalize('NFC')),
+  );
+  if (found !== undefined) return found;
+  throw new QuorateError('share-owner', 'this backup has no custodian with that name', {
+    hint: `Its custodians are ${custodians.map((one) => one.name).join(', ')}.`,
+  });
+}
+
+/**
+ * Finds a piece in the manifest.
+ * @returns its custodian, and its x-coordinate in hexadecimal.
+ * @throws QuorateError `share-invalid`, `share-unknown`; `share-owner` when it is not the piece of `expected`.
+ */
+export function identifyBackupPiece(
+  manifest: BackupManifest,
+  piece: Secret,
+  expected?: string,
+): { readonly custodian: ManifestCustodian; readonly x: string } {
+  const whose = expected === undefined ? 'this' : `${expected}'s input`;
+  const bytes = decodePiece(piece);
+  if (bytes === undefined) {
+    throw new QuorateError('share-invalid', `${whose} is not a valid backup piece`, {
+      hint: "A piece has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
+    });
+  }
+  const line = encodeSecretHex(bytes, '\n');
+  const x = (bytes.at(-1) ?? 0).toString(16).padStart(2, '0');
+  const hash = line.expose(sha256);
+  line.wipe();
+  bytes.fill(0);
+  const custodian = manifest.custodians.find((one) => one.piece === hash);
+  if (custodian === undefined) {
+    const { node, epoch } = manifest.header;
+    throw new QuorateError('share-unknown', `${whose} does not belong to this backup of ${node}, epoch ${epoch}`, {
+      hint: "Each backup has different pieces. Use the file from this backup's pieces folder.",
+    });
+  }
+  if (expected === undefined || custodian.name === expected) return { custodian, x };
+  throw new QuorateError('share-owner', `${whose} is ${custodian.name}'s backup piece`);
+}
+
+/**
+ * Opens `shares.pgp` with a threshold of different pieces.
+ * @returns the salt and the share, which match the manifest's header. The caller wipes them.
+ * @throws QuorateError `backup-invalid`, `share-invalid`.
+ */
+export async function decryptBackup(
+  openpgp: Pick<OpenPgp, 'decryptWithPassphrase'>,
+  manifest: BackupManifest,
+  shares: Uint8Array,
+  pieces: readonly Secret[],
+): Promise<Uint8Array> {
+  const decoded = pieces.flatMap((piece) => decodePiece(piece) ?? []);
+  const bytes = await combineShares(decoded).finally(() => {
+    for (const one of decoded) one.fill(0);
+  });
+  const passphrase = encodeSecretHex(bytes);
+  bytes.fill(0);
+  const salted = await openpgp.decryptWithPassphrase(shares, passphrase).finally(() => {
+    passphrase.wipe();
+  });
+  if (salted === undefined)
+    throw invalidBackupError(
+      `cannot decrypt ${BACKUP_SHARES_FILE} with the custodians' pieces`,
+      'Use the backup of another epoch.',
+    );
+  try {
+    assertSaltedShare(salted, manifest.header);
+    return salted;
+  } catch (error) {
+    salted.fill(0);
+    throw error;
+  }
+}

@@ -1,0 +1,80 @@
+import { join } from 'node:path';
+import * as v from 'valibot';
+import type { CommandContext } from '../../cli/context.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { createFileAtomically, readTextFile } from '../../core/files/files.ts';
+import type { HsmToken } from '../../hsm/pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts';
+import type { hsmTokenOptions } from '../../hsm/cli/open-session.ts';
+import type { PinOptionValues } from '../../hsm/cli/pin-options.ts';
+
+/** Which token holds the keys of a node, in its folder; no secret. */
+const schema = v.strictObject({
+  module: v.pipe(v.string(), v.regex(/^\//)),
+  serial: v.string(),
+  label: v.string(),
+});
+type NodeHsmToken = v.InferOutput<typeof schema>;
+
+/** What a token may be chosen by. */
+export type HsmTokenOptionValues = Partial<Record<keyof typeof hsmTokenOptions, string>>;
+
+const getTokenFilePath = (home: string): string => join(home, 'token.json');
+
+/** The token that holds the keys of the node in `home`; undefined where they are in files. @throws QuorateError `file-invalid`. */
+export async function readNodeHsmToken(home: string): Promise<NodeHsmToken | undefined> {
+  const text = await readTextFile(getTokenFilePath(home)).catch((error: unknown) => {
+    if (isQuorateError(error, 'file-missing')) return undefined;
+    throw error;
+  });
+  if (text === undefined) return undefined;
+  const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
+  if (result.success) return result.output;
+  throw new QuorateError(
+    'file-invalid',
+    `${getTokenFilePath(home)} is invalid: it does not identify the HSM token with this node's keys`,
+    {
+      hint: 'Restore the file, or enroll the node again with quorate shares enroll.',
+    },
+  );
+}
+
+/** Remembers the token. @throws QuorateError `file-exists` for another one. */
+export async function saveNodeHsmToken(home: string, token: NodeHsmToken): Promise<void> {
+  const before = await readNodeHsmToken(home);
+  if (before === undefined) {
+    await createFileAtomically(getTokenFilePath(home), `${JSON.stringify(token)}\n`);
+    return;
+  }
+  if (before.module === token.module && before.serial === token.serial) return;
+  throw new QuorateError('file-exists', `the node in ${home} already has its keys in another HSM token`, {
+    hint: 'Use that HSM token, or a different --home folder: each node needs its own.',
+  });
+}
+
+/**
+ * A session with a token that may write, logged in, until `close`; and which token that is, where `choice` leaves it open.
+ * @throws QuorateError as `withHsmSession`.
+ */
+export async function openNodeHsmSession(
+  context: CommandContext,
+  choice: HsmTokenOptionValues,
+  pin: PinOptionValues,
+): Promise<{ readonly session: IsolatedPkcs11Session; readonly token: NodeHsmToken; readonly close: () => void }> {
+  const { withHsmSession } = await import('../../hsm/cli/open-session.ts');
+  return new Promise((resolve, reject) => {
+    const use = (session: IsolatedPkcs11Session, { path }: { readonly path: string }, found: HsmToken): Promise<void> =>
+      new Promise((close) => {
+        resolve({ session, token: { module: path, serial: found.serial, label: found.label }, close });
+      });
+    withHsmSession(context, { ...choice, ...resolvePinSource(context, pin) }, { write: true }, use).catch(reject);
+  });
+}
+
+function resolvePinSource({ env }: CommandContext, pin: PinOptionValues): PinOptionValues {
+  const named = [pin['pin-file'], pin['pin-fd'], pin['pin-credential']].some((one) => one !== undefined);
+  if (named) return pin;
+  const file = env['QUORATE_PIN_FILE'];
+  if (file !== undefined && file !== '') return { ...pin, 'pin-file': file };
+  return (env['CREDENTIALS_DIRECTORY'] ?? '') === '' ? pin : { ...pin, 'pin-credential': 'quorate-pin' };
+}

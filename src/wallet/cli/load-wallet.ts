@@ -1,0 +1,299 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { resolve } from 'node:path';
+import type { AuthSettings } from '../../config/auth-methods.ts';
+import type { ClusterConfig, WalletConfig } from '../../config/config.ts';
+import type { OptionValues } from '../../cli/command.ts';
+import type { CommandContext } from '../../cli/context.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { pinOptions } from '../../hsm/cli/pin-options.ts';
+import { logInToCluster } from '../../cli/log-in.ts';
+import type { ClusterSelection } from '../../cli/connect-cluster.ts';
+import type { Wallet } from '../shares/epochs.ts';
+import type { MpcNode } from '../shares/node-interfaces.ts';
+import { createUnavailableSigner } from '../shares/signing.ts';
+import { openNodeHsmSession, readNodeHsmToken } from './hsm-token.ts';
+
+/** A wallet as quorate.yaml describes it, and as its statements are checked against it. */
+export interface ResolvedWallet {
+  readonly wallet: Wallet;
+  /** Where the nodes keep their shares: those of them that are known. */
+  readonly places: ReadonlyMap<string, ShareLocation>;
+  /** The root certificates for TLS between the nodes, by node: those that are pinned. */
+  readonly tlsRoots: ReadonlyMap<string, string>;
+  /** The part of quorate.yaml that describes the wallet, unless options and environment do. */
+  readonly config?: WalletConfig;
+  /**
+   * Nodes that share a cluster, where that is accepted: by what is described, and by the ids that the clusters give
+   * themselves. @throws QuorateError `policy` where it is not accepted.
+   */
+  readonly sharedBy: (ids?: ReadonlyMap<string, string>) => SharedClusterGroups;
+}
+
+/** Where a node keeps its share, and how to get there. */
+interface ShareLocation extends Pick<WalletConfig['nodes'][string], 'mount'> {
+  readonly choice: ClusterSelection;
+  /** In which it is, and the node's login too; an operator's login is the cluster's. */
+  readonly namespace?: string;
+  readonly auth?: AuthSettings;
+  /** The id that the cluster must have. */
+  readonly clusterId?: string;
+}
+
+/** The option of every command that reads a wallet from quorate.yaml. */
+export const walletOptions = {
+  'accept-shared-root': {
+    description: 'continue even if nodes share a cluster, where a root token can read all their stores',
+  },
+} as const;
+
+export const nodeOptions = {
+  node: { value: 'NAME', description: "name of this machine's node (QUORATE_NODE_NAME)" },
+  ...pinOptions,
+  home: {
+    value: 'DIR',
+    description: "folder with the node's keys and state (QUORATE_NODE_HOME; default: /var/lib/quorate)",
+  },
+} as const;
+
+const DEFAULT_NODE_HOME = '/var/lib/quorate';
+
+/** A wallet, and the part of quorate.yaml that describes it. */
+export interface ConfiguredWallet extends ResolvedWallet {
+  readonly config: WalletConfig;
+}
+
+/**
+ * @throws QuorateError `usage` when quorate.yaml has no such wallet; `policy` where nodes share a place, or a cluster
+ * and nobody accepts that; as `Context.config`.
+ */
+export async function loadConfiguredWallet(
+  context: CommandContext,
+  name: string,
+  values: { readonly 'accept-shared-root'?: boolean } = {},
+): Promise<ConfiguredWallet> {
+  const config = await context.config();
+  const found = config?.wallets[name];
+  if (found === undefined) {
+    const names = Object.keys(config?.wallets ?? {});
+    throw new QuorateError('usage', 'quorate.yaml has no wallet with that name', {
+      hint: names.length === 0 ? 'Define the wallet under "wallets:".' : `Available wallets: ${names.join(', ')}.`,
+    });
+  }
+  const clusters = config?.clusters ?? {};
+  const accepted = found['accept-shared-root'] || values['accept-shared-root'] === true;
+  const sharedBy: ResolvedWallet['sharedBy'] = (ids) => {
+    const shared = findSharedClusters(found, clusters, ids);
+    assertSeparateClusters(name, shared, accepted);
+    return shared;
+  };
+  sharedBy();
+  assertDistinctShareLocations(name, found, clusters);
+  const places = new Map(
+    Object.entries(found.nodes).map(([node, { cluster, namespace, mount, auth }]): [string, ShareLocation] => {
+      const clusterId = clusters[cluster]?.['cluster-id'];
+      return [node, { choice: { cluster }, mount, ...omitUndefined({ namespace, clusterId, auth }) }];
+    }),
+  );
+  const tlsRoots = new Map(
+    Object.entries(found.nodes).flatMap(([node, { 'tls-root': root }]) => (root === undefined ? [] : [[node, root]])),
+  );
+  const { buildWalletFromConfig } = await import('../shares/wallet-from-config.ts');
+  return { wallet: buildWalletFromConfig(name, found), places, tlsRoots, config: found, sharedBy };
+}
+
+export function resolveNodeHome(context: CommandContext, home: string | undefined): string {
+  return resolve(context.cwd, home ?? context.env['QUORATE_NODE_HOME'] ?? DEFAULT_NODE_HOME);
+}
+
+/** Where a node of the wallet keeps its share. @throws QuorateError `usage` (no such node). */
+export function getShareLocation({ wallet, places }: ResolvedWallet, node: string): ShareLocation {
+  const place = places.get(node);
+  if (place !== undefined) return place;
+  throw new QuorateError('usage', `${wallet.name} has no node with that name`, {
+    hint: `Nodes of this wallet: ${[...wallet.nodes.keys()].join(', ')}.`,
+  });
+}
+
+/** @throws QuorateError `cluster-mismatch`, where an id is pinned and the cluster has another. */
+export function assertNodeClusterId(node: string, pinned: string | undefined, id: string | undefined): void {
+  if (pinned === undefined || id?.toLowerCase() === pinned.toLowerCase()) return;
+  throw new QuorateError(
+    'cluster-mismatch',
+    `the id of ${node}'s cluster does not match the cluster-id in quorate.yaml`,
+    {
+      hint: 'Do not continue: the cluster was replaced, or this is a man-in-the-middle attack.',
+    },
+  );
+}
+
+export async function fetchSessionClusterId(
+  context: CommandContext,
+  { peer }: PeerSession,
+): Promise<string | undefined> {
+  return (await peer.sealStatus({ signal: context.signal })).clusterId;
+}
+
+/** Which node this machine is: the option, else QUORATE_NODE_NAME. @throws QuorateError `usage`. */
+export function resolveNodeName(context: CommandContext, node: string | undefined): string {
+  const name = node ?? context.env['QUORATE_NODE_NAME'];
+  if (name !== undefined && name !== '') return name;
+  throw new QuorateError('usage', 'no node specified: use --node NAME, or set QUORATE_NODE_NAME');
+}
+
+/** What says which node this machine is, and how its token is opened. */
+export type NodeOptionValues = OptionValues<typeof nodeOptions>;
+
+/** This machine, as a node of a wallet that has not logged in yet. */
+export interface OpenedNodeKeys extends Omit<MpcNode, 'store'> {
+  readonly close: () => void;
+}
+
+/**
+ * The keys of this machine, as a node of the wallet, in files or in its token. Close them.
+ * @param reading the command only reads shares, which a node can do without its signing key.
+ * @throws QuorateError `usage` without a name; `file-missing`, `hsm-key-missing` or `key-unusable` when it does not have
+ * the pinned signing key.
+ */
+export async function openNodeKeys(
+  context: CommandContext,
+  known: ResolvedWallet,
+  values: NodeOptionValues,
+  { reading = false } = {},
+): Promise<OpenedNodeKeys> {
+  const name = resolveNodeName(context, values.node);
+  const home = resolveNodeHome(context, values.home);
+  const { openFileNodeKeys, openNodeStateFile } = await import('../shares/node-key-files.ts');
+  const token = await readNodeHsmToken(home);
+  const held =
+    token === undefined ? undefined : await openNodeHsmSession(context, token, values).catch(withLostTokenHint);
+  const keys =
+    held === undefined
+      ? await openFileNodeKeys(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
+      : await (await import('../shares/hsm-keys.ts')).openHsmNodeKeys(held.session, known.wallet.name);
+  const opened = { name, state: openNodeStateFile(home, known.wallet.name), keys, close: () => held?.close() };
+  const { key } = keys.signer;
+  const absent = keys.signer.absent ?? findSigningKeyMismatch(known.wallet, name, key, home);
+  if (absent === undefined) return opened;
+  const isOtherNode = [...known.wallet.nodes.values()].includes(key);
+  if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw absent;
+  return { ...opened, keys: { ...keys, signer: createUnavailableSigner(absent) } };
+}
+
+function withLostTokenHint(error: unknown): never {
+  if (!isQuorateError(error, 'hsm-token-missing') && !isQuorateError(error, 'hsm-token-uninitialised')) throw error;
+  throw new QuorateError(error.code, error.message, {
+    hint:
+      "Connect the node's HSM. If it is lost, run quorate shares enroll with a new token and an empty --home, and then " +
+      'quorate shares replace-key, which lists the steps to restore the share.',
+  });
+}
+
+function findSigningKeyMismatch(wallet: Wallet, node: string, key: string, home: string): QuorateError | undefined {
+  if ((wallet.nodes.get(node) ?? key) === key) return undefined;
+  if (wallet.formerKeys?.some((former) => former.key === key) === true) {
+    return new QuorateError('key-unusable', `the signing key in ${home} was replaced`, {
+      hint: 'Use the folder with the current key. If that key is lost, run quorate shares enroll with an empty --home.',
+    });
+  }
+  return new QuorateError('key-unusable', `the signing key in ${home} does not match ${node}'s key in quorate.yaml`, {
+    hint:
+      'Check --node and --home. If the key is new, have an operator pin it and distribute the changed file to every machine: ' +
+      `quorate shares replace-key ${wallet.name} --node ${node} --key ${key}`,
+  });
+}
+
+/**
+ * Logs a node in where its shares are.
+ * @throws QuorateError `usage` (no such node), `cluster-mismatch` (another cluster than the one that is pinned), and as
+ * logins do.
+ */
+export async function openNodeStore(
+  context: CommandContext,
+  known: ResolvedWallet,
+  { name, state, keys }: OpenedNodeKeys,
+): Promise<MpcNode> {
+  for (const line of formatSharedClusterWarnings(known.sharedBy())) context.output.warn(line);
+  const { choice, mount, namespace, auth, clusterId: pinned } = getShareLocation(known, name);
+  const where = namespace === undefined ? choice : { ...choice, homeNamespace: namespace };
+  // Loaded once the connection is under way, so that neither waits for the other.
+  const loading = new Promise((resolve) => setImmediate(resolve)).then(() => import('../shares/kv-store.ts'));
+  const { session } = await logInToCluster(context, where, { unchecked: true, ...omitUndefined({ auth }) }).catch(
+    async (error: unknown) => {
+      // Another cluster does not know the login: nobody is to issue a new one for that.
+      if (pinned !== undefined && isQuorateError(error, 'denied')) {
+        const { peers } = await context.cluster(where);
+        const asked = peers.map((peer) => peer.sealStatus({ signal: context.signal }).catch(() => undefined));
+        const id = (await Promise.all(asked)).find((status) => status?.clusterId !== undefined)?.clusterId;
+        if (id !== undefined) assertNodeClusterId(name, pinned, id);
+      }
+      throw error;
+    },
+  );
+  if (pinned !== undefined) assertNodeClusterId(name, pinned, await fetchSessionClusterId(context, session));
+  const { createKvNodeStore } = await loading;
+  return { name, state, keys, store: createKvNodeStore(session, mount, known.wallet, context.signal) };
+}
+
+type Clusters = Readonly<Record<string, ClusterConfig>>;
+
+/** Nodes that share a cluster; whoever is root there reads the stores of all of them. */
+export type SharedClusterGroups = readonly (readonly string[])[];
+
+/**
+ * The nodes that share a cluster by what quorate.yaml says: one address or one pinned id is one cluster, whatever names
+ * it has. What the clusters themselves say comes to that with `live`, their ids by node.
+ */
+function findSharedClusters(
+  { nodes }: WalletConfig,
+  clusters: Clusters,
+  live: ReadonlyMap<string, string> = new Map(),
+): SharedClusterGroups {
+  const groups: { readonly marks: Set<string>; readonly members: string[] }[] = [];
+  for (const [node, { cluster }] of Object.entries(nodes)) {
+    const described = clusters[cluster];
+    const marks = new Set([
+      ...(described?.peers ?? []).map(({ address }) => address.replace(/\/+$/, '').toLowerCase()),
+      ...[described?.['cluster-id'], live.get(node)].filter((id) => id !== undefined).map((id) => id.toLowerCase()),
+    ]);
+    const [first, ...others] = groups.filter((known) => [...marks].some((mark) => known.marks.has(mark)));
+    if (first === undefined) groups.push({ marks, members: [node] });
+    else {
+      for (const one of [...others, { marks, members: [node] }]) {
+        first.members.push(...one.members);
+        for (const mark of one.marks) first.marks.add(mark);
+      }
+      for (const one of others) groups.splice(groups.indexOf(one), 1);
+    }
+  }
+  return groups.filter(({ members }) => members.length > 1).map(({ members }) => members);
+}
+
+/** @throws QuorateError `policy`, unless that is accepted. */
+function assertSeparateClusters(wallet: string, shared: SharedClusterGroups, accepted: boolean): void {
+  const [one] = shared;
+  if (one === undefined || accepted) return;
+  throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
+    hint: 'Give each node its own cluster, or set accept-shared-root: true. A root token there can read both stores.',
+  });
+}
+
+/** @throws QuorateError `policy`: two nodes that write to one place would overwrite each other. */
+function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, clusters: Clusters): void {
+  const places = new Map<string, string>();
+  for (const [node, { cluster, namespace, mount }] of Object.entries(nodes)) {
+    const inside = [clusters[cluster]?.namespace, namespace].filter((one) => one !== undefined).at(-1) ?? '';
+    const place = JSON.stringify([clusters[cluster]?.peers[0]?.address ?? cluster, inside, mount]);
+    const other = places.get(place);
+    if (other !== undefined) {
+      throw new QuorateError('policy', `${other} and ${node} of ${wallet} store their shares at the same KV path`, {
+        hint: 'Give each node its own mount or namespace, or ideally its own cluster.',
+      });
+    }
+    places.set(place, node);
+  }
+}
+
+export function formatSharedClusterWarnings(shared: SharedClusterGroups): string[] {
+  return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their stores`);
+}

@@ -1,0 +1,202 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { CommandContext } from '../../../cli/context.ts';
+import { parseIntegerOption } from '../../../cli/integer-option.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
+import { isShareLost, type PublishedStatement, type Wallet } from '../../shares/epochs.ts';
+import { readNodeWalletState } from '../../shares/node-state.ts';
+import { type RefreshStepResult, runNextRefreshStep, type PendingRefreshPhase } from '../../shares/refresh-steps.ts';
+import { findShareLossError } from '../../shares/stored-share.ts';
+import type { MpcNode } from '../../shares/node-interfaces.ts';
+import { listWalletAdvice } from '../../shares/status.ts';
+import { warnIfNoRedundancy } from './status-report.ts';
+import type { ResolvedWallet } from '../../cli/load-wallet.ts';
+import { listNodesKeepingPreviousEpoch } from '../../shares/confirmation.ts';
+import { publishBackupReport } from '../../shares/confirm-and-retire.ts';
+
+export const INITIAL_POLL_INTERVAL_MS = 250;
+const MAX_POLL_INTERVAL_MS = 2000;
+const NEW_SNAPSHOT_WARNING =
+  'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
+
+export const waitForEpochOption = {
+  wait: {
+    value: 'SECONDS',
+    description: "then continue this node's refresh steps until the epoch is settled, for at most this long",
+  },
+} as const;
+
+export function parseWaitDeadline(wait: string | undefined): number {
+  return Date.now() + 1000 * (wait === undefined ? 0 : parseIntegerOption(wait, '--wait', 0));
+}
+
+/** The steps that a node took, in words, and the statements that it still waits for. */
+export interface RefreshProgress {
+  readonly did: readonly string[];
+  readonly waitsFor: PendingRefreshPhase | undefined;
+  /** The matters that are left for a person. */
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Takes the node's steps, and waits for the other nodes until the deadline.
+ * @param staged the epoch that this command has staged.
+ * @throws QuorateError `epoch-conflict` when that epoch was abandoned; `share-undecryptable`; as `advance`.
+ */
+export async function runRefreshUntilSettled(
+  context: CommandContext,
+  known: ResolvedWallet,
+  opened: MpcNode,
+  until: number,
+  { staged, done = [] }: { readonly staged?: number; readonly done?: readonly string[] } = {},
+): Promise<RefreshProgress> {
+  const { wallet } = known;
+  const { node, changed } = watchStoreChanges(opened);
+  const did = [...done];
+  let waitsFor: PendingRefreshPhase | undefined;
+  for (;;) {
+    const taken = await runRefreshSteps(wallet, node);
+    did.push(...taken.steps);
+    const isNews = taken.waitsFor !== waitsFor;
+    waitsFor = taken.waitsFor;
+    if (waitsFor === undefined || Date.now() >= until) break;
+    if (isNews) context.output.say(describeWait(waitsFor));
+    for (let pause = INITIAL_POLL_INTERVAL_MS; Date.now() < until; pause = nextPollInterval(pause)) {
+      await sleepUnlessCancelled(pause, context.signal);
+      if (await changed()) break;
+    }
+  }
+  if (did.length === 0 && waitsFor === undefined) await renewBackup(wallet, node);
+  return { did, waitsFor, warnings: await collectRefreshWarnings(wallet, node, { did, waitsFor }, staged) };
+}
+
+/** A node with nothing else to do reads its backup again, and rewrites the copies that are gone. */
+async function renewBackup(wallet: Wallet, node: MpcNode): Promise<void> {
+  const { backUp } = node;
+  if (backUp === undefined) return;
+  await node.state.exclusively(async () => {
+    const { view } = await readNodeWalletState(wallet, node);
+    const current = view.epochs.get(view.committed);
+    if (current !== undefined && !isShareLost(current, node.name))
+      await publishBackupReport(node, await backUp(current));
+  });
+}
+
+/** @returns the warnings. */
+async function collectRefreshWarnings(
+  wallet: Wallet,
+  node: MpcNode,
+  { did, waitsFor }: Omit<RefreshProgress, 'warnings'>,
+  staged: number | undefined,
+): Promise<string[]> {
+  const { view } = await readNodeWalletState(wallet, node);
+  const isOpen = waitsFor === 'staging' || waitsFor === 'signatures';
+  if (
+    staged !== undefined &&
+    !isOpen &&
+    view.committed < staged &&
+    (view.epochs.get(staged)?.abandoned.size ?? 0) > 0
+  ) {
+    throw new QuorateError(
+      'epoch-conflict',
+      `${wallet.name}: epoch ${staged} was abandoned, and its shares are not used`,
+      {
+        hint: 'Run the MPC protocol again on all nodes, while an operator runs quorate shares refresh --next --wait.',
+      },
+    );
+  }
+  const current = view.epochs.get(view.committed);
+  const loss = current && !isOpen ? await findShareLossError(wallet, node, current) : undefined;
+  // With a spare node, reporting the loss is a regular step towards the next epoch.
+  if (loss !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw loss;
+  // Once this node has retired the earlier epoch, the other nodes' retirements are only on their way.
+  const keeps = current !== undefined && listNodesKeepingPreviousEpoch(wallet, view, current).includes(node.name);
+  const shown = {
+    'epoch-kept': keeps && waitsFor === undefined,
+    'backup-missing': waitsFor === 'backups',
+    'share-lost': !isOpen,
+    'attempts-differ': true,
+    'no-evidence': false,
+    'store-rolled-back': false,
+    'unknown-signer': false,
+  };
+  return [
+    ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT_WARNING] : []),
+    ...listWalletAdvice(wallet, view).flatMap(({ code, text }) => (shown[code] ? [text] : [])),
+  ];
+}
+
+/** Prints the command's result. @param more further keys for the JSON. @returns 3 while the node waits for others. */
+export function reportRefreshProgress(
+  context: CommandContext,
+  known: ResolvedWallet,
+  node: MpcNode,
+  progress: RefreshProgress,
+  more: object = {},
+): ExitStatus {
+  const { did, waitsFor, warnings } = progress;
+  const lines = [...did, ...(waitsFor === undefined ? [] : [describeWait(waitsFor)])];
+  const result = { wallet: known.wallet.name, node: node.name, ...more, did, waitsFor: waitsFor ?? null };
+  context.output.result(result, () => (lines.length === 0 ? ['nothing to do'] : lines));
+  for (const warning of warnings) context.output.warn(warning);
+  warnIfNoRedundancy(context, known);
+  return waitsFor === undefined ? EXIT.done : EXIT.sealed;
+}
+
+function describeWait(waitsFor: PendingRefreshPhase): string {
+  return waitsFor === 'backups' ? 'waiting for the backups of all nodes' : `waiting for the ${waitsFor} of other nodes`;
+}
+
+/**
+ * The node, and whether its store has other statements than at its last step. Only then is there another step to take, and
+ * a step reads the encrypted shares too.
+ */
+export function watchStoreChanges({ store, ...node }: MpcNode): {
+  readonly node: MpcNode;
+  readonly changed: () => Promise<boolean>;
+} {
+  let seen: readonly PublishedStatement[] = [];
+  const statements = async (): Promise<readonly PublishedStatement[]> => (seen = await store.statements());
+  return {
+    node: { ...node, store: { ...store, statements } },
+    changed: async () => !isDeepStrictEqual(seen, await store.statements()),
+  };
+}
+
+/**
+ * Takes every step that a node can take now.
+ * @throws QuorateError `outcome-unknown` when a step repeats, which could go on for ever; as `advance`.
+ */
+export async function runRefreshSteps(
+  wallet: Wallet,
+  node: MpcNode,
+): Promise<{ readonly steps: readonly string[]; readonly waitsFor: PendingRefreshPhase | undefined }> {
+  const steps: string[] = [];
+  for (;;) {
+    const step = await runNextRefreshStep(wallet, node);
+    if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
+    const words = describeStep(step);
+    if (steps.includes(words)) {
+      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but the update was not saved in its store`, {
+        hint: 'Check the policies for another client that writes to the store, and try again. Nothing is lost.',
+      });
+    }
+    steps.push(words);
+  }
+}
+
+function describeStep({ did, epoch }: Exclude<RefreshStepResult, { did: 'nothing' }>): string {
+  if (did === 'lost') return `reported that it cannot read its share of epoch ${epoch}`;
+  return did === 'found' ? `reported that it can read its share of epoch ${epoch} again` : `${did} epoch ${epoch}`;
+}
+
+/** The next statement after a change comes soon, but an offline node can take hours. */
+export function nextPollInterval(pause: number): number {
+  return Math.min(2 * pause, MAX_POLL_INTERVAL_MS);
+}
+
+export async function sleepUnlessCancelled(milliseconds: number, signal: AbortSignal): Promise<void> {
+  await sleep(milliseconds, undefined, { signal }).catch(() => {
+    throw new QuorateError('cancelled', 'cancelled; nothing is lost, and you can continue at any time');
+  });
+}

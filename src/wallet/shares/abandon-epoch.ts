@@ -1,0 +1,159 @@
+import { isVerifiableScheme } from './commitment.ts';
+import type { ShareHeader } from './envelope.ts';
+import {
+  ABANDONED_STATEMENT,
+  buildShareSetKey,
+  type EpochState,
+  isEpochUncommittable,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import {
+  nodeEpochConflictError,
+  getLastSignedEpoch,
+  signAndPublishStatement,
+  readNodeWalletState,
+  saveCommittedEpoch,
+  requireNodeState,
+} from './node-state.ts';
+import {
+  destroyEpoch,
+  findShareLossError,
+  listStoredEpochs,
+  publishEpochAcknowledgement,
+  publishShareReadability,
+} from './stored-share.ts';
+import type { MpcNode, NodeState } from './node-interfaces.ts';
+import { serialiseStatement } from './statement.ts';
+
+/**
+ * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node has
+ * lost, it abandons only that share: the other nodes stop waiting, and this node can take part in the next epoch.
+ * @throws QuorateError `epoch-conflict` when this node has signed the commit record and can read its share, or when fewer
+ * than a threshold of other nodes have acknowledged theirs; `epoch-stale`; `node-busy`.
+ */
+export function abandonEpochOrLostShare(wallet: Wallet, node: MpcNode, epoch: number): Promise<'epoch' | 'share'> {
+  return node.state.exclusively(async () => {
+    const { view } = await readNodeWalletState(wallet, node);
+    const current = view.epochs.get(view.committed);
+    const isAwaited = current?.epoch === epoch && !current.acknowledged.has(node.name);
+    if (!isAwaited || (await findShareLossError(wallet, node, current)) === undefined) {
+      await abandonEpoch(wallet, node, view, epoch);
+      return 'epoch';
+    }
+    if (current.acknowledged.size < wallet.threshold) {
+      const needed = `${wallet.threshold} nodes have acknowledged theirs`;
+      throw nodeEpochConflictError(wallet, epoch, `this node can only abandon its lost share once ${needed}`);
+    }
+    await saveCommittedEpoch(wallet, node, current);
+    await publishShareReadability(wallet, node, current, false);
+    await publishEpochAcknowledgement(wallet, node, current);
+    return 'share';
+  });
+}
+
+/**
+ * Without this node's signature the epoch's commit record can never exist. The decision is on disk and published before
+ * the share is destroyed; if the process is killed in between, `discardFailedEpochs` finishes the work.
+ * @throws QuorateError `epoch-conflict` when this node has signed the commit record, or that of an earlier open epoch.
+ */
+export async function abandonEpoch(wallet: Wallet, node: MpcNode, view: WalletState, epoch: number): Promise<void> {
+  const state = await requireNodeState(node);
+  const signed = getLastSignedEpoch(state);
+  if (epoch <= state.committed || epoch === signed || view.epochs.get(epoch)?.votes.has(node.name) === true) {
+    throw nodeEpochConflictError(
+      wallet,
+      epoch,
+      "this node has already signed the epoch's commit record, which cannot be undone",
+    );
+  }
+  if (signed > epoch) throw nodeEpochConflictError(wallet, epoch, 'a later epoch is in progress');
+  const open = findPendingSignedEpoch(node.name, state, view);
+  if (open !== undefined)
+    throw nodeEpochConflictError(wallet, epoch, `epoch ${open}, which this node has signed, is in progress`);
+  // The decision for a later epoch already keeps the node from signing this one.
+  if ((state.decided?.epoch ?? 0) <= epoch) {
+    await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });
+  }
+  await signAndPublishStatement(
+    node,
+    'abandoned',
+    serialiseStatement(ABANDONED_STATEMENT, { wallet: wallet.name, epoch }),
+  );
+  await destroyEpoch(node, epoch);
+}
+
+/** Whether a node at epoch `committed` signs no commit record of an epoch, or has signed one that cannot be completed. */
+export function isEpochUnsignable(one: EpochState, node: string, committed: number): boolean {
+  return isEpochUncommittable(one) || (one.staged.get(node)?.header.previous ?? committed) !== committed;
+}
+
+/**
+ * Destroys this node's shares of epochs that were never committed and never will be, and abandons those that cannot be
+ * completed. An epoch that this node has signed stays until the wallet is past it, because the node that abandoned it
+ * might have signed it as well. Committed epochs are only destroyed by `retire`.
+ * @returns the epoch that it abandoned now; the next call takes the next one.
+ */
+export async function discardFailedEpochs(
+  wallet: Wallet,
+  node: MpcNode,
+  state: NodeState,
+  view: WalletState,
+): Promise<number | undefined> {
+  const current = view.epochs.get(view.committed);
+  const previous = current?.previous ?? 0;
+  const signed = getLastSignedEpoch(state);
+  const open = findPendingSignedEpoch(node.name, state, view);
+  for (const epoch of await listStoredEpochs(node)) {
+    if (epoch === view.committed || epoch <= previous) continue;
+    const known = view.epochs.get(epoch);
+    if (epoch < view.committed) {
+      await destroyEpoch(node, epoch);
+      continue;
+    }
+    if (known?.votes.has(node.name) === true || epoch === signed) continue;
+    if (known?.abandoned.has(node.name) === true) {
+      await destroyEpoch(node, epoch);
+      continue;
+    }
+    const isDead =
+      epoch <= (state.decided?.epoch ?? 0) ||
+      (known !== undefined &&
+        (isEpochUnsignable(known, node.name, view.committed) || isRestagedLater(known, node.name, view)));
+    if (!isDead || signed > epoch || open !== undefined) continue;
+    await abandonEpoch(wallet, node, view, epoch);
+    return epoch;
+  }
+  return undefined;
+}
+
+/** Whether the node has staged the share of this run again, under a later number. */
+function isRestagedLater({ epoch, staged }: EpochState, node: string, { epochs }: WalletState): boolean {
+  const header = staged.get(node)?.header;
+  if (header === undefined || !identifiesProtocolRun(header)) return false;
+  return [...epochs.values()].some((later) => {
+    const again = later.staged.get(node)?.header;
+    return (
+      later.epoch > epoch &&
+      again !== undefined &&
+      !isEpochUncommittable(later) &&
+      buildShareSetKey(again) === buildShareSetKey(header)
+    );
+  });
+}
+
+/** Whether a header tells its run from all others. Without that, the shares of two runs look the same. */
+export function identifiesProtocolRun({ run, from, scheme }: ShareHeader): boolean {
+  return (run ?? from) !== undefined || isVerifiableScheme(scheme);
+}
+
+/** The epoch whose commit record this node has signed, if that can still be completed. */
+export function findPendingSignedEpoch(
+  node: string,
+  { committed, decided }: NodeState,
+  view: WalletState,
+): number | undefined {
+  if (decided === undefined || decided.decision === 'abandoned' || decided.epoch <= committed) return undefined;
+  const known = view.epochs.get(decided.epoch);
+  return known !== undefined && isEpochUnsignable(known, node, committed) ? undefined : decided.epoch;
+}

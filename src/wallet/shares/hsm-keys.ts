@@ -1,0 +1,121 @@
+import { createHash } from 'node:crypto';
+import { QuorateError } from '../../core/errors.ts';
+import type { Pkcs11KeyInfo } from '../../hsm/pkcs11/keys.ts';
+import type { IsolatedPkcs11Session } from '../../hsm/pkcs11/ipc-messages.ts';
+import { type HpkeDecryptor, createHsmDecryptor } from './hpke.ts';
+import type { NodeKeys } from './node-interfaces.ts';
+import { formatRawPublicKey } from './public-key.ts';
+import { createUnavailableSigner, type NodeSigner } from './signing.ts';
+
+/** A session with the node's token, logged in; to make and destroy keys it must be one that may write. */
+type TokenSession = Pick<
+  IsolatedPkcs11Session,
+  'findKeys' | 'generateP256' | 'pointP256' | 'signP256' | 'deriveP256' | 'destroyKey'
+>;
+
+const SIGNING_KEY_LABEL = 'quorate-node-signing';
+const labelOf = (wallet: string, epoch: number): string => `quorate-${wallet}-epoch-${epoch}`;
+const idOf = (label: string): Uint8Array => createHash('sha256').update(label).digest().subarray(0, 20);
+
+/**
+ * Makes the signing key on the token, unless there is one.
+ * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
+ */
+export async function ensureHsmSigningKey(
+  session: TokenSession,
+): Promise<{ readonly signer: NodeSigner; readonly made: boolean }> {
+  const made = (await find(session, SIGNING_KEY_LABEL, 'sign')) === undefined;
+  if (made) await session.generateP256({ label: SIGNING_KEY_LABEL, id: idOf(SIGNING_KEY_LABEL) }, 'sign');
+  const signer = await signerOf(session);
+  if (signer.absent !== undefined) throw signer.absent;
+  return { signer, made };
+}
+
+export async function hasHsmEpochKeys(session: TokenSession, wallet: string): Promise<boolean> {
+  const keys = await session.findKeys({ class: 'private', type: 'EC' });
+  return keys.some(({ label }) => label.startsWith(`quorate-${wallet}-epoch-`));
+}
+
+/**
+ * The node's keys for one wallet, in its token: a P-256 key that signs, and one for each epoch that computes an ECDH.
+ * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
+ */
+export async function openHsmNodeKeys(session: TokenSession, wallet: string): Promise<NodeKeys> {
+  const opener = async (epoch: number): Promise<HpkeDecryptor | undefined> => {
+    const found = await find(session, labelOf(wallet, epoch), 'derive');
+    if (found === undefined) return undefined;
+    return createHsmDecryptor(found.point, (point) => session.deriveP256(found.key, point));
+  };
+  return {
+    signer: await signerOf(session),
+    opener,
+    make: async (epoch) => {
+      const label = labelOf(wallet, epoch);
+      if ((await find(session, label, 'derive')) === undefined) {
+        await session.generateP256({ label, id: idOf(label) }, 'derive');
+      }
+      const made = await opener(epoch);
+      if (made === undefined)
+        throw new QuorateError('hsm-key-missing', `the key ${label} is missing from the HSM token`);
+      return made.key;
+    },
+    epochs: async () => {
+      const start = labelOf(wallet, 0).slice(0, -1);
+      const keys = await session.findKeys({ class: 'private', type: 'EC' });
+      const numbers = keys.filter(({ label }) => label.startsWith(start)).map(({ label }) => label.slice(start.length));
+      return numbers.filter((number) => /^[1-9]\d*$/.test(number)).map(Number);
+    },
+    destroy: async (epoch) => {
+      // The private half first: killed in between, what is left opens nothing.
+      for (const wanted of ['private', 'public'] as const) {
+        for (const key of await session.findKeys({ label: labelOf(wallet, epoch), class: wanted })) {
+          await session.destroyKey(key);
+        }
+      }
+    },
+  };
+}
+
+async function signerOf(session: TokenSession): Promise<NodeSigner> {
+  const found = await find(session, SIGNING_KEY_LABEL, 'sign');
+  if (found === undefined) {
+    return createUnavailableSigner(
+      new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
+        hint:
+          'On a new node, run quorate shares enroll --token. If the key is lost, run that too, and then have an ' +
+          'operator run quorate shares replace-key.',
+      }),
+    );
+  }
+  return {
+    key: formatRawPublicKey('p256', found.point),
+    sign: (bytes) => session.signP256(found.key, createHash('sha256').update(bytes).digest()),
+  };
+}
+
+/** A pair by its label. Its private half must have been made on the token, and never have left it. */
+async function find(
+  session: TokenSession,
+  label: string,
+  use: 'sign' | 'derive',
+): Promise<{ readonly key: Pkcs11KeyInfo; readonly point: Uint8Array } | undefined> {
+  const [key, ...others] = await session.findKeys({ label, class: 'private', type: 'EC' });
+  if (key === undefined) return undefined;
+  const halves = await session.findKeys({ label, class: 'public', type: 'EC' });
+  if (others.length > 0 || halves.length > 1) {
+    throw new QuorateError('hsm-key-ambiguous', `the HSM token has several keys labelled ${label}`, {
+      hint: 'Find out which one the node uses, and remove the others.',
+    });
+  }
+  const { flags } = key;
+  const [half] = halves;
+  const point = half === undefined ? undefined : await session.pointP256(half);
+  // Some tokens do not tell whether a key was ever extractable; what they tell must be right.
+  const stayed = flags.extractable !== true && flags.neverExtractable !== false && flags.local !== false;
+  if (point === undefined || !stayed || flags[use] === false) {
+    throw new QuorateError('hsm-key-unfit', `the key ${label} was not created by quorate on this HSM token`, {
+      hint: 'Use a non-extractable P-256 key that was generated on the token. Check the key with quorate hsm inspect.',
+    });
+  }
+  return { key, point };
+}

@@ -1,0 +1,196 @@
+import { generateKeyPairSync } from 'node:crypto';
+import { promises } from 'node:fs';
+import { join } from 'node:path';
+import * as v from 'valibot';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { withFileLock } from '../../core/files/file-lock.ts';
+import { toFileError } from '../../core/files/file-errors.ts';
+import {
+  createFileAtomically,
+  ignoreMissingFile,
+  readSecretFile,
+  readTextFile,
+  replaceFile,
+  syncFolder,
+} from '../../core/files/files.ts';
+import { type HpkeDecryptor, createDecryptorFromPem } from './hpke.ts';
+import type { NodeKeys, NodeState, NodeStateFile } from './node-interfaces.ts';
+import { createUnavailableSigner, type NodeSigner, createSignerFromPem } from './signing.ts';
+
+/**
+ * A node's own folder, 0700, on the node's own disk and in no backup that leaves it: its signing key, and for each
+ * wallet the keys of its epochs and its state.
+ *   signing.key   WALLET.epoch-3.key   WALLET.state.json   WALLET.commit.json   WALLET.lock.… (while a process is at its state)
+ */
+
+/** For another process of this node to be done with a wallet's state, in milliseconds. */
+const STATE_LOCK_TIMEOUT_MS = 120_000;
+const MAX_RECORD_BYTES = 2 << 20;
+const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
+const SIGNING_KEY_FILE = 'signing.key';
+/** What systemd calls the signing key where it brings that to the node's unit. */
+const SIGNING_KEY_CREDENTIAL = 'quorate-signing-key';
+
+const stateSchema = v.strictObject({
+  committed: v.pipe(v.number(), v.integer(), v.minValue(0)),
+  decided: v.exactOptional(
+    v.strictObject({ epoch: v.pipe(v.number(), v.integer(), v.minValue(1)), decision: v.string() }),
+  ),
+  signed: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1))),
+  early: v.exactOptional(v.array(v.string())),
+  booted: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1))),
+});
+
+/**
+ * Makes the signing key, unless there is one.
+ * @returns the signer, and whether it was made now.
+ * @throws QuorateError `file-mode`, `key-unusable`, and as files do.
+ */
+export async function ensureFileSigningKey(
+  home: string,
+  credentials?: string,
+): Promise<{ readonly signer: NodeSigner; readonly made: boolean }> {
+  const given = await loadCredentialSigner(credentials);
+  if (given !== undefined) return { signer: given, made: false };
+  const pem = generateKeyPairSync('ed25519').privateKey.export(PKCS8).toString();
+  try {
+    await createFileAtomically(join(home, SIGNING_KEY_FILE), pem);
+    return { signer: createSignerFromPem(pem), made: true };
+  } catch (error) {
+    if (!isQuorateError(error, 'file-exists')) throw error;
+    const signer = await findSigner(home);
+    if (signer === undefined) throw missingSigningKey(home);
+    return { signer, made: false };
+  }
+}
+
+/** A systemd credential takes precedence over the file in the node's folder. */
+async function findSigner(home: string, credentials?: string): Promise<NodeSigner | undefined> {
+  return (await loadCredentialSigner(credentials)) ?? loadSigner(join(home, SIGNING_KEY_FILE));
+}
+
+/** The error for a node whose signing key is not in its folder. */
+function missingSigningKey(home: string): QuorateError {
+  return new QuorateError(
+    'file-missing',
+    `${join(home, SIGNING_KEY_FILE)} does not exist: this node has no signing key`,
+    {
+      hint:
+        'Check --home. On a new node, run quorate shares enroll. If the key is lost, run that too, and then have an ' +
+        'operator run quorate shares replace-key.',
+    },
+  );
+}
+
+async function loadCredentialSigner(credentials = ''): Promise<NodeSigner | undefined> {
+  return credentials === '' ? undefined : loadSigner(join(credentials, SIGNING_KEY_CREDENTIAL));
+}
+
+const loadSigner = (file: string): Promise<NodeSigner | undefined> => loadPrivateKey(file, createSignerFromPem);
+
+/** What `read` makes of the private key in a file; undefined where there is none. */
+async function loadPrivateKey<T>(file: string, read: (pem: string) => T): Promise<T | undefined> {
+  const pem = await readSecretFile(file).catch((error: unknown) => {
+    if (isQuorateError(error, 'file-missing')) return undefined;
+    throw error;
+  });
+  try {
+    return pem === undefined ? undefined : read(pem.exposeText());
+  } finally {
+    pem?.wipe();
+  }
+}
+
+/**
+ * The node's keys for one wallet, in files. @param credentials the folder of systemd's credentials, which may have the
+ * signing key in place of `home`. @throws QuorateError `file-mode`, `key-unusable`.
+ */
+export async function openFileNodeKeys(home: string, wallet: string, credentials?: string): Promise<NodeKeys> {
+  const fileOf = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
+  const read = (epoch: number): Promise<HpkeDecryptor | undefined> =>
+    loadPrivateKey(fileOf(epoch), createDecryptorFromPem);
+  return {
+    signer: (await findSigner(home, credentials)) ?? createUnavailableSigner(missingSigningKey(home)),
+    opener: read,
+    make: async (epoch) => {
+      const pem = generateKeyPairSync('x25519').privateKey.export(PKCS8).toString();
+      await createFileAtomically(fileOf(epoch), pem).catch((error: unknown) => {
+        if (!isQuorateError(error, 'file-exists')) throw error;
+      });
+      const opener = await read(epoch);
+      if (opener === undefined)
+        throw new QuorateError('file-missing', `${fileOf(epoch)} disappeared after it was created`);
+      return opener.key;
+    },
+    epochs: async () => {
+      const names = await promises.readdir(home).catch((error: unknown) => {
+        throw toFileError(home, error);
+      });
+      return names.flatMap((name) => {
+        const number = /\.epoch-([1-9]\d*)\.key$/.exec(name)?.[1] ?? '';
+        return name === `${wallet}.epoch-${number}.key` ? [Number(number)] : [];
+      });
+    },
+    destroy: (epoch) => overwriteAndUnlink(fileOf(epoch)),
+  };
+}
+
+/** What this node must not forget of one wallet. */
+export function openNodeStateFile(home: string, wallet: string): NodeStateFile {
+  const file = join(home, `${wallet}.state.json`);
+  const recordFile = join(home, `${wallet}.commit.json`);
+  return {
+    read: async () => {
+      const text = await readTextFile(file).catch((error: unknown) => {
+        if (isQuorateError(error, 'file-missing')) return undefined;
+        throw error;
+      });
+      return text === undefined ? undefined : readState(file, text);
+    },
+    write: (state) => replaceFile(file, `${JSON.stringify(state)}\n`),
+    readRecord: async () => {
+      const text = await ignoreMissingFile(readTextFile(recordFile, MAX_RECORD_BYTES));
+      const { publishedStatementSchema } = await import('./epochs.ts');
+      const result = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(publishedStatementSchema)), text ?? '[]');
+      if (result.success) return result.output;
+      throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record`, {
+        hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',
+      });
+    },
+    writeRecord: (record) => replaceFile(recordFile, `${JSON.stringify(record)}\n`),
+    exclusively: (work) =>
+      withFileLock(join(home, `${wallet}.lock`), { patience: STATE_LOCK_TIMEOUT_MS, busy: nodeBusyError }, work),
+  };
+}
+
+function nodeBusyError(): QuorateError {
+  return new QuorateError('node-busy', "another quorate process holds the lock on this node's state", {
+    hint: 'Stop any hung quorate shares or quorate node boot process on this machine, and try again. Nothing is lost.',
+  });
+}
+
+function readState(file: string, text: string): NodeState {
+  const result = v.safeParse(v.pipe(v.string(), v.parseJson(), stateSchema), text);
+  if (result.success) return result.output;
+  throw new QuorateError('file-invalid', `${file} is not a valid node state file`, {
+    hint: 'Do not delete it: without it, the node cannot detect whether the store was rolled back.',
+  });
+}
+
+/** Zeros first: on a file system that writes in place nothing is left. What a journal, SSD or snapshot keeps is not reached. */
+async function overwriteAndUnlink(file: string): Promise<void> {
+  const handle = await promises.open(file, 'r+').catch((error: unknown) => {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw new QuorateError('file-invalid', `${file}: ${(error as NodeJS.ErrnoException).code ?? 'cannot be opened'}`);
+  });
+  if (handle === undefined) return;
+  try {
+    const { size } = await handle.stat();
+    await handle.write(new Uint8Array(size), 0, size, 0);
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+  await promises.unlink(file);
+  await syncFolder(join(file, '..'));
+}

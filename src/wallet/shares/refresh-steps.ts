@@ -1,0 +1,216 @@
+import { QuorateError } from '../../core/errors.ts';
+import { discardFailedEpochs, isEpochUnsignable } from './abandon-epoch.ts';
+import {
+  canConfirmAutomatically,
+  isRevertInProgress,
+  listNodesWithLostShare,
+  listNodesWithoutBackup,
+  listUnconfirmedNodes,
+} from './confirmation.ts';
+import { hashStatementText } from './envelope.ts';
+import {
+  isAcknowledgedByAllNodes,
+  COMMIT_STATEMENT,
+  buildCommitRecord,
+  type EpochState,
+  isShareLost,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import {
+  nodeEpochConflictError,
+  signAndPublishStatement,
+  readNodeWalletState,
+  saveCommittedEpoch,
+  requireNodeState,
+} from './node-state.ts';
+import {
+  findShareLossError,
+  publishEpochAcknowledgement,
+  readVerifiedShareHeader,
+  publishShareReadability,
+} from './stored-share.ts';
+import type { MpcNode, NodeState } from './node-interfaces.ts';
+import {
+  verifyStoredShare,
+  confirmEpochAutomatically,
+  publishBackupReport,
+  retireEarlierEpochs,
+} from './confirm-and-retire.ts';
+import { restageUnderLaterEpoch } from './stage.ts';
+import { parseStatement, serialiseStatement } from './statement.ts';
+import { assertSameWalletKey } from './wallet-key.ts';
+
+/*
+ * The steps of one node towards the next epoch. Two invariants hold through lost messages, kills and repetitions.
+ *
+ * Nodes that boot at any moment have an epoch in common, and none starts an epoch without a commit record:
+ *   - a commit record exists only when every node has signed the same text, after it stored its share and read it back;
+ *   - a node's decision for an epoch is on its disk before it is published, and never changes;
+ *   - a node hands over the previous epoch too, until every node has acknowledged the commit record;
+ *   - a node that has signed a later epoch does not go to an earlier one whose last signature comes late (`follows`).
+ *
+ * The last shares that can sign are never destroyed: see `retire`.
+ */
+
+export type PendingRefreshPhase = 'staging' | 'signatures' | 'acknowledgements' | 'backups' | 'confirmations';
+
+/** The step that a node took, or the statements of other nodes that it waits for. */
+export type RefreshStepResult =
+  | {
+      readonly did:
+        | 'staged'
+        | 'signed'
+        | 'acknowledged'
+        | 'backed up'
+        | 'confirmed'
+        | 'retired'
+        | 'abandoned'
+        | 'lost'
+        | 'found';
+      readonly epoch: number;
+    }
+  | { readonly did: 'nothing'; readonly waitsFor: PendingRefreshPhase | undefined };
+
+/**
+ * Takes the node's next step, if there is one.
+ * @throws QuorateError `epoch-stale`, `epoch-conflict`, `commitment-mismatch`, `share-undecryptable`, `node-busy`, and as
+ * the store, the keys and the backup do.
+ */
+export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<RefreshStepResult> {
+  return node.state.exclusively(async () => {
+    const { state, view } = await readNodeWalletState(wallet, node);
+    const current = view.epochs.get(view.committed);
+    const followedNow = current && (await follow(wallet, node, state, current));
+    if (followedNow !== undefined) return followedNow;
+    const joined = await restageUnderLaterEpoch(wallet, node, state, view);
+    if (joined !== undefined) return { did: 'staged', epoch: joined };
+    const abandoned = await discardFailedEpochs(wallet, node, state, view);
+    if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
+    if (current !== undefined && (await retireEarlierEpochs(wallet, node, view, current))) {
+      return { did: 'retired', epoch: current.previous };
+    }
+    // Signing comes before the backup and the verifier, whose failure must not block the way out of a bad epoch.
+    const next = await signNext(wallet, node, await requireNodeState(node), view);
+    if (current === undefined || next.did !== 'nothing' || isRevertInProgress(view)) return next;
+    const secured = await backUpAndConfirm(wallet, node, view, current);
+    return secured ?? { did: 'nothing', waitsFor: next.waitsFor ?? findPendingRefreshPhase(wallet, view, current) };
+  });
+}
+
+/** Switches to the committed epoch, and keeps the other nodes informed on whether this node can read its share. */
+async function follow(
+  wallet: Wallet,
+  node: MpcNode,
+  state: NodeState,
+  current: EpochState,
+): Promise<RefreshStepResult | undefined> {
+  const { epoch } = current;
+  const loss = await findShareLossError(wallet, node, current);
+  const isAcknowledged = current.acknowledged.has(node.name);
+  if (loss !== undefined && !isAcknowledged && state.committed < epoch) {
+    // The node stays with the previous epoch, which the others hand over as long as it does not acknowledge.
+    await publishShareReadability(wallet, node, current, false);
+    throw loss;
+  }
+  // Also for a node whose disk was lost or restored since it acknowledged, which could take part in no later epoch.
+  await saveCommittedEpoch(wallet, node, current);
+  if (await publishShareReadability(wallet, node, current, loss === undefined)) {
+    return { did: loss === undefined ? 'found' : 'lost', epoch };
+  }
+  if (loss !== undefined || (isAcknowledged && state.committed === epoch)) return undefined;
+  await publishEpochAcknowledgement(wallet, node, current);
+  return { did: 'acknowledged', epoch };
+}
+
+async function signNext(
+  wallet: Wallet,
+  node: MpcNode,
+  state: NodeState,
+  view: WalletState,
+): Promise<RefreshStepResult> {
+  const current = view.epochs.get(view.committed);
+  const names = [...wallet.nodes.keys()];
+  if (current !== undefined && !names.every((name) => current.acknowledged.has(name) || isShareLost(current, name))) {
+    return { did: 'nothing', waitsFor: 'acknowledgements' };
+  }
+  const [next] = [...view.epochs.values()]
+    .filter((one) => one.epoch > view.committed && one.commit === undefined && one.staged.has(node.name))
+    .filter((one) => !isEpochUnsignable(one, node.name, view.committed))
+    .toSorted((a, b) => a.epoch - b.epoch);
+  if (next === undefined) return { did: 'nothing', waitsFor: undefined };
+  const commit = buildCommitRecord(wallet, next);
+  if (commit === undefined) return { did: 'nothing', waitsFor: 'staging' };
+  if (next.votes.has(node.name)) return { did: 'nothing', waitsFor: 'signatures' };
+  await signCommit(wallet, node, state, view, { ...next, commit: serialiseStatement(COMMIT_STATEMENT, commit) });
+  return { did: 'signed', epoch: next.epoch };
+}
+
+/** Every check that can refuse the epoch runs here, before the signature that cannot be taken back. */
+async function signCommit(
+  wallet: Wallet,
+  node: MpcNode,
+  state: NodeState,
+  view: WalletState,
+  next: EpochState & { readonly commit: string },
+): Promise<void> {
+  const { epoch, commit: text } = next;
+  const decision = hashStatementText(text);
+  const { decided } = state;
+  if (decided !== undefined && (decided.epoch > epoch || (decided.epoch === epoch && decided.decision !== decision))) {
+    throw nodeEpochConflictError(
+      wallet,
+      epoch,
+      'this node has already abandoned this epoch, signed a different commit record for it, or moved on to a later epoch',
+    );
+  }
+  // The decision is final, and its signature may be out already. Holding it back now would block every later epoch.
+  if (decided?.epoch === epoch) return signAndPublishStatement(node, 'commit', text);
+  if (parseStatement(COMMIT_STATEMENT, text).previous !== state.committed) {
+    throw nodeEpochConflictError(
+      wallet,
+      epoch,
+      `this epoch does not follow epoch ${state.committed}, which this node uses`,
+    );
+  }
+  const loss = await findShareLossError(wallet, node, next);
+  if (loss !== undefined) {
+    throw new QuorateError(loss.code, loss.message, {
+      hint: `This epoch is not committed. Abandon it: quorate shares refresh ${wallet.name} --node ${node.name} --abandon ${epoch}`,
+    });
+  }
+  await assertSameWalletKey(wallet, view, await readVerifiedShareHeader(wallet, node, next));
+  await verifyStoredShare(wallet, node, next);
+  await node.state.write({ ...state, decided: { epoch, decision } });
+  await signAndPublishStatement(node, 'commit', text);
+}
+
+/** Backs the committed epoch up, and confirms it. */
+async function backUpAndConfirm(
+  wallet: Wallet,
+  node: MpcNode,
+  view: WalletState,
+  current: EpochState,
+): Promise<RefreshStepResult | undefined> {
+  if (isShareLost(current, node.name)) return undefined;
+  if (node.backUp !== undefined && listNodesWithoutBackup(wallet, current).includes(node.name)) {
+    await publishBackupReport(node, await node.backUp(current));
+    return { did: 'backed up', epoch: current.epoch };
+  }
+  const isConfirmed = await confirmEpochAutomatically(wallet, node, view, current);
+  return isConfirmed ? { did: 'confirmed', epoch: current.epoch } : undefined;
+}
+
+/** The statements that are still to come for a committed epoch. An epoch without any evidence awaits none. */
+export function findPendingRefreshPhase(
+  wallet: Wallet,
+  view: WalletState,
+  current: EpochState,
+): PendingRefreshPhase | undefined {
+  if (!isAcknowledgedByAllNodes(wallet, current)) return 'acknowledgements';
+  if (listNodesWithLostShare(wallet, current).length > 0) return undefined;
+  if (listNodesWithoutBackup(wallet, current).length > 0) return 'backups';
+  const isPending = listUnconfirmedNodes(wallet, view, current).length > 0;
+  const hasBegun = current.confirmed.size > 0 || canConfirmAutomatically(wallet, current);
+  return isPending && hasBegun ? 'confirmations' : undefined;
+}

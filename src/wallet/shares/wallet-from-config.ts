@@ -1,0 +1,31 @@
+import type { WalletConfig } from '../../config/config.ts';
+import { type BackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { hashStatementText } from './envelope.ts';
+import type { Wallet } from './epochs.ts';
+
+/** The wallet that quorate.yaml describes, as statements are checked against it. */
+export function buildWalletFromConfig(name: string, config: WalletConfig): Wallet {
+  const nodes = Object.entries(config.nodes);
+  const given =
+    typeof config.verifier === 'string' ? { 'program': config.verifier, 'reads-share': false } : config.verifier;
+  const verifier = given && { program: given.program, readsShare: given['reads-share'] };
+  return {
+    name,
+    threshold: config.threshold,
+    nodes: new Map(nodes.map(([node, described]) => [node, described['signing-key']])),
+    formerKeys: nodes.flatMap(([node, described]) =>
+      described['former-signing-keys'].map((former) => ({ node, key: former.key, lastEpoch: former['last-epoch'] })),
+    ),
+    backups: new Map(
+      nodes.flatMap(([node, { backup }]) => (backup === undefined ? [] : [[node, hashBackupCustodians(backup)]])),
+    ),
+    ...omitUndefined({ publicKey: config['public-key'], verifier }),
+  };
+}
+
+/** The hash by which statements name a backup's threshold and custodians. */
+export function hashBackupCustodians({ threshold, custodians }: BackupConfig): string {
+  const people = custodians.map((one) => listCustodianIdentifiers(one).join(' ')).sort();
+  return hashStatementText(JSON.stringify([threshold, people]));
+}

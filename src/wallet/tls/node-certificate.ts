@@ -1,0 +1,142 @@
+import { createPrivateKey, webcrypto, X509Certificate } from 'node:crypto';
+import { join } from 'node:path';
+import { isQuorateError } from '../../core/errors.ts';
+import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
+import { readSecretFile, readTextFile, replaceFile } from '../../core/files/files.ts';
+import { Secret } from '../../core/secret.ts';
+import { loadX509, ensureTrailingNewline, exportPrivateKeyPem } from '../../core/x509.ts';
+import { type PinnedSigningKey, parseSigningPublicKey, type NodeSigner } from '../shares/signing.ts';
+import {
+  formatRootSubject,
+  signCertificateWithNodeKey,
+  CERTIFICATE_BACKDATE_MS,
+  type NodeRootCertificate,
+  type NodeTrustRoots,
+} from './root-certificate.ts';
+
+/** What the node's program reads, in a folder of its own. Each file is replaced in one step, and is whole by itself. */
+export const NODE_TLS_FILES = {
+  /** The private key, then its certificate. */
+  node: 'node.pem',
+  /** The root certificates of the other nodes. */
+  peers: 'peers.pem',
+} as const;
+
+const HOUR_MS = 60 * 60 * 1000;
+const CERTIFICATE_LIFETIME_MS = 24 * HOUR_MS;
+/** The timer renews every six hours: less than this is left only where it does not run. */
+const MIN_REMAINING_VALIDITY_MS = 12 * HOUR_MS;
+
+/** Writes a new key and certificate of a node, and whom it trusts. @returns until when the certificate is valid. */
+export async function writeNodeTlsFiles(
+  folder: string,
+  wallet: string,
+  { own, peers }: NodeTrustRoots,
+  signer: NodeSigner,
+): Promise<Date> {
+  const { pem, expires } = await issueNodeCertificate(wallet, own, signer);
+  try {
+    await ensurePrivateFolder(folder);
+    // First whom it trusts: a node that has a new peer must know it when it starts.
+    await replaceFile(join(folder, NODE_TLS_FILES.peers), bundle(peers));
+    await pem.expose((bytes) => replaceFile(join(folder, NODE_TLS_FILES.node), bytes));
+    return expires;
+  } finally {
+    pem.wipe();
+  }
+}
+
+/** For a program that takes no files: a new `{"node", "peers"}`, with what would be in them. The caller wipes it. */
+export async function issueNodeTlsJson(
+  wallet: string,
+  { own, peers }: NodeTrustRoots,
+  signer: NodeSigner,
+): Promise<Secret> {
+  const { pem } = await issueNodeCertificate(wallet, own, signer);
+  try {
+    return Secret.fromText(JSON.stringify({ node: pem.exposeText(), peers: bundle(peers) }));
+  } finally {
+    pem.wipe();
+  }
+}
+
+const bundle = (peers: readonly NodeRootCertificate[]): string => peers.map(({ certificate }) => certificate).join('');
+
+async function issueNodeCertificate(
+  wallet: string,
+  { node, names }: NodeRootCertificate,
+  signer: NodeSigner,
+): Promise<{ readonly pem: Secret; readonly expires: Date }> {
+  const x509 = await loadX509();
+  const keys = await webcrypto.subtle.generateKey({ name: 'ECDSA', namedCurve: 'P-256' }, true, ['sign', 'verify']);
+  const expires = new Date(Date.now() + CERTIFICATE_LIFETIME_MS);
+  const publicKey = await webcrypto.subtle.exportKey('spki', keys.publicKey);
+  const issuer = parseSigningPublicKey(signer.key).export({ type: 'spki', format: 'der' });
+  const certificate = await signCertificateWithNodeKey(x509, signer, {
+    subject: `CN=${names[0] ?? ''}`,
+    issuer: formatRootSubject(wallet, node),
+    notBefore: new Date(Date.now() - CERTIFICATE_BACKDATE_MS),
+    notAfter: expires,
+    publicKey,
+    extensions: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
+      new x509.SubjectAlternativeNameExtension(names.map((value) => ({ type: 'dns', value }))),
+      await x509.SubjectKeyIdentifierExtension.create(publicKey),
+      await x509.AuthorityKeyIdentifierExtension.create(issuer),
+    ],
+  });
+  const key = await exportPrivateKeyPem(keys.privateKey);
+  try {
+    const text = Buffer.from(ensureTrailingNewline(certificate.toString('pem')));
+    const both = key.expose((bytes) => Buffer.concat([bytes, text]));
+    const pem = new Secret(both);
+    both.fill(0);
+    return { pem, expires };
+  } finally {
+    key.wipe();
+  }
+}
+
+/**
+ * What is wrong with the files of a node: nothing where they are good for some hours.
+ * @throws QuorateError as files do, but for those that are missing.
+ */
+export async function checkNodeTlsFiles(
+  folder: string,
+  key: PinnedSigningKey,
+  { own, peers }: NodeTrustRoots,
+): Promise<{ readonly faults: readonly string[]; readonly expires?: Date }> {
+  const file = join(folder, NODE_TLS_FILES.node);
+  const pem = await readSecretFile(file).catch(missing);
+  const trusted = await readTextFile(join(folder, NODE_TLS_FILES.peers)).catch(missing);
+  const faults =
+    trusted?.trim() === bundle(peers).trim()
+      ? []
+      : [`${NODE_TLS_FILES.peers} does not contain the other nodes' pinned root certificates`];
+  if (pem === undefined) return { faults: [...faults, `${file} does not exist`] };
+  let certificate: X509Certificate;
+  let fits: boolean;
+  try {
+    const text = pem.exposeText();
+    certificate = new X509Certificate(text);
+    fits = certificate.checkPrivateKey(createPrivateKey(text));
+  } catch {
+    return { faults: [...faults, `${file} does not contain a private key and a certificate`] };
+  } finally {
+    pem.wipe();
+  }
+  const names = own.names.map((name) => `DNS:${name}`).join(', ');
+  if (!fits || !certificate.verify(parseSigningPublicKey(key)) || certificate.subjectAltName !== names) {
+    faults.push(`${NODE_TLS_FILES.node} does not belong to this node, or was issued by another root`);
+  }
+  const expires = certificate.validToDate;
+  if (expires.getTime() - Date.now() < MIN_REMAINING_VALIDITY_MS)
+    faults.push(`${NODE_TLS_FILES.node} was not renewed in time`);
+  return { faults, expires };
+}
+
+function missing(error: unknown): undefined {
+  if (!isQuorateError(error, 'file-missing')) throw error;
+}

@@ -1,0 +1,91 @@
+import { createHash } from 'node:crypto';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import { wrapWithHangingIndent } from '../core/text-layout.ts';
+import type { Alert, WatchFinding, AlertSeverity } from './finding.ts';
+
+/** Where the manual explains the rules, each under its name. */
+const MANUAL = 'docs/watch.md';
+
+/** An alert as programs get it. */
+export function formatAlertJson(
+  { state, finding, first, last, count }: Alert,
+  manual = MANUAL,
+): Record<string, unknown> {
+  const { rule, severity, who, from, what, why, next, labels, request } = finding;
+  return {
+    id: computeAlertId(finding, first),
+    state,
+    rule,
+    severity,
+    what,
+    ...omitUndefined({ who, from }),
+    ...request,
+    first: new Date(first).toISOString(),
+    last: new Date(last).toISOString(),
+    count,
+    why,
+    next,
+    runbook: `${manual}#${rule}`,
+    ...omitUndefined({ labels }),
+  };
+}
+
+/** The same when it is resolved, and should it ever be told twice. */
+function computeAlertId({ rule, subject }: WatchFinding, first: number): string {
+  return createHash('sha256')
+    .update(JSON.stringify([rule, subject, first]))
+    .digest('hex')
+    .slice(0, 16);
+}
+
+/** The colours of a terminal, or none. */
+interface Colours {
+  bad(text: string): string;
+  warn(text: string): string;
+  dim(text: string): string;
+}
+
+const COLOUR: Readonly<Record<AlertSeverity, keyof Colours>> = { critical: 'bad', warning: 'warn', info: 'dim' };
+
+const ORDER: readonly AlertSeverity[] = ['critical', 'warning', 'info'];
+
+/** Alerts as people read them, in 80 columns: the worst first, what each rule means once, and under it what it found. */
+export function formatAlertReport(alerts: readonly Alert[], colours: Colours): string[] {
+  const groups = Map.groupBy(alerts, ({ finding: { rule, severity } }) => `${rule} ${severity}`);
+  const worst = ([first]: readonly Alert[]): number => ORDER.indexOf(first?.finding.severity ?? 'info');
+  const sorted = [...groups.values()].toSorted((one, other) => worst(one) - worst(other));
+  return sorted.flatMap((group) => [
+    ...group.slice(0, 1).flatMap(({ finding }) => ruleLines(finding, colours)),
+    ...group.flatMap(formatAlertDetails),
+    '',
+  ]);
+}
+
+/** One alert as it comes. */
+export function formatAlertEvent(alert: Alert, colours: Colours): string[] {
+  if (alert.state === 'opened') return [...ruleLines(alert.finding, colours), ...formatAlertDetails(alert), ''];
+  return [...wrapWithHangingIndent(`${'resolved'.padEnd(8)}  `, `${alert.finding.rule}: ${alert.finding.what}`), ''];
+}
+
+function ruleLines({ rule, severity, why, next }: WatchFinding, colours: Colours): string[] {
+  return [
+    ...wrapWithHangingIndent(`${colours[COLOUR[severity]](severity.toUpperCase().padEnd(8))}  `, `${rule}: ${why}`),
+    ...wrapWithHangingIndent(`${INDENT}-> `, next),
+  ];
+}
+
+function formatAlertDetails({ finding, first, last, count }: Alert): string[] {
+  const { who, from, what } = finding;
+  const times = count === 1 ? [] : [`${count} times until ${showTime(last)}`];
+  const whose = who ?? (from === undefined ? [] : 'unauthenticated');
+  const rest = [...times, whose, from === undefined ? [] : `from ${from}`].flat().join(', ');
+  return [
+    ...wrapWithHangingIndent(`${showTime(first)}  `, what),
+    ...(rest === '' ? [] : wrapWithHangingIndent(' '.repeat(21), rest)),
+  ];
+}
+
+const INDENT = ' '.repeat(10);
+
+/** In UTC, as the logs have it. */
+const showTime = (at: number): string => new Date(at).toISOString().slice(0, 19).replace('T', ' ');

@@ -1,0 +1,104 @@
+import { randomBytes } from 'node:crypto';
+import * as v from 'valibot';
+import { isQuorateError } from '../core/errors.ts';
+import type { AuditEntry } from '../vault/audit/entry.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
+import { CANARY_PATH_PREFIX } from './watcher.ts';
+import type { WatchBackgroundTask } from './follow/follow.ts';
+import type { RuleAdvice, WatchRule } from './rule.ts';
+
+/** Between two requests, in milliseconds. */
+const CANARY_INTERVAL_MS = 60_000;
+/** Within this time a request has to be in a log. */
+const LOG_ARRIVAL_TIMEOUT_MS = 20_000;
+const REQUEST_TIMEOUT_MS = 5000;
+
+const ADVICE: RuleAdvice = {
+  rule: 'audit-silent',
+  severity: 'critical',
+  why: 'The server responds, but its requests reach none of the watched audit logs. With auditing disabled, an attacker can act undetected.',
+  next: "Compare the server's audit devices with the reviewed configuration, and find out who changed them.",
+};
+
+/**
+ * Makes a request to each peer now and then that has to appear in a log: a server that lost its audit device tells nobody.
+ * A peer whose requests never appeared has its log elsewhere, and is only told of by `sayUnwatched`.
+ */
+export class AuditLogCanary implements WatchRule {
+  readonly hearsCanaries = true;
+  readonly #peers: readonly Peer[];
+  readonly #signal: AbortSignal;
+  readonly #sayUnwatched: (peer: string) => void;
+  /** What was sent, by its path, and is in no log yet. */
+  readonly #pending = new Map<string, { readonly peer: string; readonly sent: number }>();
+  /** The peers whose log is followed. */
+  readonly #watched = new Set<string>();
+  readonly #heard = new Set<string>();
+  readonly #unwatched = new Set<string>();
+  #due = 0;
+
+  constructor(peers: readonly Peer[], signal: AbortSignal, sayUnwatched: (peer: string) => void) {
+    this.#peers = peers;
+    this.#signal = signal;
+    this.#sayUnwatched = sayUnwatched;
+  }
+
+  see({ request }: AuditEntry): void {
+    const sent = this.#pending.get(request.path);
+    if (sent === undefined) return;
+    this.#pending.delete(request.path);
+    this.#watched.add(sent.peer);
+    this.#heard.add(sent.peer);
+  }
+
+  save(): unknown {
+    return [...this.#watched];
+  }
+
+  restore(saved: unknown): void {
+    const read = v.safeParse(v.array(v.string()), saved);
+    if (read.success) for (const peer of read.output) this.#watched.add(peer);
+  }
+
+  readonly beside: WatchBackgroundTask = async (watcher, now) => {
+    for (const peer of this.#heard) watcher.resolve(ADVICE.rule, peer, now);
+    this.#heard.clear();
+    for (const [path, { peer, sent }] of this.#pending) {
+      if (now - sent < LOG_ARRIVAL_TIMEOUT_MS) continue;
+      this.#pending.delete(path);
+      if (this.#watched.has(peer)) {
+        watcher.report({
+          ...ADVICE,
+          subject: peer,
+          what: `a test request to ${peer} did not appear in any watched audit log`,
+          releasedWhat: `a request to ${peer} is in no log that is followed`,
+          at: now,
+        });
+      } else if (!this.#unwatched.has(peer)) {
+        this.#unwatched.add(peer);
+        this.#sayUnwatched(peer);
+      }
+    }
+    if (now < this.#due || this.#signal.aborted) return;
+    this.#due = now + CANARY_INTERVAL_MS;
+    await Promise.all(this.#peers.map((peer) => this.#send(peer)));
+  };
+
+  async #send(peer: Peer): Promise<void> {
+    const path = `${CANARY_PATH_PREFIX}${randomBytes(8).toString('hex')}`;
+    const session = peer.session();
+    try {
+      // Known before it is sent, as the log may be faster than the answer.
+      this.#pending.set(path, { peer: peer.name, sent: Date.now() });
+      const options = { timeout: REQUEST_TIMEOUT_MS, signal: this.#signal, impatient: true };
+      const { status } = await session.request('GET', path, undefined, options);
+      // A server that is sealed or away logs nothing: others tell of that.
+      if (status === 503) this.#pending.delete(path);
+    } catch (error) {
+      this.#pending.delete(path);
+      if (!isQuorateError(error)) throw error;
+    } finally {
+      session.close();
+    }
+  }
+}

@@ -1,0 +1,95 @@
+import { formatCount, formatTable } from '../../core/text-layout.ts';
+import { sanitiseLogText } from '../../core/sanitise-log-text.ts';
+import type { IdentityBaselineSummary } from './baseline.ts';
+import { type RequestKind, REQUEST_KINDS } from './request-kinds.ts';
+
+const DAYS = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun'];
+const BARS = '▁▂▃▄▅▆▇█';
+/** So many identities are shown when nobody asks for one. */
+const MAX_LISTED_IDENTITIES = 20;
+
+const TITLES: Readonly<Record<RequestKind, string>> = {
+  secrets: 'Secrets read for the first time',
+  credentials: 'Credentials issued',
+  logins: 'Logins',
+  refusals: 'Refused requests',
+};
+
+/** The identities that somebody asks for: by what they are known by, or a part of their names. */
+export const filterBaselinesByIdentity = (
+  all: readonly IdentityBaselineSummary[],
+  who: readonly string[],
+): IdentityBaselineSummary[] =>
+  all.filter(({ id, name }) => who.some((one) => id === one || name.toLowerCase().includes(one.toLowerCase())));
+
+/** For programs: from Monday 0:00 UTC on, an alert comes above `limits`. */
+export const formatBaselineJson = ({
+  id,
+  name,
+  kind,
+  days,
+  usual,
+  limits,
+}: IdentityBaselineSummary): Record<string, unknown> => ({
+  ...{ id, name: sanitiseLogText(name), kind, days, usual, limits },
+});
+
+/** What is normal for all, the busiest first: what each comes to in ten minutes on most days, and the highest that is normal. */
+export function formatBaselineOverview(all: readonly IdentityBaselineSummary[]): string[] {
+  if (all.length === 0)
+    return ['No baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
+  const people = [...groupBaselinesByIdentity(all).values()];
+  const busiest = people.toSorted((one, other) => sumOf(other) - sumOf(one)).slice(0, MAX_LISTED_IDENTITIES);
+  const rows = busiest.map((normals) => [
+    shortened(normals[0]?.name ?? ''),
+    ...REQUEST_KINDS.map((kind) => cellOf(normals.find((one) => one.kind === kind))),
+  ]);
+  const rest = people.length - busiest.length;
+  return [
+    'Requests per ten minutes: typical peak / alert threshold',
+    '',
+    ...formatTable(rows, ['who', ...REQUEST_KINDS]),
+    ...(rest > 0
+      ? ['', `and ${formatCount(rest, 'other', 'others')}: run quorate watch --explain NAME to see one`]
+      : []),
+  ];
+}
+
+export const groupBaselinesByIdentity = (
+  all: readonly IdentityBaselineSummary[],
+): ReadonlyMap<string, readonly IdentityBaselineSummary[]> => Map.groupBy(all, ({ id }) => id);
+
+/** What is normal for one identity, with its week. */
+export function formatWeeklyBaseline(normals: readonly IdentityBaselineSummary[]): string[] {
+  const [first] = normals;
+  if (first === undefined) return [];
+  return [shortened(first.name, 78), ...normals.flatMap((normal) => ['', ...kindLines(normal)])];
+}
+
+function kindLines({ kind, days, usual, limits }: IdentityBaselineSummary): string[] {
+  const [lowest, highest] = [Math.min(...limits), Math.max(...limits)];
+  const isFlat = lowest > 0.8 * highest;
+  const above = isFlat ? `alerts above ${highest}` : 'alerts above';
+  const seen = `  seen on ${formatCount(days, 'day', 'days')}; typical peak ${usual} per ten minutes, ${above}`;
+  if (isFlat) return [TITLES[kind], seen];
+  const hours = Array.from({ length: 8 }, (_, index) => (index * 3).toString().padEnd(6)).join('');
+  const week = DAYS.map((day, index) => {
+    const ofDay = limits.slice(index * 24, index * 24 + 24);
+    return `  ${day}  ${ofDay.map((limit) => barOf((limit - lowest) / (highest - lowest)).repeat(2)).join('')}`;
+  });
+  const scale = `       ${barOf(0)} ${lowest}   ${barOf(1)} ${highest}`;
+  return [TITLES[kind], seen, `  UTC  ${hours.trimEnd()}`, ...week, scale];
+}
+
+const barOf = (height: number): string => BARS[Math.round(height * (BARS.length - 1))] ?? '';
+
+const cellOf = (normal: IdentityBaselineSummary | undefined): string =>
+  normal === undefined ? '-' : `${normal.usual} / ${Math.max(...normal.limits)}`;
+
+const sumOf = (normals: readonly IdentityBaselineSummary[]): number =>
+  normals.reduce((sum, { usual }) => sum + usual, 0);
+
+function shortened(name: string, longest = 30): string {
+  const text = sanitiseLogText(name);
+  return text.length > longest ? `${text.slice(0, longest - 1)}…` : text;
+}

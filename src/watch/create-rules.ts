@@ -1,0 +1,57 @@
+import type { WatchConfig } from '../config/watch.ts';
+import { SpikeRule } from './baseline/spikes.ts';
+import type { WatchRule } from './rule.ts';
+import { createConfigurationChangeRule } from './rules/configuration.ts';
+import { createForeignShareAccessRule } from './rules/foreign-share.ts';
+import { createBruteForceRule } from './rules/brute-force.ts';
+import { createKeyMaterialRule } from './rules/key-material.ts';
+import { createNewNetworkRule } from './rules/new-network.ts';
+import { createBoundCidrViolationRule } from './rules/outside-network.ts';
+import { createCustomRule } from './rules/custom.ts';
+import { createPrivilegedPathRule } from './rules/privileged-path.ts';
+import { createQuorumOperationRule } from './rules/quorum-operation.ts';
+import { rootTokenRule } from './rules/root-token.ts';
+import { createMultipleShareAccessRule } from './rules/several-shares.ts';
+import { WalletSharePathDetector } from './rules/share-paths.ts';
+
+/** What the rules are told of the cluster, as far as it is known. */
+export interface WatchRuleContext {
+  /** What writes a path of the configuration, such as `quorate shares setup`. */
+  readonly writerOf?: (path: string) => string | undefined;
+  /** The names of the wallets. */
+  readonly wallets?: readonly string[];
+  /** The roles that the nodes of a wallet log in as. */
+  readonly nodeRoles?: (wallet: string) => readonly string[] | undefined;
+}
+
+/** By their names. */
+type Rules = Readonly<Record<string, WatchRule>>;
+
+/**
+ * Creates all rules, each with its own memory.
+ * @param settings of `quorate.yaml`.
+ * @param warn called if the log shows that a rule in `quorate.yaml` misses its target.
+ */
+export function createWatchRules(
+  { writerOf, wallets, nodeRoles }: WatchRuleContext = {},
+  settings: Partial<Pick<WatchConfig, 'rules' | 'false-alarms-a-month'>> = {},
+  warn?: (problem: string) => void,
+): Rules & { readonly spike: SpikeRule } {
+  const shares = new WalletSharePathDetector(wallets);
+  return {
+    // The space keeps a user's rule from replacing a built-in one of the same name, or being replaced by it.
+    ...Object.fromEntries((settings.rules ?? []).map((one) => [`own ${one.name}`, createCustomRule(one, warn)])),
+    'root-token': rootTokenRule,
+    'quorum-operation': createQuorumOperationRule(),
+    'privileged-path': createPrivilegedPathRule(),
+    'key-material': createKeyMaterialRule(),
+    'configuration': createConfigurationChangeRule(writerOf),
+    'foreign-share': createForeignShareAccessRule(shares, nodeRoles),
+    'several-shares': createMultipleShareAccessRule(shares),
+    'share paths': shares,
+    'outside-network': createBoundCidrViolationRule(),
+    'new-network': createNewNetworkRule(),
+    'guessing': createBruteForceRule(),
+    'spike': new SpikeRule(settings['false-alarms-a-month']),
+  };
+}

@@ -1,0 +1,45 @@
+import * as v from 'valibot';
+import { type AuditEntry, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
+import { LruMap } from '../lru-map.ts';
+import { type RuleAdvice, createRequestFinding, stripLoginUsername, type WatchRule } from '../rule.ts';
+
+const ADVICE: RuleAdvice = {
+  rule: 'guessing',
+  severity: 'warning',
+  why: 'This many failed logins indicate a brute-force attack on passwords or secret IDs, or a job with outdated credentials.',
+  next: 'Identify the client at this address. Block it, or give the job a new secret ID.',
+  quiet: 3600,
+};
+
+/** So many refused logins in ten minutes. */
+const FAILED_LOGIN_THRESHOLD = 20;
+const WINDOW_MS = 600_000;
+const MAX_TRACKED_SOURCES = 5000;
+
+/** How many there were since a time. */
+const tally = v.object({ since: v.number(), count: v.number() });
+
+/** Somebody tries to log in again and again: from one address, or under one name from several. */
+export function createBruteForceRule(): WatchRule {
+  const known = new LruMap(MAX_TRACKED_SOURCES, tally);
+  return {
+    see(entry, at, report) {
+      if (!isLoginRequest(entry) || !isRefusedRequest(entry)) return;
+      for (const key of listCounterKeys(entry)) {
+        const { since, count } = known.get(key, () => ({ since: at, count: 0 }));
+        const now = at - since > WINDOW_MS ? { since: at, count: 1 } : { since, count: count + 1 };
+        known.set(key, now);
+        if (now.count < FAILED_LOGIN_THRESHOLD) continue;
+        const what = `${now.count} refused logins within ten minutes at ${stripLoginUsername(entry.request.path)}`;
+        report(createRequestFinding(ADVICE, entry, at, { subject: key, what }));
+      }
+    },
+    ...known.memory,
+    save: () => known.entries.filter(([, { count }]) => count > 1),
+  };
+}
+
+function listCounterKeys(entry: AuditEntry): readonly string[] {
+  const { remote_address: from = '', path } = entry.request;
+  return path === stripLoginUsername(path) ? [`from ${from}`] : [`from ${from}`, `at ${path}`];
+}

@@ -1,0 +1,57 @@
+import { isIPv4 } from 'node:net';
+import * as v from 'valibot';
+import { getClientIdentity, isLoginRequest, isRefusedRequest } from '../../vault/audit/entry.ts';
+import { LruMap } from '../lru-map.ts';
+import { type RuleAdvice, createRequestFinding, type WatchRule } from '../rule.ts';
+
+const ADVICE: RuleAdvice = {
+  rule: 'new-network',
+  severity: 'warning',
+  why: 'A login from a new network can mean a stolen password or secret ID, or a client that has moved.',
+  next: "Confirm the login with the identity's owner. If it was not theirs, revoke the tokens and issue new credentials.",
+  quiet: 3600,
+};
+
+const MAX_IDENTITIES = 20_000;
+/** Who logs in from more networks than this is at home nowhere. */
+const MAX_NETWORKS_PER_IDENTITY = 16;
+
+/** Methods by which jobs log in wherever they run, with a token that was signed for one of them. */
+const ROAMING_AUTH_METHODS = new Set(['jwt', 'kubernetes']);
+
+/** Somebody logs in from a network from which they never did. The first one is learnt. */
+export function createNewNetworkRule(): WatchRule {
+  const known = new LruMap(MAX_IDENTITIES, v.array(v.string()));
+  return {
+    see(entry, at, report) {
+      const { remote_address: address, mount_type: method = '' } = entry.request;
+      const who = getClientIdentity(entry);
+      if (
+        who === undefined ||
+        address === undefined ||
+        !isLoginRequest(entry) ||
+        isRefusedRequest(entry) ||
+        ROAMING_AUTH_METHODS.has(method)
+      )
+        return;
+      const networks = known.get(who, () => []);
+      const network = toNetworkPrefix(address);
+      if (networks.includes(network) || networks.length === MAX_NETWORKS_PER_IDENTITY) return;
+      networks.push(network);
+      if (networks.length === 1) return;
+      const what = `first login of this identity from the network ${network}`;
+      const releasedWhat = `a login from ${network}, where it never came from`;
+      report(createRequestFinding(ADVICE, entry, at, { subject: `${who} ${network}`, what, releasedWhat }));
+    },
+    ...known.memory,
+  };
+}
+
+/** What usually is one place: 256 addresses of IPv4, a site's prefix of IPv6. */
+function toNetworkPrefix(address: string): string {
+  const plain = address.replace(/^::ffff:(?=\d+\.)/, '');
+  if (isIPv4(plain)) return plain.replace(/\d+$/, '0/24');
+  const [head = ''] = address.split('::');
+  const groups = head.split(':').filter((group) => group !== '');
+  return `${[...groups, '0', '0', '0'].slice(0, 3).join(':')}::/48`;
+}

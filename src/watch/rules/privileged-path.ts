@@ -1,0 +1,49 @@
+import {
+  type RuleAdvice,
+  buildAlertSubject,
+  describeAuditedRequest,
+  createRequestFinding,
+  isWriteRequest,
+  type WatchRule,
+} from '../rule.ts';
+import type { PrivilegedAction } from './api-actions.ts';
+import { createChangeSubjectBuilder } from './change-deduplication.ts';
+import { classifyRequest } from './classify.ts';
+import { OrphanTokenDetector } from './orphan-tokens.ts';
+
+const ADVICE: RuleAdvice = {
+  rule: 'privileged-path',
+  severity: 'critical',
+  why: "These requests bypass policies or revocation: they read or copy the storage, revoke other clients' credentials, or create a token that outlives its creator's.",
+  next: 'Find out who made the request. For a backup, add an exception. Otherwise revoke the token, and treat the secrets that it could access as compromised.',
+  quiet: 3600,
+};
+
+/** Exceptions in users' files match these texts by `about`. */
+const DESCRIPTIONS: Readonly<Record<string, string>> = {
+  'raw': 'raw storage',
+  'snapshot': 'a snapshot of everything',
+  'memory': "the server's memory",
+  'remove-peer': 'a peer removed',
+  'mass-revoke': 'credentials of many revoked at once',
+  'orphan': 'a token that outlives its maker',
+  'step-down': 'the leader stepped down',
+} satisfies Record<PrivilegedAction, string>;
+
+/** Reports requests that bypass policies, and refused attempts. */
+export function createPrivilegedPathRule(): WatchRule {
+  const subjectFor = createChangeSubjectBuilder();
+  const orphans = new OrphanTokenDetector();
+  return {
+    ...orphans.memory,
+    see(entry, at, report) {
+      const description = DESCRIPTIONS[classifyRequest(entry)] ?? orphans.describe(entry);
+      if (description === undefined) return;
+      // A dump of the raw storage is thousands of reads, and one alert.
+      const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertSubject(entry, description);
+      report(
+        createRequestFinding(ADVICE, entry, at, { subject, what: `${description}: ${describeAuditedRequest(entry)}` }),
+      );
+    },
+  };
+}

@@ -1,0 +1,128 @@
+import { omitUndefined } from '../core/omit-undefined.ts';
+import { describePeerState, isLeaderless, isPeerUnsealed, fetchPeerStatuses } from '../ceremony/cluster/peer-status.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
+import type { CeremonyRecordMatcher } from './ceremony-matcher.ts';
+import type { WatchBackgroundTask } from './follow/follow.ts';
+import type { RekeyPoller } from './rekey-poller.ts';
+import type { RuleAdvice } from './rule.ts';
+
+/** Between two questions, in milliseconds. */
+const POLL_INTERVAL_MS = 5000;
+const STATUS_TIMEOUT_MS = 5000;
+/** An election takes seconds, and so does the restart of a server. */
+const OUTAGE_GRACE_MS = 20_000;
+/** Clocks differ, and a server may open slowly. */
+const RECENT_UNSEAL_MS = 120_000;
+/** So far the clock of who held a ceremony may be behind. */
+const MAX_CLOCK_SKEW_MS = 10_000;
+
+const SEALED: RuleAdvice = {
+  rule: 'sealed',
+  severity: 'critical',
+  why: 'A sealed server serves no requests. A server is sealed after a restart, or when an operator seals it.',
+  next: 'If this is not planned maintenance, find the cause. Then unseal the server: quorate unseal.',
+};
+const UNSEALED: RuleAdvice = {
+  rule: 'unsealed',
+  severity: 'warning',
+  why: 'Unsealing requires a threshold of unseal key shares, and is not written to the audit log.',
+  next: 'Ask the custodians whether they submitted their shares. If they did not, rotate the shares: quorate rotate-root-key.',
+};
+const UNREACHABLE: RuleAdvice = {
+  rule: 'unreachable',
+  severity: 'warning',
+  why: 'An unreachable server cannot be monitored, and a cluster that loses its Raft quorum stops.',
+  next: 'Check the server and its network connection.',
+};
+const LEADERLESS: RuleAdvice = {
+  rule: 'no-leader',
+  severity: 'critical',
+  releasedWhat: 'no server leads',
+  why: 'Without an active node the cluster accepts no writes: logins, new credentials and ceremonies fail.',
+  next: 'Run quorate status to find the missing servers, and bring them back online. Do not seal or restart the others.',
+};
+
+/**
+ * Asks the peers for their seals and their leader: no audit log tells of these.
+ * @param rekeys is told who leads
+ * @param ceremonies whose unseals nobody is told of
+ */
+export function createSealStatusMonitor(
+  peers: readonly Peer[],
+  signal: AbortSignal,
+  rekeys: Pick<RekeyPoller, 'meet'>,
+  ceremonies?: Pick<CeremonyRecordMatcher, 'knows' | 'lastUnseal'>,
+): WatchBackgroundTask {
+  let due = 0;
+  /** Since when each trouble is there, by its rule and subject. */
+  const since = new Map<string, number>();
+  /** The sealed peers, with the nonce of the attempt to unseal each. */
+  const sealed = new Map<string, string>();
+  /** When each was last seen to be unsealed: a ceremony before that explains nothing after it. */
+  const unsealed = new Map<string, number>();
+  /** The same for those that were not seen to be sealed before: a restart can be over between two questions. */
+  const open = new Map<string, number>();
+  return async (watcher, now) => {
+    if (now < due || signal.aborted) return;
+    due = now + POLL_INTERVAL_MS;
+    const surveys = await fetchPeerStatuses(peers, { timeout: STATUS_TIMEOUT_MS, signal }).catch(() => []);
+    const tell = (advice: RuleAdvice, subject: string, what: string, quiet?: number): void => {
+      watcher.report({ ...advice, subject, what, at: now, ...omitUndefined({ quiet }) });
+    };
+    /** Tells of a trouble once it lasts, and when it is over. */
+    const judge = (advice: RuleAdvice, subject: string, what: string | undefined, grace: number): void => {
+      const key = `${advice.rule} ${subject}`;
+      if (what === undefined) {
+        since.delete(key);
+        watcher.resolve(advice.rule, subject, now);
+        return;
+      }
+      const start = since.get(key) ?? now;
+      since.set(key, start);
+      if (now - start < grace || start === Infinity) return;
+      tell(advice, subject, what);
+      since.set(key, Infinity);
+    };
+    for (const survey of surveys) {
+      const { peer, state, seal } = survey;
+      const { name } = peer;
+      judge(
+        UNREACHABLE,
+        name,
+        state === 'unreachable' ? `${name}: ${describePeerState(survey)}` : undefined,
+        OUTAGE_GRACE_MS,
+      );
+      if (state === 'unreachable') continue;
+      judge(SEALED, name, state === 'sealed' ? `${name} is sealed` : undefined, 0);
+      if (state === 'sealed') {
+        sealed.set(name, seal?.nonce === undefined || seal.nonce === '' ? (sealed.get(name) ?? '') : seal.nonce);
+      } else if (sealed.has(name)) {
+        const nonce = sealed.get(name) ?? '';
+        sealed.delete(name);
+        // A server with a seal of its own unseals itself.
+        // Whoever gives all shares at once is done before anybody asks for the nonce.
+        const earliest = Math.max(
+          unsealed.get(name) ?? 0,
+          (open.get(name) ?? 0) - MAX_CLOCK_SKEW_MS,
+          now - RECENT_UNSEAL_MS,
+        );
+        unsealed.set(name, now);
+        const isKnown =
+          ceremonies !== undefined &&
+          (nonce === '' ? (await ceremonies.lastUnseal(name)) > earliest : await ceremonies.knows(nonce));
+        if (seal?.type === 'shamir' && !isKnown) {
+          tell(UNSEALED, name, `${name} was unsealed`, 3600);
+        }
+      }
+      if (isPeerUnsealed(survey)) open.set(name, now);
+    }
+    rekeys.meet(surveys);
+    if (surveys.length > 0)
+      judge(
+        LEADERLESS,
+        'cluster',
+        isLeaderless(surveys) ? 'the cluster has no active node' : undefined,
+        OUTAGE_GRACE_MS,
+      );
+  };
+}

@@ -1,0 +1,56 @@
+import { describe, expect, it } from 'vitest';
+import { checkLeaseBacklog, checkTokenLifetimes, checkRoleTtls } from '../../../src/database/doctor/ttl-checks.ts';
+import { type Finding, toFindingJson } from '../../../src/core/finding.ts';
+
+const lease = (ttl: number) => ({
+  ...{ id: 'database/creds/a/b', issued: '2027-01-12T10:04:31Z', renewed: undefined, ttl, renewable: true },
+  ...{ role: 'a', stuck: ttl < 0 },
+});
+const codes = (findings: readonly Finding[]): string[] =>
+  findings.map(toFindingJson).map(({ level, code }) => `${level} ${code}`);
+
+describe("a role's times", () => {
+  it.each([
+    [900, 3600, 1200, ['ok ttl']],
+    [900, 3600, undefined, ['ok ttl']],
+    [3600, 7200, 1200, ['warning ttl']],
+    [900, 3600, 7200, ['fault max-ttl']],
+    [0, 3600, 1200, ['warning ttl']],
+  ] as const)('of %d s, at most %d s, for a job of %s s', (defaultTtl, maxTtl, job, wanted) => {
+    expect(codes(checkRoleTtls({ defaultTtl, maxTtl }, job))).toEqual(wanted);
+  });
+});
+
+describe('leases', () => {
+  it('are stuck when they are overdue', () => {
+    expect(codes(checkLeaseBacklog([lease(-3), lease(20)]))).toEqual(['fault lease']);
+    expect(codes(checkLeaseBacklog([lease(20)]))).toEqual(['ok lease']);
+    expect(codes(checkLeaseBacklog([]))).toEqual(['ok lease']);
+  });
+
+  it('end faster than they can be revoked when too many end in one minute', () => {
+    const many = Array.from({ length: 600 }, (_, index) => lease(1000 + (index % 50)));
+    expect(codes(checkLeaseBacklog(many))).toEqual(['warning revocation-rate']);
+    const spread = Array.from({ length: 600 }, (_, index) => lease(index * 2));
+    expect(codes(checkLeaseBacklog(spread))).toEqual(['ok lease']);
+  });
+});
+
+const times = { defaultTtl: 900, maxTtl: 28_800 };
+const loginCodes = (...args: Parameters<typeof checkTokenLifetimes>): string[] =>
+  checkTokenLifetimes(...args)
+    .map(toFindingJson)
+    .map(({ level, about }) => `${level} ${about}`);
+const own = (seconds: number) => ({ name: undefined, seconds });
+
+it('tells which logins end before a job does', () => {
+  const ci = { name: 'ci', seconds: 25 };
+  expect(loginCodes([own(Infinity), ci, { name: 'night', seconds: 21_600 }], times, 21_600)).toEqual([
+    'fault login-ttl "ci"',
+  ]);
+  expect(loginCodes([own(24), ci], times, 21_600)).toEqual(['fault login-ttl "ci"']);
+  expect(loginCodes([own(60)], times, 21_600)).toEqual(['fault login-ttl']);
+  expect(loginCodes([own(60)], times, undefined)).toEqual(['warning login-ttl']);
+  expect(loginCodes([own(60)], times, 61)).toEqual(['ok login-ttl']);
+  expect(loginCodes([undefined], times, 61)).toEqual(['warning login-ttl']);
+});

@@ -1,0 +1,135 @@
+// Servers: none
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { renderYaml } from '../../../src/core/documents/yaml.ts';
+import { temporaryFolder } from '../../support/cluster.ts';
+import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
+
+const KEY = 'ed25519:oJql9HpnWYAv+VX43C0qFKXJnSO+l/hkEn/5ODRVpPA=';
+const ANALYZE = '/usr/bin/systemd-analyze';
+let folder: string;
+
+const run = (...args: readonly string[]): Promise<Ended> =>
+  quorate(['deploy', ...args], { cwd: folder, launcher: true });
+
+async function describeWallet(role: (node: string) => object): Promise<void> {
+  const each = (make: (name: string) => object): object =>
+    Object.fromEntries(['north', 'south'].map((name) => [name, make(name)]));
+  const address = { north: 'https://10.1.0.5:8200', south: 'https://vault.us.example:8200' };
+  const config = {
+    clusters: each((name) => ({
+      peers: [{ name, address: address[name as keyof typeof address] }],
+      ca: 'ca.pem',
+    })),
+    wallets: {
+      treasury: { threshold: 2, nodes: each((name) => ({ 'cluster': name, 'signing-key': KEY, ...role(name) })) },
+    },
+  };
+  await writeFile(join(folder, 'quorate.yaml'), renderYaml(config));
+}
+
+beforeAll(async () => {
+  folder = await temporaryFolder();
+  await writeFile(join(folder, 'ca.pem'), 'PEM\n');
+  await describeWallet(() => ({}));
+});
+
+/** What systemd says of a unit. Where it is not installed, the lines are checked by the unit tests alone. */
+async function faultsIn(name: string, text: string): Promise<string[]> {
+  if (!existsSync(ANALYZE)) return [];
+  await mkdir(join(folder, 'units'), { recursive: true });
+  const unit = join(folder, 'units', name);
+  await writeFile(unit, text);
+  const checked = await promisify(execFile)(ANALYZE, ['verify', '--man=no', unit]).catch((error: unknown) => error);
+  const said = (checked as { stderr: string }).stderr;
+  // What it says of other units on the machine, or of a bus that is not there, is not ours.
+  return said.split('\n').filter((line) => line.includes(`${name}:`));
+}
+
+describe('deploy systemd', () => {
+  it('prints a unit that systemd takes', async () => {
+    const { stdout, status, stderr } = await run(
+      'systemd',
+      'treasury',
+      '--node',
+      'north',
+      '--quorate',
+      '/bin/true',
+      '--',
+      '/bin/true',
+    );
+    expect(status, stderr).toBe(0);
+    expect(stdout).toContain('ExecStart=/bin/true node boot treasury --wait 300 --ready --exec -- /bin/true');
+    expect(await faultsIn('quorate-node.service', stdout)).toEqual([]);
+  });
+
+  it('prints the unit of the watch, with what that is given', async () => {
+    const logs = ['--metrics', '127.0.0.1:9105', '/var/log/openbao/audit.log', '/tmp/audit.log'];
+    const watch = ['systemd', '--watch', 'openbao', '--quorate', '/bin/true'];
+    const { stdout, status, stderr } = await run(...watch, '--', ...logs);
+    expect(status, stderr).toBe(0);
+    const config = join(folder, 'quorate.yaml');
+    expect(stdout).toContain(`ExecStart=/bin/true watch --format json --config ${config} ${logs.join(' ')}\n`);
+    expect(stdout).toContain('\nUser=openbao\n');
+    expect(stderr).toContain('the systemd unit cannot read /tmp/audit.log');
+    expect(stderr).not.toContain('cannot read /var/log');
+    expect(stderr).toContain('will not check API key expiry');
+    expect(await faultsIn('quorate-watch.service', stdout)).toEqual([]);
+    expect(errorCode(await run(...watch))).toBe('usage');
+    expect(errorCode(await run(...watch, '--node', 'north', '--', ...logs))).toBe('usage');
+    expect(errorCode(await run('systemd', '--watch', 'a b', '--', ...logs))).toBe('usage');
+    expect(errorCode(await run('systemd'))).toBe('usage');
+  });
+
+  it('takes --tls only with a pinned root for each node', async () => {
+    const withTls = ['systemd', 'treasury', '--node', 'north', '--tls'];
+    const missing = await run(...withTls, '--', '/bin/true');
+    expect([errorCode(missing), missing.stderr]).toEqual(['usage', expect.stringContaining('tls-root')]);
+    expect(errorCode(await run(...withTls, '--unit', 'other'))).toBe('usage');
+    expect(errorCode(await run(...withTls.slice(0, -1), '--unit', 'timer'))).toBe('usage');
+  });
+
+  it('wants a node, a program, and no secret', async () => {
+    expect(errorCode(await run('systemd', 'treasury', '--', '/bin/true'))).toBe('usage');
+    expect(errorCode(await run('systemd', 'treasury', '--node', 'north'))).toBe('usage');
+    expect(errorCode(await run('systemd', 'payroll', '--node', 'north', '--', '/bin/true'))).toBe('usage');
+  });
+});
+
+describe('deploy kubernetes', () => {
+  const common = ['kubernetes', 'treasury', '--image', 'mpc@sha256:00', '--port', '7000'];
+
+  it('prints a namespace for each node, and asks for what quorate.yaml does not know', async () => {
+    expect(errorCode(await run(...common, '--', 'mpc-node'))).toBe('usage');
+    const role = (node: string): object => ({
+      'method': 'kubernetes',
+      'service-account': 'quorate-node',
+      'service-account-namespace': `treasury-${node}`,
+      'audience': 'vault',
+    });
+    await describeWallet((node) => ({ role: role(node) }));
+    const named = await run(...common, '--', 'mpc-node');
+    expect(errorCode(named)).toBe('usage');
+    expect(named.stderr.replace(/\s+/g, ' ')).toContain('--server-network south=CIDR');
+    const network = ['--server-network', 'south=10.2.0.0/24'];
+    const { stdout, status, stderr } = await run(...common, ...network, '--', 'mpc-node');
+    expect(status, stderr).toBe(0);
+    expect(stdout.match(/^kind: Namespace$/gm)).toHaveLength(2);
+    expect(stdout.match(/^kind: NetworkPolicy$/gm)).toHaveLength(4);
+    expect(stdout).toContain('cidr: 10.1.0.5/32');
+    for (const wrong of [
+      ['--node-network', 'nroth=10.1.0.0/24'],
+      ['--node-network', 'north=10.1.0.0/33'],
+      ['--dns-network', '10.0.0.2'],
+      ['--memory', 'much'],
+    ]) {
+      expect(errorCode(await run(...common, ...network, ...wrong, '--', 'mpc-node')), wrong.join(' ')).toBe('usage');
+    }
+    await describeWallet((node) => ({ role: { ...role(node), 'service-account': 'other' } }));
+    expect(errorCode(await run(...common, ...network, '--', 'mpc-node'))).toBe('policy');
+  });
+});
