@@ -11,7 +11,7 @@ export function renderFindings(findings: readonly Finding[], paint: TextColours)
     note: paint.dim('note   '),
     unchecked: paint.warn('skipped'),
     warning: paint.warn('warning'),
-    error: paint.bad('FAULT  '),
+    error: paint.bad('ERROR  '),
   };
   return findings.flatMap(({ severity, code, subject = code, message, fix }) => {
     const fixLines = fix === undefined ? [] : wrapLines(fix, 80, INDENT);

@@ -1,5 +1,5 @@
 import { omitUndefined } from './omit-undefined.ts';
-import { type ErrorCode } from './errors.ts';
+import type { ErrorCode } from './errors.ts';
 
 /** `unchecked` is neither a pass nor a failure: the check did not run. A `note` informs and decides nothing. */
 export type Severity = 'ok' | 'note' | 'unchecked' | 'warning' | 'error';

@@ -10,7 +10,7 @@ it('keeps findings and their fixes within 80 columns', () => {
   ] as const;
   const lines = renderFindings(findings, NO_PAINT);
   expect(lines.every((line) => line.length <= 80)).toBe(true);
-  expect(lines[0]).toBe('FAULT    token "prod-seal": a key that can be read out, and many more words');
+  expect(lines[0]).toBe('ERROR    token "prod-seal": a key that can be read out, and many more words');
   expect(lines.slice(1, -1).every((line) => /^ {9}\S/.test(line))).toBe(true);
   expect(lines.at(-1)).toBe('ok       PIN: right');
 });

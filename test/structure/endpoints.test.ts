@@ -10,7 +10,7 @@ const BUILT_IN_PATH = /^(?:sys|auth\/token|identity)\/\S*$/;
 
 /** Code before a path that is compared, names a setup resource or an audit entry, is in a policy, or is in a message. */
 const NOT_A_CALL_BEFORE =
-  /(?:[=!]== |\.startsWith\(|(?<!method: \S+,\s+)\bpath: |\b(?:plain|find|rule|\w+Rules)\(|\.settle\(name, |\bsuccess\(name, '\w+', )$/;
+  /(?:[=!]== |\.startsWith\(|(?<!method: \S+,\s+)\bpath: |\b(?:createPlainResource|find|rule|\w+Rules)\(|\.settle\(name, |\brequireSuccessStatus\(name, '\w+', )$/;
 
 /** Code after the path of a policy rule: its capabilities. */
 const NOT_A_CALL_AFTER = /^,\s+\[?'(?:create|read|update|delete|list)'/;
@@ -19,7 +19,7 @@ const NOT_A_CALL_AFTER = /^,\s+\[?'(?:create|read|update|delete|list)'/;
 const EXEMPT_CONSTANTS: Readonly<Record<string, string>> = {
   AMBIGUOUS_PATHS: 'probes that the proxy must reject',
   UNLISTED_PATHS: 'probes that the proxy must reject',
-  EXEMPT_PATHS: 'a setting of rate limit quotas',
+  RATE_LIMIT_EXEMPT_PATHS: 'a setting of rate limit quotas',
   ENDPOINT: 'a result of Peer.endpoint',
   ENDPOINTS: 'the results of Peer.endpoint',
   PEER_JOIN: 'classifies audit entries',
@@ -28,7 +28,7 @@ const EXEMPT_CONSTANTS: Readonly<Record<string, string>> = {
 };
 
 /** Files that describe requests and send none. */
-const EXEMPT_FILES = /\/(?:separation\/prove\/.*|allowlist\.ts|resources\.ts|setup\/logins\.ts)$/;
+const EXEMPT_FILES = /\/(?:separation\/prove\/.*|allowlist\.ts|resources\.ts|setup\/auth-roles\.ts)$/;
 
 interface Literal {
   readonly start: number;

@@ -70,7 +70,8 @@ function wrongArguments(command: Command, words: readonly string[]): string | un
       positional.push(word);
       continue;
     }
-    const name = word.slice(2);
+    const long = Object.entries(command.options).find(([, { short }]) => `-${short ?? ''}` === word)?.[0];
+    const name = long ?? word.slice(2);
     const option: OptionSpec | undefined = EVERYWHERE.has(name)
       ? { value: 'VALUE', description: '' }
       : command.options[name];
@@ -115,9 +116,10 @@ describe('the manual', () => {
     expect(faults).toEqual([]);
   });
 
-  it('shows every command', () => {
-    const shown = commands.map(({ words }) => `${words.join(' ')} `);
-    const text = PAGES.map(proseOf).join('\n');
+  it('shows every command, also outside the generated reference', () => {
+    const isGuide = (page: string): boolean => page !== 'docs/commands.md';
+    const shown = commands.filter(({ page }) => isGuide(page)).map(({ words }) => `${words.join(' ')} `);
+    const text = PAGES.filter(isGuide).map(proseOf).join('\n');
     const isShown = (name: string): boolean =>
       shown.some((line) => line.startsWith(`${name} `)) || text.includes(`\`quorate ${name}`);
     expect(leavesOf(COMMANDS).filter((name) => !isShown(name))).toEqual([]);

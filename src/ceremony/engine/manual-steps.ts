@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import type { ManualStep } from '../people/interaction.ts';
-import { type RecordLine, type NamedRecordEvent } from '../record/events.ts';
+import type { RecordLine, NamedRecordEvent } from '../record/events.ts';
 import type { CommonScript } from './script-schema.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 

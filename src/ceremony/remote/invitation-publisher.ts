@@ -7,7 +7,7 @@ import type { InvitationProgress } from './custodians.ts';
 import { type Invitation, hashInvitation, renderInvitation } from './invitation.ts';
 import { buildFarewellMessage, isFarewellMessage, KvMailbox } from './mailbox.ts';
 import type { SessionSigningKey } from './session-key.ts';
-import { writeSharedFile } from './shared-folder.ts';
+import { writeSharedFile } from './exchange-folder.ts';
 import { renderStatusMessage, buildStatusFileName } from './status-message.ts';
 
 /** An open `join` polls the mailbox every second. */

@@ -138,7 +138,7 @@ describe('the custodians of a script without their SSH keys', () => {
     expect(checkNewCustodiansHaveSshKeys({}, custodians)).toEqual([]);
     const remote = {} as RemoteCustodians;
     expect(checkNewCustodiansHaveSshKeys({ remote }, custodians)).toMatchObject([
-      { severity: 'error', message: expect.stringContaining('of Cleo') as unknown },
+      { severity: 'error', message: expect.stringContaining('no SSH key for Cleo') as unknown },
     ]);
     expect(checkNewCustodiansHaveSshKeys({ remote }, custodians.slice(0, 2))).toMatchObject([{ severity: 'ok' }]);
   });

@@ -11,7 +11,7 @@ import {
 import { InvitationInbox } from '../../../src/ceremony/remote/joining/inbox.ts';
 import { parseUnwrappedTicket, renderUnwrappedTicket } from '../../../src/ceremony/remote/joining/ticket.ts';
 import { createSessionSigningKey, type SessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
-import { writeSharedFile } from '../../../src/ceremony/remote/shared-folder.ts';
+import { writeSharedFile } from '../../../src/ceremony/remote/exchange-folder.ts';
 import { renderStatusMessage, type CeremonyStatusMessage } from '../../../src/ceremony/remote/status-message.ts';
 import { buildTurnRequest, ShareSubmissionQueue } from '../../../src/ceremony/remote/submission-queue.ts';
 import { Secret } from '../../../src/core/secret.ts';

@@ -265,7 +265,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
     await hsm.putBack(token(1));
     expect([sealing.status, sealing.stdout]).toEqual([
       5,
-      expect.stringMatching(/FAULT +stored keys: [^]*The server would fail to start or to unseal/) as unknown,
+      expect.stringMatching(/ERROR +stored keys: [^]*The server would fail to start or to unseal/) as unknown,
     ]);
   });
 

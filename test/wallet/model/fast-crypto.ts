@@ -16,10 +16,10 @@ export const newKey = (): string => `x25519:${(created += 1).toString().padStart
 
 export const signerFor = (key: string): NodeSigner => ({ key, sign: (bytes) => Promise.resolve(tag(key, bytes)) });
 
-export const verifies = (key: string, bytes: Uint8Array, signature: Uint8Array): boolean =>
+export const isValidNodeSignature = (key: string, bytes: Uint8Array, signature: Uint8Array): boolean =>
   tag(key, bytes).equals(signature);
 
-export const sealTo = (key: string, plaintext: Uint8Array, _: Uint8Array, header: Uint8Array) =>
+export const hpkeEncrypt = (key: string, plaintext: Uint8Array, _: Uint8Array, header: Uint8Array) =>
   Promise.resolve({ enc: tag(key, header), ciphertext: Uint8Array.from(plaintext) });
 
 export const openerFor = (key: string): HpkeDecryptor => ({
@@ -32,5 +32,5 @@ export const openerFor = (key: string): HpkeDecryptor => ({
 
 export const signChallenge = (challenge: string, key: string): string => `${key}${challenge}`;
 
-export const findAlgorithm = (signature: string, challenge: string, key: string): 'ed25519' | undefined =>
+export const findValidSignatureAlgorithm = (signature: string, challenge: string, key: string): 'ed25519' | undefined =>
   signature === signChallenge(challenge, key) ? 'ed25519' : undefined;

@@ -13,7 +13,7 @@ import type { InvitationProgress, RemoteCustodians, SessionTickets } from '../..
 import { type Invitation, deriveVerificationWords } from '../../remote/invitation.ts';
 import { type Receipt, RECEIPT_SIGNATURE_NAMESPACE, hashReceiptLine } from '../../remote/receipt.ts';
 import { createSessionSigningKey } from '../../remote/session-key.ts';
-import { listSharedFiles, readSharedFile } from '../../remote/shared-folder.ts';
+import { listSharedFiles, readSharedFile } from '../../remote/exchange-folder.ts';
 import { isTurnRequest, TURN_REQUEST_FILE_SUFFIX } from '../../remote/submission-queue.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { loadRoster } from '../../roster/roster.ts';

@@ -3,7 +3,7 @@ import { apiCall, readPath } from '../../../vault/api/commands.ts';
 import type { VaultResponse, PeerSession } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { recordAuditHashes, recordResponseAuditHashes } from '../../record/audit/audit-hmacs.ts';
-import { type RecordLine, type NamedRecordEvent } from '../../record/events.ts';
+import type { RecordLine, NamedRecordEvent } from '../../record/events.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { generateOtp } from '../../root-generation/otp.ts';
 import { listRootTokens } from '../../root-generation/tokens.ts';

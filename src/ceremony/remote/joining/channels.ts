@@ -2,7 +2,7 @@ import { unlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { rethrowUnexpected } from '../../../core/errors.ts';
 import type { KvMailbox } from '../mailbox.ts';
-import { listSharedFiles, readSharedFile, writeSharedFile } from '../shared-folder.ts';
+import { listSharedFiles, readSharedFile, writeSharedFile } from '../exchange-folder.ts';
 import { parseStatusMessage } from '../status-message.ts';
 import { InvitationInbox, type SignedInvitation } from './inbox.ts';
 

@@ -7,7 +7,7 @@ import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../.
 import { listScriptCustodians } from '../../../engine/load-script.ts';
 import { type Invitation, deriveVerificationWords, hashInvitationSession } from '../../../remote/invitation.ts';
 import { findRosterEntryByHolder, formatNameList } from '../../../remote/joining/consent.ts';
-import { listSharedFiles, readSharedFile } from '../../../remote/shared-folder.ts';
+import { listSharedFiles, readSharedFile } from '../../../remote/exchange-folder.ts';
 import type { Roster } from '../../../roster/schema.ts';
 import { resolveReceiptFolder } from './identify-custodian.ts';
 import { showScript } from './show-invitation.ts';
