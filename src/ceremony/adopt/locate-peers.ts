@@ -158,8 +158,8 @@ function explainUnreachable(
   node: ClusterMember,
   asked: ProbedEndpoint | undefined,
 ): string {
-  if (node.address === undefined) return 'it is sealed or down, and advertises no API address';
-  if (!hasUniqueAddress(nodes, node)) return `it advertises ${node.address}, which other peers also advertise`;
+  if (node.address === undefined) return 'the peer is sealed or down, and advertises no API address';
+  if (!hasUniqueAddress(nodes, node)) return `the peer advertises ${node.address}, which other peers also advertise`;
   return asked?.usable === false ? `${node.address}: ${asked.why}` : `${node.address} was not contacted`;
 }
 

@@ -29,7 +29,7 @@ export const acceptFailedCheckOptions = {
   'longest-wait': {
     value: 'MINUTES',
     description:
-      'stop, and cancel the operation in progress, after this long without input (default: from quorate.yaml)',
+      'stop the ceremony, and cancel its key operation, after this long without input (default: from quorate.yaml)',
   },
 } as const;
 
@@ -38,7 +38,7 @@ export const remoteFolderOption = {
   remote: {
     value: 'DIR',
     formerly: 'apart',
-    description: 'for custodians on their own machines: the folder for invitations and receipts',
+    description: 'the folder for exchanging ceremony invitations and signed receipts with remote custodians',
   },
 } as const;
 

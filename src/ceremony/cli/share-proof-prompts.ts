@@ -13,11 +13,11 @@ const NON_RETRYABLE_CODES = new Set<string>(['cancelled', 'bug', 'deadline-passe
 /** As `custodian decrypt --proof` prints it. */
 const PROOF_START = '{"proof":"share",';
 
-const NEXT_STEP = 'After the proofs, a threshold of custodians must submit their new shares at this terminal.';
+const NEXT_STEP = 'After decrypting their new shares, a threshold of custodians must submit them at this terminal.';
 const REMOTE_ADVICE =
-  'If too few have their key here, choose "stop" to continue with all custodians on their own machines.';
+  'If too few custodians have their private key here, choose "stop" to continue with all of them on their own machines.';
 const NO_REMOTE_ADVICE =
-  'They need their key or card here, or the file from "quorate custodian decrypt FILE --output SHARE". ' +
+  'They need their OpenPGP key or card here, or the file from "quorate custodian decrypt FILE --output SHARE". ' +
   'Submitting from their own machines requires an SSH key for every custodian in the script.';
 
 /** The proofs of custodians at the administrator's terminal. */

@@ -188,7 +188,7 @@ export function createTerminalParticipants(
       if (!prompts.interactive) return 'go on';
       return prompts.choose(found, [
         { name: 'continue with those shares', value: 'go on' },
-        { name: 'reset, and start from zero', value: 'reset' },
+        { name: 'discard those shares, and start from zero', value: 'reset' },
       ]);
     },
   };

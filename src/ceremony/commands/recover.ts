@@ -9,9 +9,9 @@ export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed recover script; otherwise use --record' }],
   options: {
     record: { value: 'FOLDER', description: 'the ceremony folder of the failed rotation' },
-    snapshot: { value: 'FILE', description: "the rotation's snapshot, if it was moved" },
+    snapshot: { value: 'FILE', description: 'the snapshot saved before the rotation, if it was moved' },
     roster: { value: 'FILE', description: 'the roster of the old shares (default: from quorate.yaml)' },
-    on: { value: 'PEER', description: 'the peer that starts with an empty data folder (default: the first)' },
+    on: { value: 'PEER', description: 'the peer to restore on, with an empty data folder (default: the first)' },
     ...clusterWideCeremonyOptions,
   },
   examples: [

@@ -5,7 +5,7 @@ export const remoteCustodiansOption = {
   'remote-custodians': {
     value: 'ANSWER',
     choices: ['yes', 'no'],
-    description: 'set up tickets for custodians who take part from their own machines (default: prompt at a terminal)',
+    description: 'set up Vault tokens (tickets) for custodians on their own machines (default: prompt at a terminal)',
   },
 } as const;
 

@@ -21,10 +21,10 @@ export const command = defineCommand({
     ...nodeOptions,
     'backup': { value: 'DIR', description: 'backup folder to restore from' },
     'trial': { description: 'decrypt and verify the backup, but store nothing' },
-    'go-back': { description: 'restore an earlier epoch; all nodes must revert to it' },
+    'go-back': { description: "restore a share from an earlier epoch; all the wallet's nodes must revert to it" },
     'share-file': {
       ...shareInputOptions['share-file'],
-      description: "a custodian's file from the backup's pieces folder; repeat for each",
+      description: "a custodian's encrypted part of the backup passphrase, from the pieces folder; repeat for each",
     },
     'share-fd': shareInputOptions['share-fd'],
     ...remoteFolderOption,

@@ -15,7 +15,7 @@ export const command = defineCommand({
     { command: 'quorate seal --without-quorum', text: 'in an emergency; the record notes that no shares were checked' },
     {
       command: 'quorate seal --accept idle --reason "intruder on peer 3"',
-      text: 'even if an operation is in progress on a peer, or a peer is unreachable',
+      text: 'seals even if a key operation is in progress, or a peer is unreachable',
     },
   ],
   run: (context, values, [file]) =>

@@ -46,7 +46,7 @@ function evaluate(
   if (reviewed !== undefined && marked !== undefined) {
     const roster = chooseRoster(reviewed, marked);
     if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
-    return unknown('the reviewed roster and the last ceremony that you joined disagree. Pull the current roster.');
+    return unknown('the reviewed roster differs from that of the last ceremony that you joined. Pull the current roster.');
   }
   const roster = reviewed ?? marked?.roster;
   if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
@@ -69,12 +69,12 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
   if (entry.inEffectAt !== undefined) {
     return Date.parse(entry.inEffectAt) < findEarliestProofTime(roster)
       ? { state: 'old' }
-      : unknown('a newer roster lists it. Pull the current roster.');
+      : unknown('a newer roster lists this share. Pull the current roster.');
   }
   if (entry.generation > roster.generation) {
     return Date.parse(entry.storedAt) > findEarliestProofTime(roster)
       ? { state: 'pending' }
-      : unknown('it is older than the roster, which does not list it. The cluster may have been initialised again.');
+      : unknown('the share is older than the roster, which does not list it. The cluster may have been initialised again.');
   }
   const peers =
     entry.generation === roster.generation
@@ -82,7 +82,7 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
       : previous.filter(({ generation }) => generation === entry.generation);
   // Fingerprints with different salts cannot be compared without the share.
   if (peers.some(({ x }) => x === entry.x)) {
-    return unknown(`the roster may list it with another salt. To find out: quorate custodian add-share ${entry.file}`);
+    return unknown(`the roster may list this share under a differently salted fingerprint. To find out: quorate custodian add-share ${entry.file}`);
   }
   const isBeforeRoster = Date.parse(entry.storedAt) < getLastShareVerificationTime(roster);
   // Proof that the share is from this cluster's history, and not from another cluster that had its name.
@@ -95,7 +95,7 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
   const isComplete = peers.length > 0 && (roster.unlisted ?? 0) === 0;
   return isSameHistory && isComplete
     ? { state: 'void' }
-    : unknown('the roster does not list it. It was discarded, or is from another cluster that had this name.');
+    : unknown('the roster does not list this share. It was discarded, or is from another cluster that had this name.');
 }
 
 const unknown = (reason: string): Evaluation => ({ state: 'unknown', reason });

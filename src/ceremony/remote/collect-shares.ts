@@ -175,7 +175,7 @@ function reportsWrongShares({ said }: ReceiptBody): boolean {
 /** Those who hold these shares, with what their receipts must say of them. */
 function listReceiptSigners({ roster, name }: ShareSet): readonly ReceiptSigner[] {
   if (roster === undefined) {
-    throw new QuorateError('roster-invalid', `cannot verify receipts for ${name}: there is no roster`, {
+    throw new QuorateError('roster-invalid', `cannot verify custodians' signed receipts for ${name}: there is no roster`, {
       hint: "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.",
     });
   }
@@ -230,7 +230,7 @@ function reportMissingReceipts(
       ? `  ${where}: all required shares were submitted; ${what} missing.`
       : `  ${where}: ${counted} of ${needed} shares submitted; ${what} missing.`,
   );
-  run.people.say('  Ask the custodian to rerun quorate ceremony join to get the receipt again.');
+  run.people.say('  Ask the custodian to rerun quorate ceremony join to get their signed receipt again.');
   if (over) run.people.say('  Type "lost" to continue without it.');
 }
 

@@ -23,7 +23,7 @@ const TICKET_USE_NOTE =
   'custodians have tickets for this ceremony: the audit log names them. The issuer could also use the tickets, so the signed receipts are the evidence';
 
 const NO_TICKETS_NOTICE =
-  'This invitation has no tickets. If the server requires a token, each custodian needs their own credentials, or a ticket from quorate custodian ticket.';
+  'This invitation has no tickets (temporary Vault tokens). If the server requires a token, each custodian needs their own credentials, or a ticket from quorate custodian ticket.';
 
 /** How often a set of shares has turned out wrong; a resumed ceremony counts the same. */
 export function countFailedShareRounds(run: CeremonyContext): number {
@@ -32,7 +32,7 @@ export function countFailedShareRounds(run: CeremonyContext): number {
 
 function currentStep(run: CeremonyContext): NamedRecordLine<'step.started'> {
   const started = filterRecordLines(run.events, 'step.started').at(-1);
-  if (started === undefined) throw new QuorateError('bug', 'an invitation was created before the first step');
+  if (started === undefined) throw new QuorateError('bug', 'a ceremony invitation was created before the first step');
   return started;
 }
 
@@ -67,12 +67,12 @@ export async function createInvitation(
   if (without.length === signers.length) {
     throw new QuorateError(
       'roster-invalid',
-      'no custodian has an SSH key in the roster, so no receipt can be verified',
+      'no custodian has an SSH key in the roster, so no signed receipt can be verified',
       { hint: 'Have the custodians enroll with --ssh-key, or add their keys to the script under ssh.' },
     );
   }
   if (without.length > 0)
-    run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their receipts cannot be verified.`);
+    run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their signed receipts cannot be verified.`);
   const { id: ceremony } = getOpeningEvent(run.events);
   const started = currentStep(run);
   const surveys = await fetchClusterStatus(run);
@@ -138,7 +138,7 @@ async function provideTickets(
     if (error.code === 'cancelled' || error.code === 'record-invalid') throw error;
     // A ceremony without a login has no tickets to issue.
     if (error.code !== 'token-missing')
-      run.people.say(`  This invitation has no new tickets: ${error.message}. ${error.hint ?? ''}`);
+      run.people.say(`  This invitation has no new tickets (Vault tokens): ${error.message}. ${error.hint ?? ''}`);
   }
 }
 
@@ -175,7 +175,7 @@ async function bindTickets(run: CeremonyContext, invitation: Invitation): Promis
     if (bound === true) await recordTicketUse(run);
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
-    run.people.say(`  ${error.message}: the tickets are still bound to the previous operation. ${error.hint ?? ''}`);
+    run.people.say(`  ${error.message}: the custodians' tickets (Vault tokens) still allow only the previous operation. ${error.hint ?? ''}`);
   } finally {
     session.close();
   }

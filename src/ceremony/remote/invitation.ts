@@ -56,7 +56,7 @@ const VERIFICATION_WORD_COUNT = 12;
 export function normaliseInvitation(one: Invitation): Invitation {
   const checked = v.safeParse(invitation, one);
   if (checked.success) return checked.output;
-  throw new QuorateError('bug', 'an invitation does not match its schema');
+  throw new QuorateError('bug', 'a ceremony invitation does not match its schema');
 }
 
 /** The one line. @throws QuorateError `bug` when a field is not what it must be. */
@@ -71,11 +71,11 @@ export function parseInvitation(line: string): Invitation {
     const { session } = checked.output;
     if (session === undefined || hasValidSessionSignature('invitation', { ...checked.output, session }))
       return checked.output;
-    throw new QuorateError('invitation-invalid', 'the invitation was modified after it was signed', {
+    throw new QuorateError('invitation-invalid', 'the ceremony invitation was modified after it was signed', {
       hint: 'Do not send your share. Call the administrator.',
     });
   }
-  throw new QuorateError('invitation-invalid', 'the input is not an invitation', {
+  throw new QuorateError('invitation-invalid', 'the input is not a ceremony invitation', {
     hint: 'Use the administrator\'s invitation file, or the line that starts with "quorate-invitation:". Never paste a share.',
   });
 }

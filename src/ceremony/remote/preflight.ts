@@ -20,8 +20,8 @@ const SSH_KEYS_FINDING_CODE = 'ssh-keys';
 export const TICKETS_FINDING_CODE = 'tickets';
 
 const ADD_KEYS_HINT =
-  "Put their OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
-const MANUAL_TICKETS_HINT = 'Each custodian needs their own credentials, or a ticket from `quorate custodian ticket`.';
+  "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
+const MANUAL_TICKETS_HINT = 'Each custodian needs their own credentials, or a ticket (temporary Vault token) from `quorate custodian ticket`.';
 
 interface RemoteCheck {
   readonly kind: CeremonyKind;
@@ -50,7 +50,7 @@ export async function checkRemoteCustodians(
         ...(custodians.length > 0 ? checkNewCustodiansHaveSshKeys(run, custodians) : []),
       ];
   if (run.cluster.namespace !== undefined) {
-    const problem = 'a namespace accepts shares only with a token, and automatic tickets do not cover namespaces';
+    const problem = 'a namespace accepts shares only with a Vault token, and quorate issues these tokens (tickets) automatically only for a cluster';
     return [...signing, failedCheck(TICKETS_FINDING_CODE, problem, MANUAL_TICKETS_HINT)];
   }
   if (needs.operation === undefined) return signing;
@@ -61,7 +61,7 @@ export async function checkRemoteCustodians(
       ...signing,
       preflightNotice(
         TICKETS_FINDING_CODE,
-        'Tickets were not checked: that needs an active node and working credentials.',
+        'Tickets (Vault tokens for custodians) were not checked: that needs an active node and working credentials.',
       ),
     ];
   }
@@ -76,7 +76,7 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
   const fix = "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.";
   const found =
     run.roster === undefined
-      ? [failedCheck(SSH_KEYS_FINDING_CODE, 'receipts cannot be verified without a roster', fix)]
+      ? [failedCheck(SSH_KEYS_FINDING_CODE, "custodians' signed receipts cannot be verified without a roster", fix)]
       : checkQuorumHasSshKeys(run);
   // An invitation that no holder can answer fails with this code too.
   const isOnlyCause =
@@ -98,7 +98,7 @@ async function checkTickets(
     role = await withPeerSession(run, active, (session) => findTicketRoleProblem(session, run.signal));
   } catch (error) {
     rethrowUnexpected(error);
-    role = { problem: `the ticket role could not be checked: ${error.message}`, fix: TICKET_SETUP_HINT };
+    role = { problem: `the token role for custodians' tickets could not be checked: ${error.message}`, fix: TICKET_SETUP_HINT };
   }
   const keys = await findTicketEncryptionKeys(run, custodians);
   const { shares = [], threshold = 1 } = run.roster ?? {};
@@ -110,12 +110,12 @@ async function checkTickets(
   const candidates = signers.length >= threshold ? signers : shares;
   const able = candidates.filter(({ holder }) => keys.has(holder)).length;
   const keyProblem = {
-    problem: `${able} of the ${threshold} required holders can get a ticket${missing}`,
+    problem: `${able} of the ${threshold} required custodians can get a ticket (Vault token)${missing}`,
     fix: ADD_KEYS_HINT,
   };
   const problems = [...(role === undefined ? [] : [role]), ...(able < threshold ? [keyProblem] : [])];
   if (problems.length === 0)
-    return passedCheck(TICKETS_FINDING_CODE, `${keys.size} of ${names.size} custodians can get a ticket${missing}`);
+    return passedCheck(TICKETS_FINDING_CODE, `${keys.size} of ${names.size} custodians can get a ticket (Vault token)${missing}`);
   return failedCheck(
     TICKETS_FINDING_CODE,
     problems.map(({ problem }) => problem).join('; '),
@@ -127,13 +127,13 @@ const isTicketProblem = ({ code, severity }: PreflightFinding): boolean =>
   code === TICKETS_FINDING_CODE && severity === 'error';
 
 const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly string[] => [
-  `Tickets cannot be issued automatically to remote custodians: ${finding}.`,
+  `Tickets (Vault tokens) cannot be issued automatically to remote custodians: ${finding}.`,
   fix,
 ];
 
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
 export function downgradeTicketFailures(findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
-  const unchecked = 'Not checked whether the custodians have their own credentials, or will get tickets by hand.';
+  const unchecked = 'Not checked whether the custodians have their own credentials, or will get tickets (Vault tokens) by hand.';
   return findings.flatMap((one) =>
     isTicketProblem(one)
       ? [...explain(one), unchecked].map((line) => preflightNotice(TICKETS_FINDING_CODE, line))

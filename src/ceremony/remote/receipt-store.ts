@@ -60,7 +60,7 @@ export async function loadSavedReceipts(
     if (one.event !== 'receipt') continue;
     const bytes = await readFileWithLimit(join(run.folder, one.file));
     if (sha256(bytes) !== one.digest) {
-      throw new QuorateError('record-invalid', `the receipt ${one.file} does not match its hash in the record`, {
+      throw new QuorateError('record-invalid', `the custodian's signed receipt ${one.file} does not match its hash in the record`, {
         hint: "Restore the ceremony's folder from an unmodified copy.",
       });
     }

@@ -85,7 +85,7 @@ const ARMOUR = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+-----END SSH SI
 
 /** The bytes that a custodian signs. @throws QuorateError `bug` when a field is not what it must be. */
 export function serialiseReceiptBody(one: ReceiptBody): Uint8Array {
-  if (!v.is(body, one)) throw new QuorateError('bug', 'a receipt does not match its schema');
+  if (!v.is(body, one)) throw new QuorateError('bug', "a custodian's receipt does not match its schema");
   return new TextEncoder().encode(`${canonicalJson(one)}\n`);
 }
 
@@ -106,7 +106,7 @@ export function parseReceipt(line: string): Receipt {
       return { body: checked.output, bytes: encode(text), signature: encode(signature) };
     }
   }
-  throw new QuorateError('receipt-invalid', 'the input is not a receipt', {
+  throw new QuorateError('receipt-invalid', "the input is not a custodian's signed receipt", {
     hint: 'Use the receipt file from quorate ceremony join, or the line that starts with "quorate-receipt:". Never paste a share.',
   });
 }
@@ -133,7 +133,7 @@ export const hashReceiptLine = (line: string): string => sha256(line.replaceAll(
 export function formatReceiptResponses({ said, give, step }: ReceiptBody): readonly string[] {
   return said.map(({ peer, answer, progress, why }) => {
     if (answer === 'elsewhere') {
-      if (give === 'backup-piece') return `matches the manifest; encrypted to ${peer}`;
+      if (give === 'backup-piece') return `matches the backup manifest; encrypted to ${peer}`;
       return give === 'proof' ? 'decrypted on their own machine' : 'matches the roster; not sent';
     }
     if (isExpectedOldShareRejection({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;

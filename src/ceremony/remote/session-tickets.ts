@@ -62,7 +62,7 @@ async function createToken(
   if (reply.status !== 200) throw toResponseError(session.peer.name, `POST ${path}`, reply);
   const { client_token: token, accessor } = (reply.body as { auth?: Record<string, unknown> } | null)?.auth ?? {};
   if (typeof token === 'string' && typeof accessor === 'string') return { token, accessor };
-  throw new QuorateError('server-response', `${session.peer.name} returned no token for the ticket of ${holder}`);
+  throw new QuorateError('server-response', `${session.peer.name} returned no Vault token for the custodian ${holder}`);
 }
 
 /** Returns the accessors of all tickets in a record, including those of sessions that were killed. */

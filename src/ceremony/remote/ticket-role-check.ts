@@ -9,7 +9,7 @@ import { missingRules } from '../../vault/auth/capabilities.ts';
 import { REMOTE_CEREMONY_POLICY, TICKET_ROLE, buildTicketRoleWrites } from './ticket-role.ts';
 
 export const TICKET_SETUP_HINT =
-  'To set up tickets, run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
+  'To set up tickets (Vault tokens for custodians), run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
   '`quorate ceremony new remote-custodians` writes.';
 
 export interface TicketProblem {

@@ -132,7 +132,7 @@ function buildTicketRules(
 function toRelativeNamespace(namespace: string, home: string): string {
   if (home === '') return namespace;
   if (namespace.startsWith(`${home}/`)) return namespace.slice(home.length + 1);
-  throw new QuorateError('usage', `tickets issued in the namespace ${home} are not valid in ${namespace}`, {
+  throw new QuorateError('usage', `tickets (Vault tokens) issued in the namespace ${home} are not valid in ${namespace}`, {
     hint: "Set `namespace` in quorate.yaml to a parent of the ceremony's namespace.",
   });
 }
@@ -209,7 +209,7 @@ export async function writeTicketPolicy(
   if (written?.policy === policy) return;
   throw new QuorateError(
     'server-response',
-    `the ticket policy read back from ${session.peer.name} differs from the one written`,
+    `the ACL policy for custodians' tickets read back from ${session.peer.name} differs from the one written`,
   );
 }
 
@@ -240,7 +240,7 @@ export async function issueTicket(login: TicketIssuer, terms: TicketTerms): Prom
   if (bound !== cidrs.length || kept.token_no_default_policy !== true) {
     throw new QuorateError(
       'server-response',
-      `the ticket role read back from ${session.peer.name} lacks the requested restrictions`,
+      `the token role for custodians' tickets read back from ${session.peer.name} lacks the requested restrictions`,
     );
   }
   const [method, path] = apiCall('tokenCreateRole', { role_name: role });
@@ -253,7 +253,7 @@ export async function issueTicket(login: TicketIssuer, terms: TicketTerms): Prom
   const reply = await requestOrThrow(session, method, path, body, wrapTtl);
   const wrap = (reply.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
   if (typeof wrap?.token !== 'string' || wrap.creation_path !== path) {
-    throw new QuorateError('server-response', `${session.peer.name} did not return the ticket as a wrapped response`);
+    throw new QuorateError('server-response', `${session.peer.name} did not return the custodian's token as a wrapped response`);
   }
   return { ceremony, holder, wrapped: wrap.token, path };
 }

@@ -101,7 +101,7 @@ async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStat
     const kept = (await loadSavedReceipts(run)).filter((one) => one.nonce === standing && mayCountTowardThreshold(one));
     if (kept.length <= counted) return standing;
     run.people.say(
-      '  The peers have fewer shares than there are receipts. All shares must be submitted again to the sealed peers.',
+      '  The peers have fewer shares than the custodians reported. All shares must be submitted again to the sealed peers.',
     );
   }
   return randomBytes(16).toString('hex');

@@ -42,7 +42,7 @@ export function checkReceipt(
   const mismatch = findFirstMismatch(run, invitation, body);
   if (mismatch !== undefined) {
     throw new QuorateError('receipt-mismatch', `${body.custodian}'s receipt is for another ${mismatch}`, {
-      hint: 'The receipt or its invitation is out of date. Send the custodian the newest invitation.',
+      hint: "The custodian's signed receipt or its invitation is out of date. Send the custodian the newest invitation.",
     });
   }
   const { share } = signer;
@@ -53,7 +53,7 @@ export function checkReceipt(
   }
   if (held.some(({ custodian }) => custodian === body.custodian)) {
     throw new QuorateError('receipt-duplicate', `${body.custodian}'s receipt was already received`, {
-      hint: 'Each receipt counts only once. Wait for the next custodian.',
+      hint: "Each custodian's signed receipt counts only once. Wait for the next custodian.",
     });
   }
   return signer;

@@ -51,9 +51,9 @@ describe('finding the peers', () => {
     const { found, lost } = await locatePeers(shared, { given: [], seed: at('https://lb') }, asking({}));
     expect(found).toEqual([]);
     expect(lost.map(({ node: { name }, why }) => `${name}: ${why}`)).toEqual([
-      'a: it advertises https://lb, which other peers also advertise',
-      'b: it advertises https://lb, which other peers also advertise',
-      'c: it is sealed or down, and advertises no API address',
+      'a: the peer advertises https://lb, which other peers also advertise',
+      'b: the peer advertises https://lb, which other peers also advertise',
+      'c: the peer is sealed or down, and advertises no API address',
     ]);
   });
 

@@ -123,7 +123,7 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
   it('warns and continues without a terminal', async () => {
     const ended = await run('drill --remote handover --longest-wait 0.02');
     expect(errorCode(ended)).toBe('deadline-passed');
-    expect(ended.stderr).toContain('Tickets cannot be issued automatically to remote custodians');
+    expect(ended.stderr).toMatch(/Tickets \(Vault tokens\) cannot be issued automatically\s+to\s+remote\s+custodians/);
     const { folder } = await lastRecord(cwd);
     expect(await readFile(join(folder, 'record.jsonl'), 'utf8')).toContain('Not checked whether the custodians');
   });
@@ -136,11 +136,11 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
       await writeFile(join(cwd, `${index}.share`), share, { mode: 0o600 });
     const plan = 'ceremony run remote-custodians.yaml --share-file 0.share --share-file 1.share';
     await succeed(plan);
-    expect(await warning()).toContain('to remote custodians: 0 of the 2 required holders');
+    expect(await warning()).toContain('to remote custodians: 0 of the 2 required custodians');
 
     await mkdir(join(cwd, 'keys'));
     for (const { name, pgpFile } of crew.slice(0, 2)) await cp(pgpFile, join(cwd, 'keys', name));
-    const finding = '2 of 3 custodians can get a ticket; no OpenPGP key was found for Cleo';
+    const finding = '2 of 3 custodians can get a ticket (Vault token); no OpenPGP key was found for Cleo';
     expect(await check('tickets')).toEqual([{ code: 'tickets', ok: true, finding }]);
 
     // The plan never drops a policy from the ceremony login.

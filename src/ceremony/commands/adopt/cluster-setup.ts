@@ -149,7 +149,7 @@ async function findSetupChanges(
   } catch (error) {
     if (!isQuorateError(error, 'preflight-failed')) throw error;
     throw new QuorateError('preflight-failed', error.message, {
-      hint: `Ceremonies need that path. Upgrade a KV version 1 mount with \`${getVaultCliName()} kv enable-versioning quorate\`; move any other mount with ${getVaultCliName()} secrets move or ${getVaultCliName()} auth move.`,
+      hint: `Ceremonies need that mount path. Upgrade a KV version 1 mount with \`${getVaultCliName()} kv enable-versioning quorate\`; move any other mount with ${getVaultCliName()} secrets move or ${getVaultCliName()} auth move.`,
     });
   }
 }

@@ -38,7 +38,7 @@ export async function findRejectedAppRole(
   if (reply.status === 200 && there !== roleId) {
     output.warn('the cluster rejects the role-id in quorate.yaml. The ceremony role has this role ID:');
     output.say(`  ${String(there)}`);
-    output.say('Put it in quorate.yaml and run the command again, unless you use a custom role.');
+    output.say('Put that role ID in quorate.yaml and run the command again, unless you use a custom role.');
     return undefined;
   }
   output.warn('the cluster rejects the ceremony AppRole credentials in quorate.yaml; they must be replaced');

@@ -79,7 +79,7 @@ function assertOnlyPods(
   }
   if (values.ca !== undefined && pods['accept-plaintext'] === true) {
     throw new QuorateError('usage', '--ca does not apply to pods without TLS', {
-      hint: 'If the pods use TLS, remove accept-plaintext.',
+      hint: 'If the pods use TLS, remove the accept-plaintext setting.',
     });
   }
   if (existing === undefined) return;

@@ -27,7 +27,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate ceremony check drill.yaml --live --remote',
-      text: 'also checks that remote custodians can sign and get tickets',
+      text: 'also checks that remote custodians can sign and get Vault tokens',
     },
   ],
   async run(context, values, [file = '']) {

@@ -35,7 +35,7 @@ export async function installNewRoster(
   const [next, there] = [await loadRoster(made), existsSync(place) ? await loadRoster(place) : undefined];
   const takesItsPlace = there === undefined || ROSTER_RESTORING_KINDS.has(kind) || canReplaceRoster(next, there);
   if (takesItsPlace) await replaceFile(place, await readTextFile(made));
-  const what = `generation ${next.generation}: review it, sign it, commit it`;
+  const what = `share generation ${next.generation}: review it, sign it, commit it`;
   const [kept, fresh] = [formatRelativePath(cwd, place), formatRelativePath(cwd, made)];
   output.say(
     takesItsPlace ? `roster  ${kept}   (${what})` : `roster  ${fresh}   (${what}; ${kept} is newer and was kept)`,

@@ -10,29 +10,29 @@ export const command = defineCommand({
     {
       name: 'INVITATION',
       optional: true,
-      description: 'the invitation file, or the shared folder (default: paste the invitation)',
+      description: 'the ceremony invitation file, or the shared folder (default: paste the invitation)',
     },
   ],
   options: {
     'as': { value: 'NAME', description: 'your name in the roster (default: the name listed for your key)' },
     'key': {
       value: 'FILE',
-      description: 'the SSH key that signs your receipts, private or in ssh-agent (default: your custodian key)',
+      description: 'the SSH key that signs your responses (receipts), private or in ssh-agent (default: your custodian key)',
     },
     'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if it is not stored' },
-    'ticket': { value: 'FILE', description: 'a ticket from custodian ticket, if the invitation has none for you' },
-    'once': { description: 'answer one invitation, print the receipt and exit (default without a terminal)' },
+    'ticket': { value: 'FILE', description: 'a ticket (Vault token) file from `quorate custodian ticket`, if the invitation has none for you' },
+    'once': { description: 'complete one ceremony step, print your signed receipt and exit (default without a terminal)' },
     'share-fd': { value: 'N', description: 'read the share from a file descriptor; implies --once' },
-    'words': { value: 'WORDS', description: 'the verification words that the administrator reads; implies --once' },
-    'receipt': { value: 'FILE', description: 'write the receipt to this file; implies --once' },
+    'words': { value: 'WORDS', description: 'the verification words that the administrator reads aloud; implies --once' },
+    'receipt': { value: 'FILE', description: 'write your signed receipt for the step to this file; implies --once' },
     'keep': { value: 'FILE', description: 'write your new share, encrypted to you, to this file; implies --once' },
   },
   examples: [
     {
       command: 'quorate ceremony join 2-collect-1f2e77ab.invitation',
-      text: 'runs until the ceremony ends; run it again to rejoin',
+      text: 'takes part until the ceremony ends; run it again to rejoin',
     },
-    { command: 'quorate ceremony join /mnt/handover', text: 'waits for the invitation in a shared folder' },
+    { command: 'quorate ceremony join /mnt/handover', text: 'waits for the ceremony invitation in a shared folder' },
     {
       command: 'quorate ceremony join 2-collect-1f2e77ab.invitation --key ~/.ssh/id_ed25519',
       text: 'with your own gpg and SSH keys',

@@ -7,7 +7,7 @@ const TICKET_SETUP = 'remote-custodians';
 
 /** `quorate ceremony new KIND`: the shipped script of a kind, to edit. */
 export const command = defineCommand({
-  arguments: [{ name: 'KIND', description: 'a kind from `quorate ceremony list`, or remote-custodians' }],
+  arguments: [{ name: 'KIND', description: 'a ceremony kind from `quorate ceremony list`, or remote-custodians' }],
   options: {
     output: { value: 'FILE', short: 'o', description: 'the new file (default: KIND.yaml); never overwrites' },
   },
@@ -16,7 +16,7 @@ export const command = defineCommand({
     { command: 'quorate ceremony new unseal -o ceremonies/unseal.yaml', text: 'writes to another file' },
     {
       command: 'quorate ceremony new remote-custodians',
-      text: 'a root token plan that sets up tickets on an existing cluster',
+      text: 'a root token ceremony that sets up Vault tokens for remote custodians',
     },
   ],
   async run(context, values, [kind = '']) {

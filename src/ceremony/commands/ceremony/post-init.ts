@@ -42,7 +42,7 @@ export async function runPostInitSetup(
   else if (place !== undefined && !(await listsSameShares(place, made))) {
     const [kept, fresh] = [formatRelativePath(context.cwd, place), formatRelativePath(context.cwd, made)];
     context.output.warn(
-      `${kept} was not replaced. It lists different shares and rejects the new ones: replace it with ${fresh}`,
+      `${kept} was not replaced. That roster lists different shares and would reject the new ones: replace it with ${fresh}`,
     );
   }
 

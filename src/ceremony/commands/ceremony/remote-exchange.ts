@@ -82,7 +82,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     row('words', deriveVerificationWords(invitation).join(' '), (line) => output.paint.strong(line));
     if (isFirst) {
       row('', 'each custodian must see the same words; compare them by telephone');
-      row('receipts', `if one does not arrive automatically, put it in ${folder} or paste it here (hidden)`);
+      row('receipts', `if a receipt does not arrive, put it in ${folder} or paste it here (hidden)`);
       row('', 'type "stop" if no more receipts will arrive');
     }
     output.say();
@@ -99,7 +99,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     if (line !== undefined) this.#quietSince = Date.now();
     if (found !== undefined) return found;
     if (longestWaitMs > 0 && Date.now() - this.#quietSince > longestWaitMs) {
-      throw new QuorateError('deadline-passed', 'timed out waiting for a receipt from a custodian', {
+      throw new QuorateError('deadline-passed', 'timed out waiting for a signed receipt from a remote custodian', {
         hint: 'Resume the ceremony when the custodians are available. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
       });
     }

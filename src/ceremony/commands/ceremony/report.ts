@@ -20,7 +20,7 @@ export const command = defineCommand({
   ],
   async run({ cwd, output }, values, [record]) {
     if (record === undefined) {
-      throw new QuorateError('usage', 'no record was specified', { hint: "Pass the ceremony's folder." });
+      throw new QuorateError('usage', 'no ceremony record was specified', { hint: "Pass the ceremony's folder." });
     }
     const [{ locateRecord }, { readValidRecord }, { renderCeremonyReport }] = await Promise.all([
       import('../../record/folder.ts'),

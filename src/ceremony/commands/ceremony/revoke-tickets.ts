@@ -29,11 +29,11 @@ export async function revokeManualTickets(
     const ended = await withPeerSession(setting, await requireClusterLeader(setting), (session) =>
       deleteTicketPolicyAndRoles(createTicketIssuer(session.inNamespace(home), folder), opened.id),
     );
-    if (ended) output.say("This ceremony's tickets are revoked.");
+    if (ended) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     if (!had) return;
-    output.say(`This ceremony's tickets could not be revoked: ${error.message}. They will expire automatically.`);
+    output.say(`This ceremony's tickets (custodians' Vault tokens) could not be revoked: ${error.message}. They will expire automatically.`);
   }
 }
 
@@ -51,12 +51,12 @@ export async function revokeInvitationTickets(
     if (left.length > 0) {
       const hours = TICKET_TTL_SECONDS / 3600;
       output.warn(
-        `these tickets may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`,
+        `these tickets (custodians' Vault tokens) may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`,
       );
-    } else if (accessors.length > 0) output.say("The custodians' tickets are revoked.");
+    } else if (accessors.length > 0) output.say("The custodians' tickets (Vault tokens) are revoked.");
   } catch (error) {
     rethrowUnexpected(error);
-    output.warn(`the custodians' tickets may stay valid until they expire: ${error.message}`);
+    output.warn(`the custodians' tickets (Vault tokens) may stay valid until they expire: ${error.message}`);
   }
 }
 

@@ -32,7 +32,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [record]) {
     const example = 'quorate ceremony sign RECORD --key ~/.ssh/id_ed25519 --as "Dana Example"';
-    if (record === undefined) throw new QuorateError('usage', 'no record was specified', { hint: example });
+    if (record === undefined) throw new QuorateError('usage', 'no ceremony record was specified', { hint: example });
     const signer = await chooseSshSigner(
       context,
       values,
@@ -44,7 +44,7 @@ export const command = defineCommand({
     const { head, lines } = await readValidRecord(place.record);
     output.say(`${place.record}: ${lines.length} events, head ${head}`);
     for (const line of wrapLines(digestToPgpWords(head).join(' '), 80, '  ')) output.say(line);
-    output.say('Compare the hash with the one read aloud before you unlock or touch your key.');
+    output.say("Compare the record's hash with the one read aloud before you unlock or touch your key.");
     const signed = await signRecord({ place, ...signer, disagree: values.disagree, signal });
     if (signed.contradicts !== undefined) {
       output.warn(

@@ -68,7 +68,7 @@ export function formatCeremonySummary(
           ...wrapLines(`Each participant signs under their own name (${signers.join(', ')}):`, 80, ''),
           `  quorate ceremony sign ${place} \\`,
           `    --key ~/.ssh/id_ed25519 --as ${JSON.stringify(signers[0])}`,
-          'With a key from quorate custodian init, leave out both options.',
+          'With a key from quorate custodian init, leave out --key and --as.',
         ]),
   ];
 }
@@ -78,7 +78,7 @@ function formatIssuedShares(place: string, { folder, state }: IssuedShareSet): s
   const what =
     state === 'void'
       ? 'discarded: these shares are not valid'
-      : 'each custodian must keep their file, unless ceremony join stored it';
+      : 'each custodian must keep their file, unless "ceremony join" stored it';
   return `  shares  ${place}/${folder}/\n          (${what})`;
 }
 

@@ -71,7 +71,7 @@ function checkRoles(known: readonly ParticipantRole[], asked: readonly string[])
 export const command = defineCommand({
   arguments: [
     { name: 'RECORD', description: "the ceremony's folder, or its record.jsonl" },
-    { name: 'LOG', optional: true, variadic: true, description: 'more audit logs, after --audit FILE' },
+    { name: 'LOG', optional: true, variadic: true, description: 'further audit log files, after --audit FILE' },
   ],
   options: {
     'allowed-signers': {
@@ -117,7 +117,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [record, ...more]) {
     if (record === undefined) {
-      throw new QuorateError('usage', 'no record was specified', { hint: "Pass the ceremony's folder." });
+      throw new QuorateError('usage', 'no ceremony record was specified', { hint: "Pass the ceremony's folder." });
     }
     const logs = [...(values.audit ?? []), ...more];
     if (values.audit === undefined && logs.length > 0) {

@@ -108,7 +108,7 @@ export const command = defineCommand({
     'allowed-signers': { description: 'print only the lines for an allowed signers file' },
     'valid-for': {
       value: 'DAYS',
-      description: `reject keys that expire sooner (default: ${DEFAULT_MIN_VALIDITY_DAYS}; 0: only require them to be valid now)`,
+      description: `reject keys that expire within this many days (default: ${DEFAULT_MIN_VALIDITY_DAYS}; 0: only require them to be valid now)`,
     },
   },
   examples: [
@@ -116,7 +116,7 @@ export const command = defineCommand({
     { command: 'quorate custodian check keys/*.asc', text: "checks all of a ceremony's keys, and rejects duplicates" },
     {
       command: 'quorate custodian check keys/*.asc --allowed-signers > signers',
-      text: 'creates the file used to verify records and rosters',
+      text: 'creates the allowed signers file that verifies records and rosters',
     },
   ],
   async run(context, values, args) {

@@ -29,7 +29,7 @@ const MAX_MESSAGE_BYTES = 64 << 10;
 const options = {
   ...shareSelectionOptions,
   output: { value: 'FILE', description: 'write the share to this new file, readable only by you' },
-  proof: { description: 'instead of the share, print a proof for the administrator that you can decrypt it' },
+  proof: { description: 'print evidence for the administrator that you can decrypt the share, not the share itself' },
   holder: { value: 'NAME', description: 'with --proof: your name as it appears in the script' },
   ceremony: { value: 'ID', description: 'with --proof: the ceremony ID' },
   ...decryptOptions,
@@ -49,18 +49,18 @@ export const command = defineCommand({
     {
       name: 'FILE',
       optional: true,
-      description: 'the encrypted share: binary, armoured, base64 or hexadecimal (default: your stored live share)',
+      description: 'the encrypted share: binary, armoured, base64 or hexadecimal (default: your current stored share)',
     },
   ],
   options,
   examples: [
     {
       command: 'quorate custodian decrypt | quorate unseal --share-fd 0',
-      text: 'pipes your live share into an unseal',
+      text: 'pipes your current share into an unseal',
     },
     {
       command: 'quorate custodian decrypt alice.pgp --proof --cluster prod-eu --generation 2',
-      text: 'prints the proof for the administrator, and stores the file',
+      text: 'prints evidence of decryption for the administrator, and stores the share',
     },
   ],
   async run(context, values, [file]) {
@@ -130,7 +130,7 @@ async function prove(context: CommandContext, values: Values, share: Share, sour
     const stored = await storeProved(context, values, share, source, { salt: proof.salt, sha256: proof.sha256 });
     const outcome =
       stored === undefined
-        ? 'Not stored: the cluster, generation or holder is unknown. Keep the file, and after the ceremony run `quorate custodian add-share FILE`.'
+        ? 'Not stored: the share\'s cluster, generation or custodian is unknown. Keep the file, and after the ceremony run `quorate custodian add-share FILE`.'
         : `Stored ${describeStoredShare(stored)}.`;
     for (const line of wrapLines(outcome)) output.say(line);
   } catch (error) {

@@ -10,7 +10,7 @@ const CONSEQUENCES: Readonly<Record<StoredShareState, string>> = {
   live: 'This is the live share. If fewer than a threshold of shares remain, the cluster is lost.',
   pending: 'This share becomes the live one when its ceremony completes, which may have happened already.',
   unknown: 'This may be the live share, or one that old snapshots need.',
-  old: 'Restoring a snapshot taken while this share was live requires shares of its generation.',
+  old: 'This share is needed to restore snapshots that were taken while it was live.',
   void: 'This share was never in effect.',
 };
 
@@ -18,8 +18,8 @@ const CONSEQUENCES: Readonly<Record<StoredShareState, string>> = {
 export const command = defineCommand({
   arguments: [{ name: 'ID', description: 'the ID that `quorate custodian shares` shows' }],
   options: {
-    'yes': { description: 'skip the confirmation; only for an old or void share' },
-    'even-if-live': { description: 'with --yes: delete the share even if it is, or may be, live' },
+    'yes': { description: 'skip the confirmation; only for a replaced or discarded share' },
+    'even-if-live': { description: 'with --yes: delete the share even if the cluster may still use it' },
   },
   examples: [
     {

@@ -40,7 +40,7 @@ const options = {
   'pgp-key': { value: 'KEYFILE', description: 'your OpenPGP public key (default: your custodian key)' },
   'ssh-key': { value: 'KEYFILE', description: 'your SSH key (default: your custodian key)' },
   'single': { description: 'the cluster has a single key share (32 bytes)' },
-  'merge': { value: 'ROSTER', description: 'merge claim files into this roster, and print the result for review' },
+  'merge': { value: 'ROSTER', description: "merge custodians' enrollment claim files into this roster, and print the result for review" },
   'shares': {
     value: 'N',
     description: "with --merge, for a new roster: the cluster's total number of shares",
@@ -58,7 +58,7 @@ type Values = OptionValues<typeof options>;
 /** `quorate custodian enroll`: a roster for a cluster that lives already, one claim a custodian, then merged. */
 export const command = defineCommand({
   arguments: [
-    { name: 'CLAIM', optional: true, variadic: true, description: "with --merge: the custodians' claim files" },
+    { name: 'CLAIM', optional: true, variadic: true, description: "with --merge: the custodians' enrollment claim files" },
   ],
   options,
   examples: [
@@ -69,13 +69,13 @@ export const command = defineCommand({
     {
       command:
         'quorate custodian enroll --merge roster.yaml *.claim.yaml --shares 5 --threshold 3 --output roster.yaml',
-      text: 'the administrator merges the claims; repeat as more arrive',
+      text: 'the administrator merges the enrollment files; repeat as more arrive',
     },
   ],
   async run(context, values, args) {
     const { merge } = values;
     if (merge === undefined) {
-      if (args.length > 0) throw new QuorateError('usage', 'claim files can only be given with --merge ROSTER');
+      if (args.length > 0) throw new QuorateError('usage', 'enrollment claim files can only be given with --merge ROSTER');
       const claim = await claimShare(context, values);
       await writeResult(context, values.output, claim, renderShareClaim(claim));
       if (values.output !== undefined) {

@@ -9,7 +9,7 @@ import { loadShareInventory, SHARE_STATE_LABELS } from './stored-shares.ts';
 export const command = defineCommand({
   options: {},
   examples: [
-    { command: 'quorate custodian shares', text: 'run beside quorate.yaml, whose rosters identify the live share' },
+    { command: 'quorate custodian shares', text: 'run beside quorate.yaml, whose rosters show which share is current' },
   ],
   async run(context) {
     const { output } = context;

@@ -30,17 +30,17 @@ const options = {
   cidr: {
     value: 'NETWORK',
     repeat: true,
-    description: 'the network from which the ticket may be used, such as 203.0.113.7/32',
+    description: 'the network from which the ticket (Vault token) may be used, such as 203.0.113.7/32',
   },
-  output: { value: 'FILE', description: 'the new ticket file; send it only to that custodian' },
-  minutes: { value: 'N', description: `the ticket's lifetime (default: ${DEFAULT_TICKET_TTL_MINUTES})` },
+  output: { value: 'FILE', description: 'the new ticket (wrapped Vault token) file; send it only to that custodian' },
+  minutes: { value: 'N', description: `the Vault token's lifetime (default: ${DEFAULT_TICKET_TTL_MINUTES})` },
   remote: {
     value: 'DIR',
     formerly: 'apart',
-    description: 'the invitations folder; binds the ticket to the newest invitation',
+    description: "the ceremony invitations folder; limits the token to the newest invitation's operation",
   },
-  bind: { description: 'only bind the existing tickets to the newest invitation in --remote' },
-  end: { description: "only revoke all of this ceremony's tickets" },
+  bind: { description: 'issue nothing; limit existing tokens to the operation of the newest invitation in --remote' },
+  end: { description: "issue nothing; revoke all of this ceremony's tickets (Vault tokens)" },
 } as const;
 
 type Values = OptionValues<typeof options>;
@@ -53,9 +53,9 @@ export const command = defineCommand({
     {
       command:
         'quorate custodian ticket records/ID --holder "Alice Example" --cidr 203.0.113.7/32 --remote handover --output alice.ticket',
-      text: 'during a ceremony, which binds the ticket to each operation',
+      text: 'issues Alice a Vault token that can only submit her share to this ceremony',
     },
-    { command: 'quorate custodian ticket records/ID --end', text: 'revokes all tickets, if one may have been stolen' },
+    { command: 'quorate custodian ticket records/ID --end', text: "revokes all custodians' tokens, if one may have been stolen" },
   ],
   async run(context, values, [record = '']) {
     const { ceremony, cluster: name } = await readCeremonyIdentity(resolve(context.cwd, record));
@@ -70,7 +70,7 @@ export const command = defineCommand({
     if (open.every(Boolean)) {
       throw new QuorateError(
         'server-unsupported',
-        'tickets are not needed: this server accepts shares without a token',
+        'tickets are not needed: this server accepts shares without a Vault token',
       );
     }
     const issue = values.bind !== true && values.end !== true ? parseTicketRequest(values) : undefined;
@@ -108,8 +108,8 @@ interface TicketRequest {
 function parseTicketRequest(values: Values): TicketRequest {
   const { holder, cidr = [], output, minutes = DEFAULT_TICKET_TTL_MINUTES.toString() } = values;
   if (holder === undefined || output === undefined || cidr.length === 0) {
-    throw new QuorateError('usage', 'a ticket needs --holder, --cidr and --output', {
-      hint: "Set --cidr to the custodian's network, so that a stolen ticket cannot be used elsewhere.",
+    throw new QuorateError('usage', 'issuing a ticket (custodian token) needs --holder, --cidr and --output', {
+      hint: "Set --cidr to the custodian's network, so that a stolen token cannot be used elsewhere.",
     });
   }
   const bad = cidr.find((one) => !/^[0-9a-f.:]+\/\d{1,3}$/i.test(one));
@@ -155,7 +155,7 @@ async function issueTicketFile(
   context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: bound ?? null, file }, () => [
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,
     bound === undefined
-      ? '        it grants no access until the next invitation'
+      ? '        the token grants no access until the next ceremony invitation'
       : `        for step ${bound}; the ceremony binds it to each later step`,
     '        It can be unwrapped only once: send it only to this custodian.',
   ]);
@@ -167,7 +167,7 @@ async function bindAllTickets(
   { ceremony, home }: TicketScope,
   invitation: Invitation | undefined,
 ): Promise<void> {
-  if (invitation === undefined) throw new QuorateError('usage', '--bind needs --remote DIR, with an invitation in it');
+  if (invitation === undefined) throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
   await writeTicketPolicy(login, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
     `The tickets of ${ceremony} are now bound to step ${invitation.step.id}.`,
@@ -177,8 +177,8 @@ async function bindAllTickets(
 async function revokeAllTickets(context: CommandContext, login: TicketIssuer, ceremony: string): Promise<void> {
   await deleteTicketPolicyAndRoles(login, ceremony).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
-    throw new QuorateError('denied', `${error.message}: the tickets stay valid until they expire`, {
-      hint: error.hint ?? "Ask an administrator to delete the tickets' policy.",
+    throw new QuorateError('denied', `${error.message}: the tickets (custodians' Vault tokens) stay valid until they expire`, {
+      hint: error.hint ?? "Ask an administrator to delete the ACL policy of the custodians' tokens.",
     });
   });
   context.output.result({ ceremony, ended: true }, () => [`The tickets of ${ceremony} are revoked.`]);

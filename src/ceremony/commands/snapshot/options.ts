@@ -5,7 +5,7 @@ import { QuorateError } from '../../../core/errors.ts';
 
 /** The options that name a snapshot's shares. */
 export const snapshotRosterOptions = {
-  generation: { value: 'N', description: "the roster generation of the snapshot's shares, if it is not detected" },
+  generation: { value: 'N', description: 'the share generation (in the roster) that unseals the snapshot, if it is not detected' },
   roster: { value: 'FILE', description: "the roster of the snapshot's shares, if the current one does not list them" },
 } as const;
 
@@ -16,7 +16,7 @@ export function buildSnapshotScriptFields(
   { generation, roster }: OptionValues<typeof snapshotRosterOptions>,
 ): Readonly<Record<string, unknown>> {
   if (generation !== undefined && !/^[1-9]\d{0,5}$/.test(generation)) {
-    throw new QuorateError('usage', '--generation takes a generation number from the roster');
+    throw new QuorateError('usage', '--generation takes a share generation number from the roster');
   }
   return {
     file: resolve(cwd, file),

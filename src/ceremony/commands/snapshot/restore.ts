@@ -9,8 +9,8 @@ export const command = defineCommand({
   options: {
     'in-place': { description: "replace the running cluster's data, after saving a snapshot of it" },
     'yes': { description: 'with --in-place: do not ask for confirmation' },
-    'on': { value: 'PEER', description: 'the peer that starts with an empty data folder (default: the first)' },
-    'skip-join': { description: 'restore only that peer; join the others later' },
+    'on': { value: 'PEER', description: 'the peer to restore on, with an empty data folder (default: the first)' },
+    'skip-join': { description: 'restore only the --on peer; join the others to the Raft cluster later' },
     'restart-command': {
       value: 'COMMAND',
       description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',

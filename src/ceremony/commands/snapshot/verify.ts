@@ -16,7 +16,7 @@ const openOptions = {
   'server': {
     value: 'SERVER',
     choices: ['openbao', 'vault'],
-    description: 'the temporary server (default: the one that wrote the snapshot)',
+    description: "the temporary server's product (default: the one that wrote the snapshot)",
   },
   'seal-config': { value: 'FILE', description: 'for auto-unseal: a file with the seal stanza, and nothing else' },
   'seal-env': {
@@ -35,7 +35,7 @@ export const command = defineCommand({
     ...openOptions,
   },
   examples: [
-    { command: 'quorate snapshot verify prod.snap', text: 'checksums and manifest; needs no shares and no server' },
+    { command: 'quorate snapshot verify prod.snap', text: 'verifies checksums and manifest; needs no shares and no server' },
     { command: 'quorate snapshot verify prod.snap --open', text: 'a full restore test; the cluster is not contacted' },
     { command: 'quorate snapshot verify prod.snap --open --seal-config seal.hcl', text: 'with auto-unseal' },
   ],

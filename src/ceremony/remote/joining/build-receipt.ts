@@ -33,11 +33,11 @@ export function validateInvitationRoster(
 ): Roster {
   const { roster } = invitation;
   if (roster === undefined)
-    throw new QuorateError('roster-invalid', 'the invitation has no roster to check shares against');
+    throw new QuorateError('roster-invalid', 'the ceremony invitation has no roster to check shares against');
   if (own?.generation === roster.generation && own.cluster === roster.cluster && !sameShares(own, roster)) {
     throw new QuorateError(
       'roster-invalid',
-      "your roster differs from the administrator's roster of the same generation",
+      "your roster differs from the administrator's roster of the same share generation",
       { hint: 'Do not send your share. Find out which roster was reviewed.' },
     );
   }

@@ -54,7 +54,7 @@ export function createReceiptJournal(file: string, { ceremony, task, round }: In
       if (line !== undefined) {
         const { body } = parseReceipt(line);
         if (formatReceiptSubject(body) === subject) return { kind: 'done', line, body };
-        throw new QuorateError('file-exists', `${file} already contains a receipt for another ceremony or step`, {
+        throw new QuorateError('file-exists', `${file} already contains a signed receipt for another ceremony or step`, {
           hint: 'Name another file with --receipt.',
         });
       }

@@ -49,7 +49,7 @@ async function submitShareOnce(
   return withActivePeerSession(joining, async (session) => {
     const operation = await openServerOperation(session, task);
     const answer = await operation.give(share, task.nonce);
-    if (answer.kind === 'gone') return { gone: `the operation on ${operation.peer} is no longer in progress` };
+    if (answer.kind === 'gone') return { gone: `the key operation on ${operation.peer} is no longer in progress` };
     if (answer.kind === 'unclear' && operation.knowsShares) throw createUnconfirmedError(operation.peer, answer.why);
     const made = answer.kind === 'complete' ? extractOperationOutput(answer.made) : {};
     return { said: [toReceiptResponse(operation, answer, task.nonce)], ...made };

@@ -36,7 +36,7 @@ export function parseUnwrappedTicket(plaintext: Secret, ceremony: string, custod
   if (v.is(opened, found) && found.ceremony === ceremony && found.holder === custodian) {
     return Secret.fromText(found.token);
   }
-  throw new QuorateError('invitation-invalid', 'the message in the invitation is not your ticket for this ceremony', {
+  throw new QuorateError('invitation-invalid', 'the encrypted message in the invitation is not your ticket (Vault token) for this ceremony', {
     hint: 'Do not send your share. Call the administrator.',
   });
 }
@@ -60,16 +60,16 @@ export async function unwrapTicketFile(
     text.wipe();
   }
   if (!v.is(wrapped, found) && !v.is(opened, found)) {
-    throw new QuorateError('file-invalid', `${file} is not a ticket`, {
+    throw new QuorateError('file-invalid', `${file} is not a ticket (wrapped Vault token) file`, {
       hint: 'Ask the administrator for a file from quorate custodian ticket.',
     });
   }
   if (found.ceremony !== whose.ceremony || found.holder !== whose.custodian) {
     throw new QuorateError(
       'file-invalid',
-      `this ticket was issued to ${found.holder}, for the ceremony ${found.ceremony}`,
+      `this ticket (Vault token) was issued to ${found.holder}, for the ceremony ${found.ceremony}`,
       {
-        hint: 'Ask the administrator for your own ticket for this ceremony.',
+        hint: 'Ask the administrator for your own ticket (Vault token) for this ceremony.',
       },
     );
   }
@@ -91,19 +91,19 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
   const wrapping = Secret.fromText(ticket.wrapped);
   try {
     const look = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrapping });
-    if (look.status !== 200) throw createTicketUnwrapError('its wrapping token is no longer valid');
+    if (look.status !== 200) throw createTicketUnwrapError('the response-wrapping token is no longer valid');
     const expected = endpointPath('tokenCreateRole', {
       role_name: buildTicketRoleName(ticket.ceremony, ticket.holder),
     });
     if (getResponseData(look)['creation_path'] !== expected || ticket.path !== expected) {
-      throw createTicketUnwrapError('it was not issued to you for this ceremony');
+      throw createTicketUnwrapError('the wrapped token was not issued to you for this ceremony');
     }
     const session = peer.session(wrapping);
     try {
       const reply = await session.request(...apiCall('unwrap'));
       const { auth } = (reply.body ?? {}) as { auth?: { client_token?: unknown } };
-      if (reply.status !== 200) throw createTicketUnwrapError('another client has just unwrapped it');
-      if (typeof auth?.client_token !== 'string') throw createTicketUnwrapError('it does not contain a token');
+      if (reply.status !== 200) throw createTicketUnwrapError('another client has just unwrapped the token');
+      if (typeof auth?.client_token !== 'string') throw createTicketUnwrapError('the wrapped response does not contain a token');
       return Secret.fromText(auth.client_token);
     } finally {
       session.close();
@@ -114,7 +114,7 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
 }
 
 function createTicketUnwrapError(why: string): QuorateError {
-  return new QuorateError('ticket-opened', `this ticket cannot be unwrapped: ${why}`, {
-    hint: 'Unless it has expired, another person has used it. Ask the administrator immediately to revoke all tickets and issue new ones.',
+  return new QuorateError('ticket-opened', `this ticket (Vault token) cannot be unwrapped: ${why}`, {
+    hint: 'Unless the ticket (Vault token) has expired, another person has used it. Ask the administrator immediately to revoke all tickets and issue new ones.',
   });
 }

@@ -85,7 +85,7 @@ export async function verifyInvitationCluster({
 export class StaleInvitationError extends QuorateError {
   constructor(why: string) {
     super('not-ready', `${why}. No share was requested`, {
-      hint: 'This invitation is not current. Ask the administrator for the newest one.',
+      hint: 'This ceremony invitation is not current. Ask the administrator for the newest one.',
     });
   }
 }

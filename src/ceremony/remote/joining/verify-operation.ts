@@ -48,7 +48,7 @@ async function checkRotation(
   const operation = await RotationOperation.on(session, task.purpose);
   const status = await operation.status();
   if (!status.started || status.nonce !== task.nonce) {
-    throw new StaleInvitationError(`${operation.peer} has no operation in progress with nonce ${task.nonce}`);
+    throw new StaleInvitationError(`${operation.peer} has no key operation in progress with nonce ${task.nonce}`);
   }
   const raw = getResponseData(await session.request(...apiCall('readRotationStatus', { operation: operation.path })));
   const { shares, threshold, seal } = loaded.script as { shares?: number; threshold?: number; seal?: string };
@@ -56,20 +56,20 @@ async function checkRotation(
   const counted = `${operation.peer} has ${status.progress} of ${status.required} shares`;
   const issues = task.use === 'drill' || seal !== 'auto';
   if (issues && raw['verification_required'] !== true)
-    throw createScriptMismatchError('it would take effect without verification');
+    throw createScriptMismatchError('the new shares would take effect without verification');
   if (task.use === 'drill') {
     if (size !== '1 of 1')
-      throw createScriptMismatchError(`it would issue ${size} shares, but a drill issues one throwaway share`);
+      throw createScriptMismatchError(`the rotation would issue ${size} shares, but a drill issues one throwaway share`);
     return [`a drill: it issues one throwaway share, and is then cancelled; ${counted}`];
   }
   if (!issues) return [`a new root key, which issues no shares; ${counted}`];
   if (status.shares !== shares || status.threshold !== threshold) {
-    throw createScriptMismatchError(`it would issue ${size} shares`);
+    throw createScriptMismatchError(`the rotation would issue ${size} shares`);
   }
   const keys = Array.isArray(raw['pgp_fingerprints']) ? raw['pgp_fingerprints'].map((one) => String(one)) : [];
   const expected = listScriptCustodians(loaded.script).map(({ pgp }) => pgp?.fingerprint ?? '');
   if (keys.join().toUpperCase() !== expected.join().toUpperCase()) {
-    throw createScriptMismatchError('it would encrypt the new shares to different keys');
+    throw createScriptMismatchError('the rotation would encrypt the new shares to different keys');
   }
   return [`new shares, ${size}, encrypted to the keys in the script; ${counted}`];
 }
@@ -86,7 +86,7 @@ async function checkVerification(
   }
   const { shares, threshold } = loaded.script as { shares?: number; threshold?: number };
   if (status.shares !== shares || status.threshold !== threshold) {
-    throw createScriptMismatchError(`it is for ${status.threshold} of ${status.shares} shares`);
+    throw createScriptMismatchError(`the verification is for ${status.threshold} of ${status.shares} shares`);
   }
   return [
     `the new shares take effect once ${status.threshold} are submitted; ` + `${operation.peer} has ${status.progress}`,
@@ -105,7 +105,7 @@ async function checkRootGeneration(
 }
 
 function createScriptMismatchError(why: string): QuorateError {
-  return new QuorateError('invitation-invalid', `the operation in progress does not match the script: ${why}`, {
+  return new QuorateError('invitation-invalid', `the key operation in progress does not match the script: ${why}`, {
     hint: 'Do not send your share. Warn the other custodians that an unapproved operation was started.',
   });
 }

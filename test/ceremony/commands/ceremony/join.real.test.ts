@@ -265,7 +265,7 @@ describe('an open join', () => {
     await expectCleanCluster(3);
     await waiting.waitFor(asks('Passphrase of'));
     waiting.enter(bo.passphrase);
-    await waiting.waitFor('Your ticket no longer works');
+    await waiting.waitFor('Your ticket (Vault token) no longer works');
     waiting.enter('stop');
     await expectExit(waiting, 0);
   });
@@ -281,7 +281,7 @@ describe('an open join', () => {
       await confirmWords(terminal, desk);
       await terminal.waitFor(asks('Passphrase of'));
       terminal.enter(laptop.passphrase);
-      await terminal.waitFor('Your receipt cannot be delivered automatically');
+      await terminal.waitFor('Your signed receipt cannot be delivered automatically');
       terminal.enter('receipt');
       desk.enter(/^quorate-receipt:\S+/m.exec(await terminal.waitFor(/^quorate-receipt:/m))?.[0] ?? '');
       await desk.waitFor(`receipt of ${laptop.name}`);

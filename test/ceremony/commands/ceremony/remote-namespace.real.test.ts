@@ -68,7 +68,7 @@ describe('a namespace with a seal of its own', () => {
       if (person === alice) await expectConfined(own.get(alice) ?? '', collect);
     }
     expect((await desk.exit).code, desk.screen()).toBe(0);
-    expect(desk.screen()).toContain("This ceremony's tickets are revoked.");
+    expect(desk.screen()).toContain("This ceremony's tickets (custodians' Vault tokens) are revoked.");
     expectNothingOf(desk, ...team.shares);
     expect(await sealedOn(team)).toEqual([false]);
     const { lines } = await lastRecord(apart.desk);

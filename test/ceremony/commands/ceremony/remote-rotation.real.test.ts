@@ -105,7 +105,7 @@ describe('a root token', () => {
     expect(record.filter(({ event }) => event === 'token.revoked')).toHaveLength(2);
     expect(record.flatMap((one) => (one.event === 'share.refused' ? [one.reason] : []))).toEqual(['receipt-mismatch']);
     // The tickets went with the ceremony.
-    expect(desk.screen()).toContain("This ceremony's tickets are revoked.");
+    expect(desk.screen()).toContain("This ceremony's tickets (custodians' Vault tokens) are revoked.");
     const policies = await callPeer(shared().cluster, leader, 'LIST', 'sys/policies/acl', { token });
     expect(JSON.stringify(policies.body)).not.toContain('quorate-ticket-');
     await expectAlertsOnlyForForgedTickets();

@@ -70,7 +70,7 @@ describe('an unseal', () => {
     desk.enter(renderReceipt({ bytes, signature }));
     await desk.waitFor('in the name of Alice was signed by Cleo');
     desk.enter(own.slice(0, -40));
-    await desk.waitFor('the input is not a receipt');
+    await desk.waitFor("the input is not a custodian's signed receipt");
     desk.enter(own);
     await desk.waitFor(/receipt of Alice/);
     desk.enter(own);

@@ -64,7 +64,7 @@ it('picks the live share before and after a rotation', async () => {
   const [live, old] = await list(laptop);
   expect(errorCode(await laptop.run('custodian', 'delete-share', old?.id ?? ''))).toBe('terminal-needed');
   expect((await laptop.run('custodian', 'delete-share', old?.id ?? '', '--yes')).stderr).toContain(
-    'Restoring a snapshot',
+    'needed to restore snapshots',
   );
   expect(await list(laptop)).toEqual([live]);
   expect(errorCode(await laptop.run('custodian', 'decrypt', '--generation', '1'))).toBe('share-not-stored');

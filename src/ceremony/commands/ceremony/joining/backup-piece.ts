@@ -49,9 +49,9 @@ export async function joinShareRestore(
   if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
     throw new QuorateError(
       'invitation-invalid',
-      'the invitation requests a different backup from the one in its script',
+      'the ceremony invitation requests a different backup from the one in its script',
       {
-        hint: 'Do not send your backup piece. Call the administrator.',
+        hint: 'Do not send your backup piece (your part of the passphrase). Call the administrator.',
       },
     );
   }
@@ -65,7 +65,7 @@ export async function joinShareRestore(
     throw new QuorateError('key-unusable', `${label} is not the SSH key that the backup lists for ${custodian.name}`, {
       hint:
         custodian.ssh === undefined
-          ? 'The backup lists no SSH key for you, so take part in person at the node.'
+          ? 'The backup lists no SSH key for you, so take part in person at the MPC node.'
           : `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
@@ -103,7 +103,7 @@ async function readPiece(
   if (source !== undefined) return readShareSource(context, gpg, source, options);
   const message = Buffer.from(messages.find(({ holder }) => holder === name)?.ciphertext ?? '', 'base64');
   if (sha256(message) === encrypted) return gpg.decrypt(message, options);
-  throw new QuorateError('invitation-invalid', `the invitation does not contain the backup piece of ${name}`, {
+  throw new QuorateError('invitation-invalid', `the ceremony invitation does not contain the backup piece (passphrase part) of ${name}`, {
     hint: 'Use --share-file with your file from another copy of the backup.',
   });
 }
@@ -121,7 +121,7 @@ function showRequest(
     ['backup', `${node} of ${wallet}, epoch ${epoch}, created on ${manifest.created.slice(0, 10)}`],
     [
       'purpose',
-      script.trial === true ? 'a trial: the share is only decrypted and verified' : 'the share is restored to the node',
+      script.trial === true ? 'a trial restore: the share is only decrypted and verified' : 'the share is restored to the node',
     ],
     ['recipient', `${node}, verified with its signing key in your quorate.yaml`],
     ['words', deriveVerificationWords(invitation).join(' ')],

@@ -35,7 +35,7 @@ export async function confirmCeremonySession(
   if (!isConfirmed && reviewed === undefined && 'plan' in loaded.script) showScript(output, invitation.script);
   showOverview(setting, invitation, ownRoster, reviewed);
   if (isConfirmed) {
-    output.say('You have compared these words before.');
+    output.say('You have compared these verification words before.');
     return;
   }
   for (;;) {

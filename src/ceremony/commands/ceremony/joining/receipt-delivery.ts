@@ -76,7 +76,7 @@ export class ReceiptDelivery {
     if (inbox.hasReceived(invitation, this.#setting.participant.name)) {
       this.#say('The administrator has your receipt. Leave this window open.');
     } else if (refusal !== undefined) {
-      this.#say(`The administrator's machine rejected your receipt (${refusal.code}). Call the administrator.`);
+      this.#say(`The administrator's machine rejected your signed receipt (${refusal.code}). Call the administrator.`);
     } else if (inbox.isOpen(invitation)) {
       outgoing.isSettled = false;
       outgoing.isSent ||= await this.#channels.send(invitation, file, line);
@@ -86,7 +86,7 @@ export class ReceiptDelivery {
   }
 
   print(): void {
-    if (this.#outgoing === undefined) this.#say('There is no receipt yet.');
+    if (this.#outgoing === undefined) this.#say('You have not signed a receipt for this step yet.');
     else this.#setting.context.output.say(`\n${this.#outgoing.line}\n`);
   }
 
@@ -94,8 +94,8 @@ export class ReceiptDelivery {
     const { output, cwd } = this.#setting.context;
     outgoing.isHandedOver = true;
     const problem = outgoing.isSent
-      ? 'The administrator has not confirmed your receipt.'
-      : 'Your receipt cannot be delivered automatically.';
+      ? 'The administrator has not confirmed your signed receipt.'
+      : 'Your signed receipt cannot be delivered automatically.';
     this.#say(`${problem} It contains no share. Type "receipt" to print it for a chat, or send this file:`);
     output.say(formatRelativePath(cwd, outgoing.file));
     this.#say('Paste the next invitation here, or the name of its file. Type "stop" when the ceremony is over.');

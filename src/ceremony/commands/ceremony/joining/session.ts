@@ -181,7 +181,7 @@ export class JoinSession {
     if (when === 'if needed' && this.#ticketOf === undefined && this.#channels.sharesFolder(invitation)) return;
     this.#ticketOf = invitation;
     if (when === 'if needed' && participant.keys.needsPassphrase()) {
-      this.#say('Your passphrase decrypts your ticket, which is used to fetch the next steps. No share is sent.');
+      this.#say('Your passphrase decrypts your ticket (Vault token), which is used to fetch the next steps. No share is sent.');
     }
     try {
       const token = await login.openEnclosedTicket(invitation);
@@ -191,7 +191,7 @@ export class JoinSession {
     } catch (error) {
       rethrowUnexpected(error);
       if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
-      this.#say(`Your ticket cannot be decrypted: ${error.message}. You will need later invitations as files.`);
+      this.#say(`Your ticket (Vault token) cannot be decrypted: ${error.message}. You will need later invitations as files.`);
     }
   }
 
@@ -204,8 +204,8 @@ export class JoinSession {
     this.#failingSince = Infinity;
     this.#say(
       failure === 'denied'
-        ? 'Your ticket no longer works: the ceremony has ended or was stopped.'
-        : 'The cluster is sealed or unreachable, so invitations cannot be fetched automatically.',
+        ? 'Your ticket (Vault token) no longer works: the ceremony has ended or was stopped.'
+        : 'The cluster is sealed or unreachable, so ceremony invitations cannot be fetched automatically.',
     );
     this.#say(
       'Ask the administrator for the latest invitation, and paste it or the name of its file here. Type "stop" to leave.',

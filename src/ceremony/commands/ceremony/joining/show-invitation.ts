@@ -63,7 +63,7 @@ export async function confirmVerificationWords(
 ): Promise<void> {
   if (words !== undefined) {
     if (matchesVerificationWords(words, invitation)) return;
-    throw new QuorateError('invitation-invalid', 'the verification words do not match this invitation', {
+    throw new QuorateError('invitation-invalid', 'the verification words do not match this ceremony invitation', {
       hint: 'Do not send your share. The invitation was modified in transit, or is out of date.',
     });
   }

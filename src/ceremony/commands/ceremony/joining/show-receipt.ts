@@ -12,7 +12,7 @@ export function showReceipt(context: CommandContext, journal: ReceiptJournal, bo
     ...formatReceiptResponses(body).map((text) => `  ${text}`),
     '',
     `Send this receipt to the administrator, as the file ${file}`,
-    `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the restoring node can decrypt your piece.'}`,
+    `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the restoring MPC node can decrypt your backup piece.'}`,
     '',
     line,
   ]);

@@ -139,7 +139,7 @@ async function waitInFolder(
   { once }: CeremonyJoinOptions,
 ): Promise<Invitation> {
   if (once) {
-    throw new QuorateError('usage', 'joining for a single step requires an invitation file, not a folder', {
+    throw new QuorateError('usage', 'taking part in a single ceremony step requires an invitation file, not a folder', {
       hint: 'To wait in a folder, run at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
     });
   }
@@ -149,7 +149,7 @@ async function waitInFolder(
     if (running !== undefined) return running;
     if (polls === 0) output.say(`Waiting for an invitation in ${formatRelativePath(cwd, folder)}`);
     const line = await prompts.pasted(POLL_INTERVAL_MS);
-    if (line === null) throw new QuorateError('cancelled', 'no invitation arrived');
+    if (line === null) throw new QuorateError('cancelled', 'no ceremony invitation arrived');
     if (line !== undefined) channels.inbox.add(line);
   }
 }
@@ -157,14 +157,14 @@ async function waitInFolder(
 async function readInvitation({ prompts, output }: CommandContext, file: string | undefined): Promise<Invitation> {
   if (file !== undefined) return parseInvitation(await readTextFile(file));
   if (!prompts.interactive) {
-    throw new QuorateError('terminal-needed', 'cannot prompt for an invitation without a terminal', {
+    throw new QuorateError('terminal-needed', 'cannot prompt for a ceremony invitation without a terminal', {
       hint: 'Pass the invitation file: quorate ceremony join INVITATION.',
     });
   }
   output.say('Paste the invitation (it is not shown):');
   for (;;) {
     const line = await prompts.pasted(60_000);
-    if (line === null) throw new QuorateError('cancelled', 'no invitation was pasted');
+    if (line === null) throw new QuorateError('cancelled', 'no ceremony invitation was pasted');
     if (line !== undefined) return parseInvitation(line);
   }
 }
