@@ -38,7 +38,7 @@ export async function refreshBlocklists(
     const keep = (why: string): void => {
       refused.set(name, last);
       const kept = last.length === 0 ? 'this list blocks no addresses' : `keeping its ${last.length} previous entries`;
-      findings.push(errorFinding(about, `${why}: ${kept}`, 'Check the job that downloads this list.'));
+      findings.push(errorFinding(about, `${why}: ${kept}`, 'Check the job that downloads this blocklist.'));
     };
     try {
       const { networks, tooWide, strange, isSweeping, isBare, age } = await read();
@@ -58,7 +58,7 @@ export async function refreshBlocklists(
       const size = formatCount(networks.length, 'network', 'networks');
       if (age > oldest) {
         findings.push(
-          errorFinding(about, `is ${formatDuration(age)} old: ${size}`, 'Check the job that downloads this list.'),
+          errorFinding(about, `is ${formatDuration(age)} old: ${size}`, 'Check the job that downloads this blocklist.'),
         );
       } else {
         findings.push(okFinding(about, size));

@@ -7,7 +7,7 @@ import { type ConfiguredWallet, loadConfiguredWallet, walletOptions } from '../.
 
 export const deployOptions = {
   ...walletOptions,
-  wait: { value: 'SECONDS', description: 'how long a node waits for its server (default: 300)' },
+  wait: { value: 'SECONDS', description: 'how long a node waits for its Vault server (default: 300)' },
   tls: { description: 'issue and renew a TLS certificate for each node, for node-to-node traffic' },
 } as const;
 

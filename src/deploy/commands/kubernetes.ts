@@ -30,7 +30,7 @@ export const command = defineCommand({
     'server-network': {
       value: 'NODE=CIDR',
       repeat: true,
-      description: "network of a node's server; not needed if quorate.yaml has its IP address",
+      description: "network of a node's Vault server; not needed if quorate.yaml has its IP address",
     },
     'node-network': {
       value: 'NODE=CIDR',
@@ -82,7 +82,7 @@ export const command = defineCommand({
     for (const node of wanted) {
       const deployment = all.find((one) => one.node === node);
       const config = known.config.nodes[node];
-      if (deployment === undefined || config === undefined) throw new QuorateError('usage', `${name} has no such node`);
+      if (deployment === undefined || config === undefined) throw new QuorateError('usage', `the wallet ${name} has no such node`);
       const given = {
         ...{ image, port, elsewhere, dns, memory, networks: networks.get(node) ?? [] },
         ...{ maintenance: values.maintenance === true, probes: values['without-probes'] !== true },

@@ -16,7 +16,7 @@ export const command = defineCommand({
       name: 'COMMAND',
       variadic: true,
       optional: true,
-      description: "the node's program, after --; with --watch, arguments for quorate watch",
+      description: "the MPC node's program, after --; with --watch, arguments for quorate watch",
     },
   ],
   options: {

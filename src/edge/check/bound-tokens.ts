@@ -111,7 +111,7 @@ export async function checkBoundTokens(
       {
         code: 'client-address',
         text: "whether the servers see a client's address rather than the proxy's: this machine is a proxy",
-        hint: 'Run the check also from a machine that is not a proxy.',
+        hint: 'Run quorate edge check also from a machine that is not a proxy.',
       },
     ],
   };

@@ -13,7 +13,7 @@ const LISTED_ADDRESS_CHECK = { code: 'listed-address', subject: 'listed address'
 export async function checkFirewall(input: EdgeCheckInput): Promise<EdgeCheckReport> {
   const { edge } = input;
   if (isRunningOnProxy(input)) {
-    const hint = 'Run the check also from a machine that is not a proxy.';
+    const hint = 'Run quorate edge check also from a machine that is not a proxy.';
     return {
       findings: [
         warningFinding('servers', 'not tested: this machine is a proxy, which is allowed to reach the servers', hint),
@@ -47,7 +47,7 @@ export async function checkBlocklist(input: EdgeCheckInput): Promise<EdgeCheckRe
   if (!edge.refuses) return { findings: [] };
   const about = LISTED_ADDRESS_CHECK;
   if (!isRunningOnProxy(input) && !ownAddress.startsWith('127.')) {
-    const hint = 'Run the check also on a proxy.';
+    const hint = 'Run quorate edge check also on a proxy.';
     return {
       findings: [warningFinding(about, 'the blocklist can be tested only on a proxy', hint)],
       untested: [{ code: 'listed-address', text: 'the blocklist: this machine is not a proxy', hint }],

@@ -40,11 +40,11 @@ export async function checkQuotas({ edge, send }: EdgeCheckContext): Promise<Edg
   const list = await send(...apiCall('listRateLimitQuotas'));
   const others = getListKeys(list).filter((name) => !writes.some(({ path }) => path === `${QUOTAS_PATH}/${name}`));
   if (others.length > 0) {
-    const hint = 'Compare their rates with quotas.yaml, or delete them.';
+    const hint = 'Compare the rates of these quotas with quotas.yaml, or delete them.';
     findings.push(
       warningFinding(
         OTHER_QUOTAS_CHECK,
-        `${sanitiseServerText(others.join(', '))}: each replaces the generated limit on its path`,
+        `${sanitiseServerText(others.join(', '))}: each of these quotas overrides the generated rate limit on its path`,
         hint,
       ),
     );

@@ -40,7 +40,7 @@ export async function checkPeerFrontends(
     );
     if (other !== undefined) {
       findings.push(
-        errorFinding(about, `reaches ${other}: shares would go to the wrong peer`, HAPROXY_CONFIG_DRIFT_HINT),
+        errorFinding(about, `reaches ${other}: unseal key shares would go to the wrong peer`, HAPROXY_CONFIG_DRIFT_HINT),
       );
       continue;
     }
@@ -99,10 +99,10 @@ function checkOneActive(names: readonly string[]): readonly Finding[] {
 async function checkDrill({ session, send }: EdgeCheckContext): Promise<Finding> {
   try {
     const reply = await send('POST', `${await session.peer.endpoint('rotate-root-key')}/update`, {});
-    if (isServerRefusal(reply)) return okFinding('drill', 'drill requests reach the server');
+    if (isServerRefusal(reply)) return okFinding('drill', 'key share drill requests reach the server');
     return errorFinding(
       'drill',
-      `a drill request does not reach the server: ${describeReply(reply)}`,
+      `a key share drill request does not reach the server: ${describeReply(reply)}`,
       HAPROXY_CONFIG_DRIFT_HINT,
     );
   } catch (error) {

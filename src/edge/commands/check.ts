@@ -73,7 +73,7 @@ export const command = defineCommand({
     // Not as a cluster's login, which sends more requests than are counted here.
     const here = session.at(session.peer);
     const { findings, untested, requests } = await context.output
-      .progress('checking the edge', () =>
+      .progress('checking the HAProxy edge', () =>
         checkEdge({ edge, peers, ownAddress, certificate, auditLogs, signal: context.signal, session: here }),
       )
       .finally(() => {

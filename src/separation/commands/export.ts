@@ -83,7 +83,7 @@ async function read(context: CommandContext, cluster: ConnectedCluster): Promise
       session.close();
     }
   } finally {
-    for (const left of await held.end()) context.output.warn(`this token may still be valid: ${left}`);
+    for (const left of await held.end()) context.output.warn(`this Vault token may still be valid: ${left}`);
   }
 }
 
@@ -146,7 +146,7 @@ function show({ output, cwd }: CommandContext, made: SeparationExport, files: Fi
     `written to ${formatRelativePath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
     ...(unread.length === 0
       ? []
-      : ['the export is too incomplete for a proof: see quorate separation export --print-policy']),
+      : ['the export is too incomplete to verify share separation: see quorate separation export --print-policy']),
   ]);
 }
 

@@ -157,7 +157,7 @@ const NOTES = {
   'custodian-has-login': 'custodian with access to a share',
   'export-old': 'old export',
   'shared-root-accepted': 'accepted',
-  'no-spare': 'no spare share',
+  'no-spare': 'no share can be lost',
   'signature-unchecked': 'signatures',
   'server-not-asked': 'policies were evaluated only by quorate',
 } as const;

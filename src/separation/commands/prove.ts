@@ -32,12 +32,12 @@ export const command = defineCommand({
     'wallet': { value: 'NAME', description: 'check only this wallet' },
     'allowed-signers': { value: 'FILE', description: 'file of trusted SSH keys (see ssh-keygen(1), ALLOWED SIGNERS)' },
     'unsigned': { description: 'trust the exports without checking signatures' },
-    'oldest': { value: 'TIME', description: 'maximum age of an export, such as 1d; exit 5 if one is older' },
+    'oldest': { value: 'TIME', description: 'maximum age of a cluster export, such as 1d; exit 5 if one is older' },
     'check-with-server': {
       description: 'fail if no local server binary of the same version can cross-check the policies',
     },
     'without-server': { description: 'do not cross-check the policies with a server' },
-    'output': { value: 'FILE', short: 'o', description: 'also write the proof as an HTML page' },
+    'output': { value: 'FILE', short: 'o', description: 'also write the separation report as an HTML page' },
   },
   examples: [
     {
@@ -151,7 +151,7 @@ async function tryCrossCheck(
   const { crossCheckWithTemporaryServer } = await import('./server-cross-check.ts');
   if (must) return crossCheckWithTemporaryServer(context, exports, questions);
   if (questions.length > MAX_CROSS_CHECKED_POLICY_SETS) {
-    return { why: `there are ${questions.length} policy sets; use --check-with-server to check them all` };
+    return { why: `there are too many policy sets (${questions.length}); use --check-with-server to check them all` };
   }
   try {
     return await crossCheckWithTemporaryServer(context, exports, questions);
@@ -207,7 +207,7 @@ async function report(
 
 function toProofError({ breaches, doubts }: SeparationProof): QuorateError | undefined {
   if (breaches.length > 0) {
-    const hint = 'Apply the fix shown for each breach, and export again.';
+    const hint = 'Apply the fix shown for each breach, and run quorate separation export again.';
     return new QuorateError('separation-broken', 'an identity can access too many key shares of a wallet', { hint });
   }
   if (doubts.length === 0) return undefined;

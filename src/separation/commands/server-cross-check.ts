@@ -51,7 +51,7 @@ async function crossCheckFlavour(
     const cluster = await startThrowawayCluster({ folder, binary, flavour, peers: 1, audit: false, signal });
     try {
       const [peer] = await context.peersOf(cluster.configFile, 'rehearsal');
-      if (peer === undefined) throw new QuorateError('bug', 'the temporary server has no peer');
+      if (peer === undefined) throw new QuorateError('bug', 'the temporary server has no address to connect to');
       const session = await initialiseAndUnsealPeer(peer, signal);
       try {
         await assertSameServerVersion(peer, exports);

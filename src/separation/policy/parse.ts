@@ -85,7 +85,7 @@ function rulesBelow(
   line: number | undefined,
 ): readonly ParsedPolicyRule[] {
   if (Array.isArray(value)) return (value as readonly HclValue[]).flatMap((one) => rulesBelow(name, labels, one, line));
-  if (!isHclObject(value) || labels.length > 1) throw invalid(name, 'a path needs one name and a block', line);
+  if (!isHclObject(value) || labels.length > 1) throw invalid(name, 'a path rule needs exactly one path and a block', line);
   const [path] = labels;
   if (path !== undefined) return [readRule(name, path, value, line)];
   return value.entries.flatMap((entry) => rulesBelow(name, entry.keys, entry.value, entry.line ?? line));
@@ -155,7 +155,7 @@ function maps(name: string, body: HclObject, key: string): ParameterConstraints 
     } else if (isHclObject(value)) {
       for (const entry of value.entries) {
         const [parameter = '', ...more] = entry.keys;
-        if (more.length > 0) throw invalid(name, 'a parameter needs a list of values', entry.line ?? line);
+        if (more.length > 0) throw invalid(name, 'a parameter constraint needs a list of values', entry.line ?? line);
         found.set(
           parameter.toLowerCase(),
           Array.isArray(entry.value) ? (entry.value as readonly HclValue[]) : [entry.value],

@@ -182,7 +182,7 @@ export async function isOnSeparateFileSystem(folder: string, home: string): Prom
   const real = await realpath(folder).catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw toFileError(folder, error);
     throw new QuorateError('file-missing', `the backup folder ${folder} does not exist`, {
-      hint: 'Mount its storage, or correct the path, and run quorate shares backup.',
+      hint: "Mount the backup folder's storage, or correct the path, and run quorate shares backup.",
     });
   });
   const own = await realpath(home);

@@ -61,7 +61,7 @@ export function identifyBackupPiece(
   const bytes = decodePiece(piece);
   if (bytes === undefined) {
     throw new QuorateError('share-invalid', `${whose} is not a valid backup piece`, {
-      hint: "A piece has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
+      hint: "A backup piece (part of the passphrase) has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
     });
   }
   const line = encodeSecretHex(bytes, '\n');
@@ -73,7 +73,7 @@ export function identifyBackupPiece(
   if (custodian === undefined) {
     const { node, epoch } = manifest.header;
     throw new QuorateError('share-unknown', `${whose} does not belong to this backup of ${node}, epoch ${epoch}`, {
-      hint: "Each backup has different pieces. Use the file from this backup's pieces folder.",
+      hint: "Each backup has different passphrase pieces. Use the file from this backup's pieces folder.",
     });
   }
   if (expected === undefined || custodian.name === expected) return { custodian, x };
@@ -102,7 +102,7 @@ export async function decryptBackup(
   });
   if (salted === undefined)
     throw invalidBackupError(
-      `cannot decrypt ${BACKUP_SHARES_FILE} with the custodians' pieces`,
+      `cannot decrypt ${BACKUP_SHARES_FILE} with the custodians' pieces of the passphrase`,
       'Use the backup of another epoch.',
     );
   try {

@@ -53,9 +53,9 @@ export function verifyPieceRequest(wallet: Wallet, backup: SignedBackupManifest,
   if (isSignedWith(FORMAT, signed, wallet.nodes.get(node))) return;
   throw new QuorateError(
     'invitation-invalid',
-    `the invitation was not signed with ${node}'s signing key in your quorate.yaml`,
+    `the restore invitation was not signed with ${node}'s signing key in your quorate.yaml`,
     {
-      hint: 'Do not submit your backup piece. If the node has a new key, first get the reviewed quorate.yaml from its usual source.',
+      hint: 'Do not submit your piece of the backup passphrase. If the node has a new signing key, first get the reviewed quorate.yaml from its usual source.',
     },
   );
 }

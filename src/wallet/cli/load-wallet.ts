@@ -43,7 +43,7 @@ interface ShareLocation extends Pick<WalletConfig['nodes'][string], 'mount'> {
 /** The option of every command that reads a wallet from quorate.yaml. */
 export const walletOptions = {
   'accept-shared-root': {
-    description: 'continue even if nodes share a cluster, where a root token can read all their stores',
+    description: 'continue even if nodes share a cluster, where a root token can read all their KV stores',
   },
 } as const;
 
@@ -184,7 +184,7 @@ function withLostTokenHint(error: unknown): never {
   if (!isQuorateError(error, 'hsm-token-missing') && !isQuorateError(error, 'hsm-token-uninitialised')) throw error;
   throw new QuorateError(error.code, error.message, {
     hint:
-      "Connect the node's HSM. If it is lost, run quorate shares enroll with a new token and an empty --home, and then " +
+      "Connect the node's HSM. If it is lost, run quorate shares enroll with a new HSM token and an empty --home, and then " +
       'quorate shares replace-key, which lists the steps to restore the share.',
   });
 }

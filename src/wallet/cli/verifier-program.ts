@@ -48,7 +48,7 @@ export async function runShareVerifier(
       statuses: [0, 1],
       timeout: VERIFIER_TIMEOUT_MS,
       signal: context.signal,
-      hint: 'A verifier must exit with 0 for valid input, and with 1 for invalid input.',
+      hint: 'The share verifier program must exit with 0 for valid input, and with 1 for invalid input.',
     });
     stdout.fill(0);
     if (status === 0) return;
@@ -59,7 +59,7 @@ export async function runShareVerifier(
   const what = own === undefined ? 'public commitment' : `share on ${own.node}`;
   throw new QuorateError(
     'commitment-mismatch',
-    `the verifier reports that epoch ${epoch ?? 0} has an invalid ${what}`,
+    `the verifier program reports that epoch ${epoch ?? 0} has an invalid ${what}`,
     {
       hint: 'Do not use these shares. Run the MPC protocol again on all nodes.',
     },

@@ -42,7 +42,7 @@ export function abandonEpochOrLostShare(wallet: Wallet, node: MpcNode, epoch: nu
       return 'epoch';
     }
     if (current.acknowledged.size < wallet.threshold) {
-      const needed = `${wallet.threshold} nodes have acknowledged theirs`;
+      const needed = `${wallet.threshold} nodes have acknowledged their shares`;
       throw nodeEpochConflictError(wallet, epoch, `this node can only abandon its lost share once ${needed}`);
     }
     await saveCommittedEpoch(wallet, node, current);
@@ -67,7 +67,7 @@ export async function abandonEpoch(wallet: Wallet, node: MpcNode, view: WalletSt
       "this node has already signed the epoch's commit record, which cannot be undone",
     );
   }
-  if (signed > epoch) throw nodeEpochConflictError(wallet, epoch, 'a later epoch is in progress');
+  if (signed > epoch) throw nodeEpochConflictError(wallet, epoch, 'a refresh to a later epoch is in progress');
   const open = findPendingSignedEpoch(node.name, state, view);
   if (open !== undefined)
     throw nodeEpochConflictError(wallet, epoch, `epoch ${open}, which this node has signed, is in progress`);

@@ -143,7 +143,7 @@ export function stripShareSalt(salted: Uint8Array): Uint8Array {
 /** @throws QuorateError `share-invalid` unless these are the salt and the share that the header names. */
 export function assertSaltedShare(salted: Uint8Array, header: ShareHeader): void {
   if (salted.length > SALT_BYTES && sha256(salted) === header.hash) return;
-  throw new QuorateError('share-invalid', 'the key share does not match its header', {
+  throw new QuorateError('share-invalid', 'the decrypted key share does not match the hash in its header', {
     hint: 'Do not start the node with this share: the program that encrypted it is faulty.',
   });
 }

@@ -267,7 +267,7 @@ export function buildCommitRecord(
   const [first] = staged;
   const [liar] = view.contradicted;
   if (view.commit === undefined && liar !== undefined) {
-    throw epochConflictError(wallet, view.epoch, `${liar} has signed two contradictory statements`);
+    throw epochConflictError(wallet, view.epoch, `${liar} has signed two contradictory statements about this epoch`);
   }
   if (first?.found === undefined) return undefined;
   const indices = new Set<ShareHeader['index']>();

@@ -104,7 +104,7 @@ async function find(
   const halves = await session.findKeys({ label, class: 'public', type: 'EC' });
   if (others.length > 0 || halves.length > 1) {
     throw new QuorateError('hsm-key-ambiguous', `the HSM token has several keys labelled ${label}`, {
-      hint: 'Find out which one the node uses, and remove the others.',
+      hint: 'Find out which HSM key the node uses, and remove the others.',
     });
   }
   const { flags } = key;

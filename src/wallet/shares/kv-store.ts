@@ -194,7 +194,7 @@ function getStatementCache(wallet: Wallet): StatementCache {
 function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: string): v.InferOutput<S> {
   const result = v.safeParse(schema, data);
   if (result.success) return result.output;
-  throw new QuorateError('statement-invalid', `the store does not contain a valid list of ${what}`, {
+  throw new QuorateError('statement-invalid', `the node's KV store does not contain a valid list of ${what}`, {
     hint: 'Another client has written to the store. Restore the previous KV version, and check the policies.',
   });
 }

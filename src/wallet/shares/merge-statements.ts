@@ -43,7 +43,7 @@ export function addStatementsToList(
   if (!more.every((one) => signed.has(getStatementKey(one)))) {
     throw new QuorateError(
       'statement-invalid',
-      `${wallet.name}: the new statements are not signed by a node of this wallet`,
+      `${wallet.name}: the new epoch statements are not signed by a node of this wallet`,
       {
         hint: "Check that quorate.yaml has this node's signing key.",
       },

@@ -173,7 +173,7 @@ function readState(file: string, text: string): NodeState {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), stateSchema), text);
   if (result.success) return result.output;
   throw new QuorateError('file-invalid', `${file} is not a valid node state file`, {
-    hint: 'Do not delete it: without it, the node cannot detect whether the store was rolled back.',
+    hint: 'Do not delete the state file: without it, the node cannot detect whether its KV store was rolled back.',
   });
 }
 

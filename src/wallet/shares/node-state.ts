@@ -117,7 +117,7 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
   if (state !== undefined && !follows(wallet, state, current)) {
-    throw new QuorateError('node-busy', `${node.name} has signed an epoch later than ${epoch} in the meantime`, {
+    throw new QuorateError('node-busy', `${node.name} signed an epoch later than ${epoch} while this command was running`, {
       hint: 'Try again.',
     });
   }

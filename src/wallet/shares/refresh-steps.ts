@@ -170,7 +170,7 @@ async function signCommit(
     throw nodeEpochConflictError(
       wallet,
       epoch,
-      `this epoch does not follow epoch ${state.committed}, which this node uses`,
+      `this epoch is not the successor of epoch ${state.committed}, whose share this node uses`,
     );
   }
   const loss = await findShareLossError(wallet, node, next);

@@ -29,13 +29,13 @@ export async function collectStatements(
   await Promise.all(
     reached.map(async ({ node, store, fault }) => {
       if (store === undefined) {
-        faults.set(node, fault ?? new Error('the store is unreachable'));
+        faults.set(node, fault ?? new Error("the node's KV store is unreachable"));
         return;
       }
       try {
         lists.set(node, await store.statements());
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error('cannot read the store'));
+        faults.set(node, error instanceof Error ? error : new Error("cannot read the node's KV store"));
       }
     }),
   );
@@ -114,7 +114,7 @@ export async function relayStatements(
         await store.publish(selectStatementsToRelay(node, gathered.statements));
         carried += lacks;
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error('cannot write to the store'));
+        faults.set(node, error instanceof Error ? error : new Error("cannot write to the node's KV store"));
       }
     }),
   );

@@ -69,7 +69,7 @@ export function parseCommitment(value: unknown, refuse = asUsage): string[] {
 
 export function parseProtocolRunId(value: unknown, refuse = asUsage): string {
   if (v.is(protocolRunIdSchema, value)) return value;
-  throw refuse('run must have 1 to 128 letters, digits and . _ : -');
+  throw refuse('the protocol run id must have 1 to 128 letters, digits and . _ : -');
 }
 
 const SHARE_DOCUMENT_KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];

@@ -233,7 +233,7 @@ async function assertStageable(
       `a former signing key is still valid for this epoch; use a number above ${lastFormerEpoch(wallet)}`,
     );
   }
-  if ((state.decided?.epoch ?? 0) > epoch) throw nodeEpochConflictError(wallet, epoch, 'a later epoch is in progress');
+  if ((state.decided?.epoch ?? 0) > epoch) throw nodeEpochConflictError(wallet, epoch, 'a refresh to a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
   if (isAbandoned || isEpochUncommittable(view.epochs.get(epoch) ?? createEmptyEpochState(epoch))) {
     throw nodeEpochConflictError(
@@ -259,7 +259,7 @@ function assertNoOpenVote(wallet: Wallet, node: MpcNode, state: NodeState, view:
     'epoch-conflict',
     `${wallet.name}: this node has already signed epoch ${open}, which is still in progress`,
     {
-      hint: 'Finish it with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
+      hint: 'Finish that epoch with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
     },
   );
 }

@@ -61,7 +61,7 @@ export function parseStatement<S extends v.GenericSchema>(kind: StatementFormat<
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), kind.schema), text);
   if (!result.success || JSON.stringify(result.output) !== text) {
     throw new QuorateError('statement-invalid', `the data is not a valid ${kind.format} statement`, {
-      hint: 'It was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the store.',
+      hint: 'The signed statement was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the KV store.',
     });
   }
   return result.output;

@@ -135,7 +135,7 @@ export function listStoreAnomalyAdvice(
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
     ...signs.unknownSigners.map((node): WalletAdvice => {
-      const text = `${node}'s statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
+      const text = `${node}'s epoch statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
@@ -211,7 +211,7 @@ function keptAdvice(
     listNodesWithLostShare(wallet, current).length > 0 || listNodesWithoutBackup(wallet, current).length > 0;
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
   const step = isBlocked
-    ? `Nothing is retired while a share or a backup of epoch ${current.epoch} is missing.`
+    ? `No earlier share is destroyed while a share or a backup of epoch ${current.epoch} is missing.`
     : unconfirmed.length === 0 || canConfirmAutomatically(wallet, current)
       ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
       : current.confirmed.size > 0

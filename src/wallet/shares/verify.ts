@@ -126,26 +126,26 @@ function storeFindings(
         {
           verdict: 'wrong',
           node,
-          text: `${formatCount(rejected, 'statement', 'statements')} in its store with an invalid signature or content`,
+          text: `${formatCount(rejected, 'epoch statement', 'epoch statements')} in its store with an invalid signature or content`,
         },
       ];
     }
     if (lacks > 0) {
-      const text = `its store lacks ${formatCount(lacks, 'statement', 'statements')}: run quorate shares refresh to copy them`;
+      const text = `its store lacks ${formatCount(lacks, 'epoch statement', 'epoch statements')}: run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
       {
         verdict: 'good',
         node,
-        text: `${formatCount(list.length, 'statement', 'statements')}, all signed by nodes of the wallet`,
+        text: `${formatCount(list.length, 'epoch statement', 'epoch statements')}, all signed by nodes of the wallet`,
       },
     ];
   });
 }
 
 function contradictions({ epoch, contradicted }: EpochState): WalletFinding[] {
-  const text = 'it signed two contradictory statements: its key may be stolen, or its state or store was rolled back';
+  const text = 'it signed two contradictory statements: its signing key may be stolen, or its state or store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 
@@ -159,7 +159,7 @@ function epochFindings(wallet: Wallet, view: WalletState, epoch: EpochState): Wa
   if (epoch.commit === undefined) {
     const [unstaged, unsigned] = [without(epoch.staged), without(epoch.votes)];
     const agreed = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
-    if (unstaged !== '') tell('open', `not staged by ${unstaged}`);
+    if (unstaged !== '') tell('open', `no new share is staged by ${unstaged}`);
     else if (agreed !== undefined) tell('open', `staged by all nodes; not signed by ${unsigned}`);
     return findings;
   }
@@ -212,7 +212,7 @@ function envelopeFindings(
 ): WalletFinding[] {
   if (envelopes instanceof QuorateError) {
     if (envelopes.code === 'statement-invalid') return [{ verdict: 'wrong', node, text: envelopes.message }];
-    const text = 'its encrypted shares were not checked: this token cannot read them, and does not need to';
+    const text = 'its encrypted shares were not checked: this Vault token cannot read them, and does not need to';
     return envelopes.code === 'denied' ? [{ verdict: 'open', node, text }] : [];
   }
   const unreadable: WalletFinding[] = [];

@@ -77,7 +77,7 @@ describe('deploy systemd', () => {
     expect(stdout).toContain('\nUser=openbao\n');
     expect(stderr).toContain('the systemd unit cannot read /tmp/audit.log');
     expect(stderr).not.toContain('cannot read /var/log');
-    expect(stderr).toContain('will not check API key expiry');
+    expect(stderr).toContain('will not check the expiry of API keys');
     expect(await faultsIn('quorate-watch.service', stdout)).toEqual([]);
     expect(errorCode(await run(...watch))).toBe('usage');
     expect(errorCode(await run(...watch, '--node', 'north', '--', ...logs))).toBe('usage');

@@ -41,7 +41,7 @@ async function assertMixRefused(wallet: PlayedWallet, difference: 'runs' | 'sets
 /** North's share was refused, so south's share of epoch 2 waits in vain until the next run replaces it. */
 async function repeatAfterRefusal(wallet: PlayedWallet): Promise<void> {
   assertPrinted(await wallet.operator('refresh'), 'epoch 1 is committed; epoch 2 is in progress');
-  assertPrinted(await wallet.operator('verify'), 'not staged by north');
+  assertPrinted(await wallet.operator('verify'), 'no new share is staged by north');
   await wallet.refresh();
 }
 
@@ -67,7 +67,7 @@ export async function playRetry(wallet: PlayedWallet): Promise<void> {
   await onAllNodes(async (node) => {
     assertFailed(await wallet.on(node, 'refresh'), 'waiting for the staging');
   });
-  assertPrinted(await wallet.operator('verify'), 'not staged by north', 'not staged by south');
+  assertPrinted(await wallet.operator('verify'), 'no new share is staged by north', 'no new share is staged by south');
   await assertCommitted(wallet, 1);
   await wallet.refresh();
 }

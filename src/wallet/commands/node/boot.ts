@@ -58,7 +58,7 @@ export const command = defineCommand({
         '- passes it to the program with the shares, as "tls"',
     },
     'ready': { description: 'with --exec: notify systemd that the unit is ready, just before the program starts' },
-    'first-boot': { description: 'trust the store, because this node has no local state yet' },
+    'first-boot': { description: 'trust the KV store without a rollback check, because this node has no local state yet' },
     'acknowledgements': {
       value: 'FILE',
       description: "export of the other nodes' stores (quorate shares status --export), for a node that lost its state",
@@ -203,7 +203,7 @@ async function findUninitialisedError(
   if (!states.some((state) => state !== undefined) || states.some((state) => state?.initialised === true)) {
     return undefined;
   }
-  return new QuorateError('not-initialised', "this node's server is not initialised", {
+  return new QuorateError('not-initialised', "this node's Vault server is not initialised", {
     hint: 'Check the address, and whether the storage was wiped. Initialise a new server with quorate init.',
   });
 }
@@ -248,7 +248,7 @@ async function readMissingStateOptions(
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (!result.success) {
     throw new QuorateError('file-invalid', `${file} was not written by shares status --export for this wallet`, {
-      hint: 'Export it again: exports from earlier versions are incomplete.',
+      hint: 'Run quorate shares status --export again: exports from earlier versions are incomplete.',
     });
   }
   return { elsewhere: new Map(Object.entries(result.output.stores)) };
@@ -271,5 +271,5 @@ function report(
   }
   if (commitment === 'unchecked')
     context.output.say('the share was not checked against a commitment: quorate cannot verify its scheme');
-  if (unacknowledged !== undefined) context.output.warn(`the epoch is not acknowledged yet: ${unacknowledged.message}`);
+  if (unacknowledged !== undefined) context.output.warn(`this node has not acknowledged its share of the epoch yet: ${unacknowledged.message}`);
 }

@@ -21,7 +21,7 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...nodeCommandOptions,
-    to: { value: 'DIR', repeat: true, description: 'existing folder for a copy, in addition to those in quorate.yaml' },
+    to: { value: 'DIR', repeat: true, description: 'existing folder for a backup copy, in addition to those in quorate.yaml' },
     region: { value: 'NAME', description: 'region where the --to folders are located' },
   },
   examples: [
@@ -31,7 +31,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate shares backup treasury --node north --to /mnt/usb --region vault-room',
-      text: 'write an additional copy; an existing copy is only verified',
+      text: 'write an additional backup copy; an existing copy is only verified',
     },
   ],
   async run(context, values, [name = '']) {

@@ -30,8 +30,8 @@ const options = {
     description: 'retire earlier epochs without a test signature; requires --epoch, --as and --reason',
   },
   'epoch': { value: 'N', description: 'epoch to confirm; must be the committed epoch' },
-  'as': { value: 'NAME', description: 'your name, recorded in every store' },
-  'reason': { value: 'TEXT', description: 'reason for the decision, recorded in every store' },
+  'as': { value: 'NAME', description: "with --without-evidence: your name, recorded in every node's store" },
+  'reason': { value: 'TEXT', description: "with --without-evidence: why you confirm, recorded in every node's store" },
   ...waitForEpochOption,
 } as const;
 

@@ -21,10 +21,10 @@ const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
 /** `quorate shares drill BACKUP`: a custodian proves alone that they can read their piece. Nothing is put together. */
 export const command = defineCommand({
   arguments: [
-    { name: 'BACKUP', description: 'backup folder; a custodian needs only its manifest and their own piece' },
+    { name: 'BACKUP', description: 'backup folder; a custodian needs only its manifest and their own passphrase piece' },
   ],
   options: {
-    as: { value: 'NAME', description: 'your custodian name; omit it to check the recorded drills' },
+    as: { value: 'NAME', description: 'your custodian name; omit it to check the recorded backup drills' },
     key: {
       value: 'FILE',
       description: 'your SSH key for signing the drill: a private key, or the public key of a key in ssh-agent',
@@ -33,7 +33,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa --as Ann --key ~/.ssh/id_ed25519',
-      text: 'decrypt your backup piece with gpg, verify it, and sign a dated drill record',
+      text: 'decrypt your piece of the backup passphrase with gpg, verify it, and sign a dated drill record',
     },
     {
       command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa',
@@ -51,7 +51,7 @@ export const command = defineCommand({
       context.output.warn(`the manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`);
     } else {
       throw new QuorateError('usage', `checking drills requires a quorate.yaml that defines the wallet ${name}`, {
-        hint: "Specify it with --config: its signing keys authenticate the manifest and the custodians' keys.",
+        hint: "Specify quorate.yaml with --config: its signing keys authenticate the backup manifest and the custodians' keys.",
       });
     }
     return values.as === undefined

@@ -22,7 +22,7 @@ export const inlineWalletOptions = {
     description:
       'a node and its signing key, instead of quorate.yaml; repeat for each node (QUORATE_SIGNING_KEYS, space-separated)',
   },
-  'threshold': { value: 'N', description: "the wallet's threshold (QUORATE_THRESHOLD)" },
+  'threshold': { value: 'N', description: "number of shares that reconstruct the wallet's key (QUORATE_THRESHOLD)" },
   'mount': { value: 'NAME', description: 'KV mount that stores the shares (QUORATE_MOUNT; default: mpc)' },
   'address': {
     value: 'URL',

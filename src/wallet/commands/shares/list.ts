@@ -107,6 +107,6 @@ function describeWalletState({ away, next, settled, committed, advice }: WalletS
         ? advice.map((code) => ADVICE_LABELS[code]).join('; ') || 'all nodes agree'
         : committed === 0
           ? 'no epoch is committed'
-          : 'not all nodes have switched epoch';
+          : 'not all nodes use the committed epoch yet';
   return away.length === 0 ? state : `${state}; not read: ${away.join(', ')}`;
 }

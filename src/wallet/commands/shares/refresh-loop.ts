@@ -22,7 +22,7 @@ const NEW_SNAPSHOT_WARNING =
 export const waitForEpochOption = {
   wait: {
     value: 'SECONDS',
-    description: "then continue this node's refresh steps until the epoch is settled, for at most this long",
+    description: "then keep running this node's share refresh steps until they finish, for at most this long",
   },
 } as const;
 

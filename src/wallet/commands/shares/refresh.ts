@@ -30,23 +30,23 @@ export const command = defineCommand({
   options: {
     ...nodeCommandOptions,
     wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to switch to the new epoch' },
-    next: { description: 'for an operator, with --wait: wait for a new epoch, even if no node has staged it yet' },
+    next: { description: 'for an operator, with --wait: wait for a new epoch, even if no node has stored a new share yet' },
     abandon: {
       value: 'EPOCH',
       description:
         'with --node: abandon this epoch for all nodes, unless this node has signed it; for a committed epoch, abandon this ' +
         "node's lost share",
     },
-    republish: { description: "with --node: publish this node's copy of the commit record, if no store has it" },
+    republish: { description: "with --node: publish this node's copy of the signed epoch commit record, if no node's KV store has it" },
   },
   examples: [
     {
       command: 'quorate shares refresh treasury --node north',
-      text: 'on a node: run its next refresh steps (sign, back up, confirm, retire)',
+      text: 'on a node: run its next share refresh steps (sign, back up, confirm, destroy old shares)',
     },
     {
       command: 'quorate shares refresh treasury --next --wait 600',
-      text: "as an operator: copy the nodes' signed statements between their stores",
+      text: "as an operator: copy the nodes' signed epoch statements between their KV stores",
     },
   ],
   async run(context, values, [name = '']) {

@@ -24,7 +24,7 @@ export const command = defineCommand({
     'key': { value: 'PUBLIC-KEY', description: "the node's new public key, as printed by quorate shares enroll" },
     'last-epoch': {
       value: 'N',
-      description: 'last epoch for which the old key is valid (default: the last epoch it signed in any store)',
+      description: 'last share epoch for which the old signing key is valid (default: the last epoch it signed in any store)',
     },
     'yes': { description: 'change quorate.yaml without asking' },
   },
@@ -54,7 +54,7 @@ export const command = defineCommand({
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
           'statement-invalid',
-          `quorate.yaml has the new key, but lacks the old key that signed ${node}'s statements`,
+          `quorate.yaml has the new signing key, but lacks the old key that signed ${node}'s epoch statements`,
           {
             hint: "Restore the old key from the file's history or from another node, and run this command again.",
           },
@@ -67,7 +67,7 @@ export const command = defineCommand({
     }
     if ([...wallet.nodes.values(), ...(wallet.formerKeys ?? []).map((one) => one.key)].includes(key)) {
       throw new QuorateError('usage', 'this key belongs to another node, or is a former signing key', {
-        hint: 'Create a new one with quorate shares enroll, in a folder without a signing key.',
+        hint: 'Create a new signing key with quorate shares enroll, in a folder that has none.',
       });
     }
     const given = values['last-epoch'];
@@ -111,7 +111,7 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
     ...statements.filter((one) => one.node === node).map((one) => getVerifiedStatementEpoch(wallet, one) ?? 0),
   );
   if (last > 0) return last;
-  throw new QuorateError('epoch-uncommitted', `no store has a statement signed with ${node}'s current key`, {
+  throw new QuorateError('epoch-uncommitted', `no KV store has an epoch statement signed with ${node}'s current signing key`, {
     hint: "If the stores are new, set --last-epoch to the last backup's epoch. For a wallet without shares, set it to 0.",
   });
 }
@@ -144,7 +144,7 @@ function nextSteps(
     [
       'Review the file, and distribute it to every node, operator and custodian. Regenerate the units and manifests. The other nodes can keep running.',
     ],
-    ['Update the stores:', `quorate shares refresh ${wallet.name}`],
+    ["Update the nodes' KV stores:", `quorate shares refresh ${wallet.name}`],
     [`On ${node}, check its share:`, `quorate shares verify ${on}`],
     ['If the share is lost, restore it there:', `quorate shares restore ${on} --backup DIR`],
     ['Refresh the shares with the MPC program, because the old disk or key may be compromised.'],

@@ -13,7 +13,7 @@ import type { ResolvedWallet } from '../../cli/load-wallet.ts';
 export const epochOption = {
   epoch: {
     value: 'N',
-    description: 'number of the new epoch (default: the next one; an unfinished attempt is abandoned)',
+    description: 'epoch (version number) of the new share (default: the next one; an unfinished refresh is abandoned)',
   },
 } as const;
 

@@ -13,7 +13,7 @@ export const command = defineCommand({
     ...walletOptions,
     export: {
       value: 'FILE',
-      description: 'write the contents of all stores to this file, for a node that has lost its state',
+      description: "write the contents of all nodes' KV stores to this file, for a node that has lost its local state",
     },
   },
   examples: [
