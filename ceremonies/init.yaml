@@ -1,16 +1,16 @@
 # Initialises a new cluster. Edit, review and commit this file; then
-#   quorate ceremony check THIS --live     compares it with the real cluster and changes nothing
-#   quorate rehearse THIS                  runs it on a throwaway cluster on this machine
+#   quorate ceremony check THIS --live     checks the script against the cluster; changes nothing
+#   quorate rehearse THIS                  runs the script on a temporary cluster on this machine
 #   quorate ceremony run THIS
-# Files are named relative to this one. A full fingerprint binds each key to what was reviewed.
+# File paths are relative to this script. Each public key must match the full fingerprint that was reviewed.
 ceremony: init
 title: Initialisation of prod-eu
 cluster: prod-eu                  # from quorate.yaml
-# namespace: team/a               # creates this namespace, with a seal of its own, in a cluster that lives already
-#                                 # (OpenBao). Leave out root-token, ceremony-login, remote-custodians and audit then
+# namespace: team/a               # creates this sealable namespace in a running cluster (OpenBao).
+#                                 # In that case, omit root-token, ceremony-login, remote-custodians and audit
 
 shares: 5                         # one for each custodian below
-threshold: 3                      # how many of them together unseal
+threshold: 3                      # the number of unseal key shares required to unseal
 
 administrator:                    # runs quorate, holds no share
   name: Erin Example
@@ -31,29 +31,29 @@ custodians:
   - name: Eli Example
     pgp: { file: keys/eli.asc, fingerprint: 5555 5555 5555 5555 5555  5555 5555 5555 5555 5555 }
     ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA5" }
-witnesses:                        # hold no other role
+witnesses:                        # must have no other role
   - name: Wanda Example
     ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA6" }
 
-# The first root token leaves the server encrypted to this key, and is revoked at the end.
+# The server encrypts the initial root token to this key. The token is revoked at the end.
 root-token:
   pgp: { file: keys/erin.asc, fingerprint: 6666 6666 6666 6666 6666  6666 6666 6666 6666 6666 }
 
-# What is written with the root token, in this order, each read back.
+# API writes that are applied with the root token, in this order. Each is verified by reading it back.
 first-writes:
-  # HashiCorp Vault needs this too. OpenBao has an audit stanza in the configuration of every peer instead.
+  # Uncomment for HashiCorp Vault. For OpenBao, add an audit stanza to every peer's configuration instead.
   # - path: sys/audit/file
   #   data: { type: file, options: { file_path: /var/log/vault/audit.log } }
   - path: sys/auth/approle
     data: { type: approle }
-  # Where ceremonies put their lock, so that only one runs at a time; version 2 has the check-and-set that it needs.
+  # Stores the ceremony lock, so that only one ceremony runs at a time. The lock needs KV version 2 (check-and-set).
   - path: sys/mounts/quorate
     data: { type: kv, options: { version: "2" } }
   - path: sys/policies/acl/ceremony
     data:
-      # What the ceremony login may do once no root token is left: start and cancel rotations and root token
-      # generations (giving the shares is the custodians' part), and find, count and revoke tokens by accessor.
-      # Remove nothing here: without it, nobody can administer an OpenBao cluster that has no root token.
+      # The ceremony credentials' capabilities after the root token is revoked: start and cancel rotations and root
+      # token generations (custodians submit the shares), and list, look up and revoke tokens by accessor.
+      # Do not remove any rule: an OpenBao cluster without a root token cannot be administered without this policy.
       policy: |
         # New shares of the root key, or under an auto-unseal seal of the recovery key; and drills, which change nothing.
         path "sys/rotate/root/*" { capabilities = ["create", "read", "update", "delete"] }
@@ -95,9 +95,9 @@ first-writes:
         # Seals every peer. Take this out where only an operator with another login may.
         path "sys/seal" { capabilities = ["create", "update", "sudo"] }
 
-  # Only for tickets that are issued by hand (quorate custodian ticket), as remote custodians of a namespace need.
-  # Whoever has this could write anything into the policy of the tickets, and so give itself any right. Add it to the
-  # policies of the ceremony login below, or give it to another login.
+  # Only needed to issue tickets (custodians' single-operation tokens) manually with quorate custodian ticket, as
+  # remote custodians of a namespace require. A token with this policy can write any rule into the tickets' policy,
+  # and so gain any capability. Add it to the policies of ceremony-login below, or grant it to another identity.
   - path: sys/policies/acl/ceremony-tickets
     data:
       policy: |
@@ -106,23 +106,23 @@ first-writes:
         path "auth/token/roles/quorate-ticket-*" { capabilities = ["create", "read", "update", "delete"] }
         path "auth/token/create/quorate-ticket-*" { capabilities = ["create", "update"] }
 
-# The login that remains. `approle` leaves a secret id in a new file of mode 0600; `userpass` asks for a password.
-# At its end the init prints the lines that quorate.yaml needs for it.
+# The credentials for later ceremonies. `approle` writes a secret ID to a new file with mode 0600; `userpass` prompts
+# for a password. When the ceremony finishes, it prints the matching settings for quorate.yaml.
 ceremony-login:
   method: approle
   role: ceremony
   policies: [ceremony]
   secret-id-file: ceremony-login.secret-id
 
-# Lets custodians take part in later ceremonies from their own machines, without logins. Writes the token role and
-# policy quorate-custodian (submit a share; start or cancel nothing), and gives the ceremony login the policy
-# ceremony-remote, which issues such tokens and no others. Keep the custodians' public keys in keys/.
+# Lets custodians join later ceremonies from their own machines, without Vault credentials. Writes the token role and
+# policy quorate-custodian (can submit a share, but not start or cancel an operation), and grants the ceremony
+# credentials the policy ceremony-remote, which can issue only those tokens. Keep the custodians' public keys in keys/.
 remote-custodians: true
 
-audit: required                   # `none` only for a lab
+audit: required                   # use `none` only for a test cluster
 
-# Steps that only people can do, before a step of the ceremony: initialise, prove, unseal, roster, writes, audit,
-# way-back, revoke. What is written down goes into the record.
+# Manual steps. Each runs before one of these steps: initialise, prove, unseal, roster, writes, audit,
+# way-back, revoke. The answers are saved in the record.
 people:
   - before: initialise
     say: All present say their name and role. Compare the script's hash with the one that was approved.

@@ -1,7 +1,7 @@
-# Restores the old shares from the snapshot that a rotation took right before its last call. Use it when that call failed
-# half-way and every peer is sealed: neither the old nor the new shares open one, nor does an auto-unseal seal.
-# As long as one peer is unsealed, resume the rotation instead, which loses nothing, and restart and seal nothing; the
-# rotation says so when it cannot be completed. Everything that was written after the snapshot is lost.
+# Makes the old shares valid again by restoring the snapshot that a rotation saved just before its final request. Use it
+# if that request failed partway, every peer is sealed, and neither the old shares, the new shares nor auto-unseal work.
+# If any peer is still unsealed, do not restart or seal it: resume the rotation, which loses no data, and reports
+# if it cannot be completed. A recovery loses everything that was written after the snapshot.
 ceremony: recover
 title: Recovery of prod-eu
 cluster: prod-eu # from quorate.yaml
@@ -9,14 +9,14 @@ administrator:
   name: Erin Example
 witnesses: []
 
-# The folder of the failed rotation: its record names the snapshot, and the hash that it must have.
+# The failed rotation's record folder. The record contains the snapshot's path and hash.
 record: records/ROTATION
-# snapshot: /safe/ROTATION.snapshot-1   # where the snapshot is now, when it was moved
-# roster: prod-eu.roster.yaml           # of the shares from before the rotation; the cluster's own when left out
-# peer: vault-1                         # which starts with an empty data folder; the first one when left out
+# snapshot: /safe/ROTATION.snapshot-1   # the snapshot's current path, if it was moved
+# roster: prod-eu.roster.yaml           # the roster from before the rotation; default: the cluster's roster
+# peer: vault-1                         # the peer to start with an empty data folder; default: the first
 
-# Steps that only people can do, before a step of the ceremony: check, empty, initialise, restore, restart, unseal,
-# identity, remains. What is written down goes into the record.
+# Manual steps. Each runs before one of these steps: check, empty, initialise, restore, restart, unseal,
+# identity, remains. The answers are saved in the record.
 people:
   - before: check
     say: Everybody confirms that no peer is unsealed, and that the shares of neither generation open one.

@@ -1,8 +1,9 @@
-# Sets up tickets on an existing cluster, so that custodians can take part from their own machines without logins.
-# It writes the same as `remote-custodians: true` in an init. Edit, review and commit this file; then
-#   quorate ceremony check THIS --live     shows what the plan will change on the real server; changes nothing
-#   quorate ceremony run THIS              with the custodians in the room, or with tickets issued by hand
-# With an administrator's login, `quorate adopt --remote-custodians yes` does this without a root token.
+# Sets up tickets (single-operation Vault tokens) on an existing cluster, so that custodians can join ceremonies from
+# their own machines without Vault credentials.
+# Equivalent to `remote-custodians: true` in an init script. Edit, review and commit this file; then
+#   quorate ceremony check THIS --live     shows what the plan will change on the server; changes nothing
+#   quorate ceremony run THIS              with the custodians present, or with manually issued tickets
+# With an administrator's token, `quorate adopt --remote-custodians yes` does this without a root token.
 ceremony: root-token
 title: Tickets for the remote custodians of prod-eu
 cluster: prod-eu                  # from quorate.yaml
@@ -11,13 +12,13 @@ administrator:
 witnesses: []
 
 plan:
-  # The last action replaces the policies of the ceremony login, so this one first checks that none is lost. If your
-  # login has another path or other policies, change both actions.
+  # The last action replaces the policies of the ceremony's AppRole role, so this one first checks that none is lost.
+  # If your role has a different path or different policies, change both actions.
   - action: read
     path: auth/approle/role/ceremony
     expect: { token_policies: [ceremony] }
 
-  # Leave these three as they are: a remote ceremony compares the role and its policy with quorate's own.
+  # Do not change the next three actions: a remote ceremony checks that the token role and its policy are unmodified.
   - action: write
     path: sys/policies/acl/quorate-custodian
     data:

@@ -1,8 +1,8 @@
-# A rolling restart or upgrade, while the cluster serves. Edit, review and commit this file; then
-#   quorate ceremony check THIS --live     compares it with the real cluster and changes nothing
+# A rolling restart or upgrade, without downtime. Edit, review and commit this file; then
+#   quorate ceremony check THIS --live     checks the script against the cluster; changes nothing
 #   quorate restart THIS
-# The shares are entered once, and proved before the first peer is stopped. Standbys come first, then the active node
-# steps down. The ceremony stops at the first peer that does not come back.
+# The shares are entered once, and verified before the first peer is stopped. Standbys restart first, then the
+# active node steps down. The ceremony stops at the first peer that does not come back.
 ceremony: restart
 title: Rolling restart of prod-eu
 cluster: prod-eu                  # from quorate.yaml, which also names the roster
@@ -13,7 +13,7 @@ cluster: prod-eu                  # from quorate.yaml, which also names the rost
 
 # to-version: 2.0.1               # an upgrade: the command installs this version, and every peer must report it
 # peers: [vault-2]                # default: all
-# timeout-seconds: 300            # how long a peer may take to answer, and again to catch up
+# timeout-seconds: 300            # how long a peer may take to respond, and again to catch up
 
 # An upgrade saves a snapshot first. With this entry, a plain restart does too.
 # snapshot:
@@ -24,6 +24,6 @@ administrator:
   name: Erin Example
 witnesses: []
 
-# Steps that only people can do, before a step of the ceremony: lock, prove, snapshot, standbys, active, confirm,
+# Manual steps. Each runs before one of these steps: lock, prove, snapshot, standbys, active, confirm,
 # unlock. They need a terminal.
 people: []

@@ -5,10 +5,10 @@ title: Restore of the share of north in treasury
 cluster: prod-eu # the node's cluster in quorate.yaml
 wallet: treasury
 node: north
-backup: /mnt/backup/treasury-north-epoch-2-5c1f09aa # its manifest names the custodians
+backup: /mnt/backup/treasury-north-epoch-2-5c1f09aa # its manifest lists the custodians
 # home: /var/lib/quorate          # the node's folder
-# trial: true                     # open and check the backup, and store nothing
-# go-back: true                   # the backup is of an earlier epoch, to which all nodes go back
+# trial: true                     # only decrypt and verify the backup; store nothing
+# go-back: true                   # the backup is from an earlier epoch, to which all nodes revert
 administrator:
   name: Erin Example
 witnesses: []

@@ -1,15 +1,15 @@
-# A new term of the keyring: what the server writes from now on is encrypted with a new key. What was written before
-# stays readable under its old term. No share changes and no custodian is needed. After a compromise run it after
-# rotate-root-key: the old shares lead to data under the old term only, until that data is written again.
-#   quorate ceremony check THIS --live     shows the term of now, and the automatic rotation
+# Rotates the encryption key: new writes use a new keyring term, and existing data stays readable under its old term.
+# The key shares do not change, and no custodian is needed. After a compromise, run it after rotate-root-key: the old
+# shares then expose only data under the old term, until that data is rewritten.
+#   quorate ceremony check THIS --live     shows the current term and the automatic rotation settings
 #   quorate ceremony run THIS
 ceremony: rotate-keyring
 title: New keyring term on prod-eu
 cluster: prod-eu                  # from quorate.yaml
-# namespace: team/a               # in this namespace with a seal of its own, named from the root (OpenBao)
+# namespace: team/a               # run in this sealable namespace; give its full path (OpenBao)
 administrator:
   name: Erin Example
 witnesses: []
 
-# Steps that only people can do, before a step of the ceremony: lock, rotate, unlock.
+# Manual steps. Each runs before one of these steps: lock, rotate, unlock.
 people: []

@@ -1,12 +1,13 @@
-# New recovery shares for a cluster that a seal of its own opens: n, threshold and custodians may change. Edit, review and commit
-# this file; then
-#   quorate ceremony check THIS --live     compares it with the real cluster and changes nothing
+# Issues new recovery key shares for a cluster with auto-unseal. The share count, threshold and custodians may change.
+# Edit, review and commit this file; then
+#   quorate ceremony check THIS --live     checks the script against the cluster; changes nothing
 #   quorate ceremony run THIS
-# The new shares are encrypted to their holders, read by all of them, and verified before they take effect. Until the
-# last call the old shares are live; whatever happens in it, quorate finds out which are, and repairs it.
+# Each new share is encrypted to its custodian, decrypted by them, and verified before it takes effect. The old
+# shares stay valid until the final request. If that request fails, quorate determines which shares are valid, and
+# repairs the cluster.
 ceremony: rotate-recovery-key
 title: Recovery key rotation of prod-eu
-cluster: prod-eu                  # from quorate.yaml, which also names the roster of today's holders
+cluster: prod-eu                  # from quorate.yaml, which also names the roster of the current custodians
 
 shares: 3                         # one for each custodian below
 threshold: 2
@@ -14,7 +15,7 @@ threshold: 2
 administrator:
   name: Erin Example
   ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA0" }
-custodians:                       # who will hold the new shares
+custodians:                       # the custodians of the new shares
   - name: Alice Example
     pgp: { file: keys/alice.asc, fingerprint: 1111 1111 1111 1111 1111  1111 1111 1111 1111 1111 }
     ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA1" }
@@ -28,12 +29,13 @@ witnesses:
   - name: Wanda Example
     ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA6" }
 
-# From right before the last call; with it the old shares open the cluster as it was. Default folder: beside the record.
+# A snapshot is saved just before the final request, by default next to the record. The old shares apply to it.
 snapshot:
   kept: on the encrypted disk of the ceremony laptop
   destroyed: a week later, by Erin Example with a witness
 
-# Before a step of the ceremony: open, collect, fetch, prove, snapshot, verify, settle, live, retire, unlock.
+# Manual steps. Each runs before one of these steps:
+# open, collect, fetch, prove, snapshot, verify, settle, live, retire, unlock.
 people:
   - before: open
     say: Look at the disk of every peer. An audit device that is full stops all calls, and cannot be seen from here.

@@ -1,23 +1,24 @@
-# New unseal shares for a cluster that people unseal: n, threshold and custodians may change. Edit, review and commit
-# this file; then
-#   quorate ceremony check THIS --live     compares it with the real cluster and changes nothing
+# Issues new unseal key shares for a cluster with a Shamir seal. The share count, threshold and custodians may change.
+# Edit, review and commit this file; then
+#   quorate ceremony check THIS --live     checks the script against the cluster; changes nothing
 #   quorate ceremony run THIS
-# The new shares are encrypted to their holders, read by all of them, and verified before they take effect. Until the
-# last call the old shares are live; whatever happens in it, quorate finds out which are, and repairs it.
+# Each new share is encrypted to its custodian, decrypted by them, and verified before it takes effect. The old
+# shares stay valid until the final request. If that request fails, quorate determines which shares are valid, and
+# repairs the cluster.
 ceremony: rotate-root-key
 title: Root key rotation of prod-eu
-cluster: prod-eu                  # from quorate.yaml, which also names the roster of today's holders
-# namespace: team/a               # in this namespace with a seal of its own, named from the root (OpenBao)
+cluster: prod-eu                  # from quorate.yaml, which also names the roster of the current custodians
+# namespace: team/a               # run in this sealable namespace; give its full path (OpenBao)
 
-# seal: auto                      # for a cluster that unseals itself. Leave out shares, threshold and custodians then:
-                                  # recovery shares authorise the new root key, no share changes, a restart proves it
+# seal: auto                      # for a cluster with auto-unseal; omit shares, threshold and custodians. Recovery key
+                                  # shares authorise the new root key and do not change; a restart verifies the key
 shares: 3                         # one for each custodian below
 threshold: 2
 
 administrator:
   name: Erin Example
   ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA0" }
-custodians:                       # who will hold the new shares
+custodians:                       # the custodians of the new shares
   - name: Alice Example
     pgp: { file: keys/alice.asc, fingerprint: 1111 1111 1111 1111 1111  1111 1111 1111 1111 1111 }
     ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA1" }
@@ -31,14 +32,15 @@ witnesses:
   - name: Wanda Example
     ssh: { fingerprint: "SHA256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA6" }
 
-# From right before the last call; with it the old shares open the cluster as it was. Default folder: beside the record.
+# A snapshot is saved just before the final request, by default next to the record. The old shares apply to it.
 snapshot:
   kept: on the encrypted disk of the ceremony laptop
   destroyed: a week later, by Erin Example with a witness
 
-# cold: vault-3                   # which peer is restarted and unsealed with the new shares; a standby when left out
+# cold: vault-3                   # the peer to restart and unseal with the new shares; default: a standby
 
-# Before a step of the ceremony: open, collect, fetch, prove, snapshot, verify, settle, cold, retire, unlock.
+# Manual steps. Each runs before one of these steps:
+# open, collect, fetch, prove, snapshot, verify, settle, cold, retire, unlock.
 people:
   - before: open
     say: Look at the disk of every peer. An audit device that is full stops all calls, and cannot be seen from here.

@@ -1,21 +1,21 @@
-# Seals every peer: nobody can read anything until custodians unseal again. First enough custodians show that they
-# can: each gives their share at this machine, where the roster proves it. Nothing of it is sent anywhere.
-# HashiCorp Vault cannot seal a standby: somebody must be able to restart or stop the last ones by hand.
+# Seals every peer: no data can be read until the cluster is unsealed. First, a threshold of custodians enter their
+# shares on this machine, to verify that they can unseal it. The shares are checked against the roster, and not sent.
+# HashiCorp Vault cannot seal a standby: an operator must be able to restart or stop the last peers manually.
 #   quorate ceremony check THIS --live
 #   quorate ceremony run THIS
 ceremony: seal
 title: Seal of prod-eu
 cluster: prod-eu                  # from quorate.yaml, which also names the roster
-# namespace: team/a               # in this namespace with a seal of its own, named from the root (OpenBao)
+# namespace: team/a               # run in this sealable namespace; give its full path (OpenBao)
 administrator:
   name: Erin Example
 witnesses: []
 
-# true: seals although nobody has shown that they can unseal again, after a typed confirmation that the record keeps.
-# For an attack that is going on. A cluster whose shares are lost stays shut.
+# true: seal without verifying that the cluster can be unsealed again, after a typed confirmation that is recorded.
+# Use it only during an attack. If the shares are lost, the cluster stays sealed permanently.
 without-quorum: false
 
-# Steps that only people can do, before a step of the ceremony: lock, quorum, seal.
+# Manual steps. Each runs before one of these steps: lock, quorum, seal.
 people:
   - before: seal
     say: Whoever depends on this cluster has been told, or must not be told. The decision is written down.

@@ -1,18 +1,18 @@
 # Unseals every sealed peer of a cluster. `quorate unseal` does the same without a script; with one, the record
-# binds what was approved.
+# includes the approved script.
 ceremony: unseal
 title: Unseal of prod-eu
 cluster: prod-eu                  # from quorate.yaml, which also names the roster
-# namespaces: [team, team/a]      # after the cluster, parents first; when left out, those that quorate.yaml names
-# namespace: team/a               # in place of the cluster: only this namespace with a seal of its own
+# namespaces: [team, team/a]      # unsealed after the cluster, parents first; default: those in quorate.yaml
+# namespace: team/a               # unseal only this sealable namespace, not the cluster
 administrator:
   name: Erin Example
 witnesses: []
 
-# peers: [vault-1, vault-2]       # only these; all of the cluster's when left out
+# peers: [vault-1, vault-2]       # unseal only these peers; default: all
 
-# Lets a share through that is in no roster, or of an older generation, after a typed confirmation that the record
-# keeps. For the night on which somebody has rotated the shares with another tool.
+# true: accept a share that is not in the roster, or predates a rotation, after a typed confirmation that is
+# recorded. Use it if the shares were rotated with another tool.
 unlisted-share: false
 
 people:

@@ -135,7 +135,7 @@ export class ActiveNodeSession {
     const { isSelf, activeTime } = await this.peer.leader({ signal: run.signal });
     if (isSelf && activeTime === this.#activeTime) return;
     throw new QuorateError('leader-changed', `${this.peer.name} is no longer the active node, or was re-elected`, {
-      hint: 'Shares already submitted to it no longer count. The operation restarts from a clean state on every peer.',
+      hint: 'Shares submitted to that peer no longer count. The operation restarts from a clean state on every peer.',
     });
   }
 

@@ -125,7 +125,7 @@ function parseHolder(data: unknown): CeremonyLockHolder | undefined {
   if (read.success) return read.output;
   if ((data as { readonly ceremony?: unknown }).ceremony === '') return undefined;
   throw new QuorateError('server-response', `${ENTRY} does not contain a valid ceremony lock`, {
-    hint: 'Another client writes to that path. Inspect the entry, and delete it while no ceremony is running.',
+    hint: "Another client writes to the ceremony lock's KV path. Inspect the entry, and delete it while no ceremony is running.",
   });
 }
 

@@ -68,7 +68,7 @@ function diagnoseLeadership(surveys: readonly PeerStatus[], isWhole: boolean): C
   if (!isCertain && !(isWhole && members.length > 1)) return [];
   const caveat =
     !isCertain && members.some(({ state }) => state === 'unreachable')
-      ? ' This does not apply if the unreachable peers are running, and only this machine cannot reach them.'
+      ? ' Ignore this advice if the unreachable peers are running, and only this machine cannot reach them.'
       : '';
   const majority = Math.floor(members.length / 2) + 1;
   if (isWhole && open.length < majority && open.every(({ seal }) => seal?.storageType === 'raft')) {

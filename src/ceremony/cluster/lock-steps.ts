@@ -126,7 +126,7 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
         event: 'exception',
         expected: 'a free ceremony lock',
         happened: `it was held by ${describeLockHolder(from)}`,
-        decision: 'taken over after verifying that every peer is idle',
+        decision: 'took over the lock after verifying that every peer is idle',
         by: claim.who,
       });
     }
@@ -211,7 +211,7 @@ async function withLeaderRetry<T>(
 export async function offerLockTakeover(run: CeremonyContext): Promise<string | undefined> {
   const state = await withLeaderRetry(run, (session) => readCeremonyLock(session, { signal: run.signal }));
   if (state.kind !== 'held') return undefined;
-  if (await cleanUpKilledCeremony(run, state.holder)) return 'the ceremony that holds it was killed on this machine';
+  if (await cleanUpKilledCeremony(run, state.holder)) return 'the ceremony that holds the lock was killed on this machine';
   return (await confirmAbandoned(run, state.holder)) ? 'confirmed at the terminal' : undefined;
 }
 
@@ -228,7 +228,7 @@ async function cleanUpKilledCeremony(run: CeremonyContext, holder: CeremonyLockH
 
 function confirmAbandoned(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
   run.people.say(`Another ceremony holds the lock: ${describeLockHolder(holder)}.`);
-  run.people.say('It may still be running, or be continued later with quorate ceremony resume.');
+  run.people.say('That ceremony may still be running, or be continued later with quorate ceremony resume.');
   return run.people.acceptException('Confirm that the other ceremony has been abandoned.', 'take over');
 }
 

@@ -103,7 +103,7 @@ export async function requestPeerRestart(
     hint:
       command === undefined
         ? 'Resume the ceremony, and restart the server when prompted.'
-        : 'Check quorate status: the command may have restarted another server. It must restart $QUORATE_PEER and wait for it.',
+        : 'Check quorate status: the restart command may have restarted another server. It must restart $QUORATE_PEER and wait for it.',
   });
 }
 

@@ -110,7 +110,7 @@ const describeLag = ({ name }: Peer): PreflightFinding =>
   failedCheck(
     VOTERS_CHECK_CODE,
     `${name} is sealed, unreachable or behind the active node`,
-    'Start it if it is down, and run quorate unseal if it is sealed.',
+    'Start the peer if it is down, and run quorate unseal if it is sealed.',
   );
 
 function unsafeToStopError(peer: Peer, failures: readonly PreflightFinding[]): QuorateError {

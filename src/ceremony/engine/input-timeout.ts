@@ -33,7 +33,7 @@ export async function recordInputTimeout(run: CeremonyContext, decision: string)
   run.people.say(`Timed out waiting for an answer; ${given}. ${decision.replace(/^./, (one) => one.toUpperCase())}.`);
   await run.record({
     event: 'exception',
-    expected: 'an answer before the timeout',
+    expected: 'input from a participant before the timeout',
     happened: `timed out; ${given}`.slice(0, 390),
     decision,
     by: 'quorate',

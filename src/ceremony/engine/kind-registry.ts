@@ -61,7 +61,7 @@ const KINDS = {
     load: async () => (await import('../kinds/recover.ts')).recoverCeremony,
   },
   'restore-share': {
-    summary: "restore an MPC node's share from its backup, with the backup's custodians",
+    summary: "restore an MPC node's key share from its backup, with the backup's custodians",
     load: async () => (await import('../kinds/restore-share.ts')).restoreShareCeremony,
   },
 } as const satisfies Record<string, KindEntry>;

@@ -80,7 +80,7 @@ export const COMMON_SCRIPT_FIELDS = {
   people: v.optional(
     v.array(
       v.strictObject({
-        before: v.pipe(v.string(), v.regex(/^[a-z][a-z-]*$/, 'the id of a step')),
+        before: v.pipe(v.string(), v.regex(/^[a-z][a-z-]*$/, 'the id of a ceremony step, such as unseal')),
         say: v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, recorded),
         record: v.optional(v.array(textLineSchema), []),
       }),

@@ -58,7 +58,7 @@ function drillStep(): CeremonyStep {
       const { givers } = await runShareDrill(run, purpose, getCurrentShareSet(run, 'the shares'));
       const after = await describeKeyState(run, purpose);
       if (before !== after) {
-        throw new QuorateError('server-response', "the cluster's key state changed during the drill", {
+        throw new QuorateError('server-response', "the cluster's share counts, rotation status or keyring term changed during the drill", {
           hint: `Before: ${before}. After: ${after}. Check which other operation ran at the same time.`,
         });
       }
@@ -90,7 +90,7 @@ async function describeKeyState(run: CeremonyContext, purpose: RotationPurpose):
 function rosterStep(): CeremonyStep {
   return {
     id: 'roster',
-    title: 'update the roster with the verified shares',
+    title: 'record in the roster which shares were verified',
     who: 'administrator',
     done: (run) => run.events.some(({ event }) => event === 'roster'),
     async run(run) {

@@ -142,7 +142,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
             : `the namespace ${peer.namespace} already exists on ${peer.name}`,
           peer.namespace === ''
             ? 'Init needs an uninitialised cluster. Check the addresses in quorate.yaml.'
-            : 'Init creates a new namespace. Give its full path from the root namespace.',
+            : 'Init creates a new namespace, which must not exist yet. Give its full path from the root namespace.',
         ),
       ),
       ...unasked,

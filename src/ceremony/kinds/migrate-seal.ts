@@ -159,7 +159,7 @@ function retireStep(script: MigrateSealScript): CeremonyStep {
           'server-response',
           'the ceremony lock taken before the migration is no longer held by this ceremony',
           {
-            hint: 'Another ceremony took it over, or this is not the migrated cluster. Compare its data with the snapshot.',
+            hint: 'Another ceremony took over the lock, or this is not the migrated cluster. Compare its data with the snapshot.',
           },
         );
       }

@@ -33,7 +33,7 @@ export const restoreShareCeremony: CeremonyKind<RestoreShareScript> = {
     ...(script.namespace === undefined
       ? []
       : ["namespace: not supported here; the node's namespace is set in quorate.yaml"]),
-    ...(script.trial && script['go-back'] ? ['trial and go-back cannot be combined'] : []),
+    ...(script.trial && script['go-back'] ? ['trial (only test the backup) and go-back (revert to an earlier epoch) cannot be combined'] : []),
   ],
   preflight,
   steps: (script) => (script.trial ? [openStep(script)] : [openStep(script), readBackStep(script)]),
@@ -82,8 +82,8 @@ async function preflight(script: RestoreShareScript, run: PreflightContext): Pro
       ? [
           failedCheck(
             'ssh-keys',
-            `only ${signers} custodians have an SSH key for receipts`,
-            'Omit --remote, and have the custodians enter their pieces on the node.',
+            `only ${signers} custodians have an SSH key, which is needed to sign a remote submission`,
+            'Omit --remote, and have the custodians enter their pieces of the backup passphrase on the node.',
           ),
         ]
       : []),
@@ -114,7 +114,7 @@ function epochFindings(
   if (script['go-back']) {
     return epoch < committed
       ? [passedCheck('epoch', `the nodes revert from epoch ${committed} to the shares of epoch ${epoch}`)]
-      : [failedCheck('epoch', `epoch ${epoch} is not before the committed epoch`, 'Omit --go-back.')];
+      : [failedCheck('epoch', `the backup's epoch ${epoch} is not earlier than the epoch that the nodes have committed`, 'Omit --go-back.')];
   }
   if (epoch < committed) {
     const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must revert: use --go-back.`;
@@ -122,13 +122,13 @@ function epochFindings(
       failedCheck('epoch', `this backup is from epoch ${epoch}, but the nodes have committed epoch ${committed}`, fix),
     ];
   }
-  const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every store is lost, accept this check.`;
+  const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every node's store is lost, override this check with --accept.`;
   return [
     isInStore
       ? passedCheck('commit-record', `epoch ${epoch} is the last committed one in the node's store`)
       : failedCheck(
           'commit-record',
-          `the node's store has no commit of epoch ${epoch}, so a later epoch may exist`,
+          `the node's store does not record epoch ${epoch} as committed, so a later epoch may exist`,
           fix,
         ),
   ];
@@ -139,7 +139,7 @@ function openStep(script: RestoreShareScript): CeremonyStep {
   const end = script.trial ? 'checked' : script['go-back'] ? 'staged as the next epoch' : 'stored again';
   return {
     id: 'open',
-    title: `custodians submit their backup pieces; the share is decrypted and ${end}`,
+    title: `custodians submit their pieces of the backup passphrase; the share is decrypted and ${end}`,
     who: 'custodians',
     done: async (run) =>
       findRecordedChecks(run.events, OPENED).length > 0 && (script.trial || (await inspect(script, run)).isPresent),

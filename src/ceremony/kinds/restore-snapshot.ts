@@ -128,7 +128,7 @@ function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly 
   const drill = 'Do not destroy any shares until quorate drill has verified a set.';
   if (!mayReplaceRoster(run, choice)) {
     return [
-      `The roster is unchanged: no share of generation ${roster.generation} was verified against the snapshot. ${drill}`,
+      `The roster is unchanged: none of its shares (generation ${roster.generation}) was verified against the snapshot. ${drill}`,
     ];
   }
   const isProved = areSnapshotSharesVerified(run);

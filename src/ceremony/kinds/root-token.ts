@@ -125,7 +125,7 @@ function needingLogin(step: CeremonyStep, instead: CeremonyStep['run']): Ceremon
 async function closeWithoutLogin(run: CeremonyContext): Promise<void> {
   await recordAndShowNote(
     run,
-    'The check for extra root tokens ran with the new root token, just before it was revoked.',
+    'The check for extra root tokens used the new root token, just before that token was revoked.',
   );
   await reportStaleRootGenerations(run);
   const advice = await explainDisablingUnauthenticatedAccess(await requireActivePeer(run));

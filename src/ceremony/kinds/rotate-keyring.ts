@@ -103,7 +103,7 @@ async function rotate(run: CeremonyContext, leadership: ActiveNodeSession): Prom
     if (again || sent !== 'broken off') break;
   }
   throw new QuorateError('outcome-unknown', `the keyring is still at term ${before}`, {
-    hint: 'Resume the ceremony: it checks the term first, and rotates only if there is no new one.',
+    hint: 'Resume the ceremony: it checks the keyring term first, and rotates only if the term has not increased.',
   });
 }
 
@@ -137,7 +137,7 @@ async function recordAfter(run: CeremonyContext, before: number, term: number): 
     event: 'exception',
     expected: `term ${before + 1}`,
     happened: `term ${term}: another client or automatic rotation also rotated the keyring`,
-    decision: 'noted; an extra rotation is harmless',
+    decision: 'no action needed; an extra keyring rotation is harmless',
     by: 'quorate',
   });
 }
@@ -172,7 +172,7 @@ async function readTerm(session: PeerSession): Promise<Term> {
   const reply = await session.request(...apiCall('readKeyStatus'));
   if (reply.status === 403) {
     throw new QuorateError('denied', 'the token is not permitted to read sys/key-status', {
-      hint: 'Grant read on that path in its policy: the key term is needed to verify the rotation.',
+      hint: "Grant read on sys/key-status in the token's policy: the key term is needed to verify the rotation.",
     });
   }
   const { term, install_time: installed, encryptions } = getResponseData(reply);

@@ -231,7 +231,7 @@ function assertUnsealable(surveys: readonly PeerStatus[], sealed: readonly Seale
       'cluster-mismatch',
       `the peers run different products: ${[...flavours].sort().join(' and ')}`,
       {
-        hint: 'They cannot form one cluster. Check the addresses in quorate.yaml, or select the right peers with --peer.',
+        hint: 'Vault and OpenBao peers cannot form one cluster. Check the addresses in quorate.yaml, or select the right peers with --peer.',
       },
     );
   }
@@ -256,7 +256,7 @@ export function createShareCountCheck(
       'cluster-mismatch',
       `the peers report different thresholds or share counts: ${[...kinds].sort().join(', ')}`,
       {
-        hint: 'Without a roster, quorate cannot tell which is correct. Unseal one peer at a time with --peer.',
+        hint: 'Without a roster, quorate cannot tell which threshold is correct. Unseal one peer at a time with --peer.',
       },
     );
   }

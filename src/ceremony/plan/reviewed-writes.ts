@@ -59,7 +59,7 @@ export async function applyReviewedWrites(
     const after = await waitUntilChangeVisible(path, look, isOld, { signal: run.signal });
     if (after !== 'none' && after !== 'unreadable') {
       throw new QuorateError('server-response', `${path} differs from what was just written, in: ${after}`, {
-        hint: 'Correct it on the server, resume the ceremony, and confirm that your correction is kept.',
+        hint: 'Correct the value on the server, resume the ceremony, and confirm that your correction is kept.',
       });
     }
   }

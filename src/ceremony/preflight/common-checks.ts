@@ -81,7 +81,7 @@ export function checkClockSkew(surveys: readonly PeerStatus[], policy: CeremonyP
       failedCheck(
         'clock',
         `cannot check the clocks: no time is reported by ${names}`,
-        'Compare the clocks manually, then use --accept clock.',
+        'Compare the clocks of this machine and the peers manually, then use --accept clock.',
       ),
     ];
   }

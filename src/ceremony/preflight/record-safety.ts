@@ -28,6 +28,6 @@ export function assertSafeToRecord(
 
 function refused(what: string): QuorateError {
   return new QuorateError('usage', `${what} cannot be recorded: it looks like a share or a token, or is too long`, {
-    hint: 'Nothing was changed. Rename it; if it is a share or a token, treat it as compromised.',
+    hint: 'Nothing was changed. Change that value; if it is a share or a token, treat it as compromised.',
   });
 }

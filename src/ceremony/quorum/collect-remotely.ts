@@ -54,14 +54,14 @@ export async function collectSharesRemotely(
     if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further receipt arrived');
     if (kind === 'over') {
       const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
-      if (last?.decides === true && !yes) return { kind: 'open', why: 'no receipt confirms the last share' };
+      if (last?.decides === true && !yes) return { kind: 'open', why: "no custodian's signed receipt confirms the last share" };
       const { issued, encoded } = receipts.find((one) => one.issued !== undefined || one.encoded !== undefined) ?? {};
       return { kind: 'complete', made: { issued, encoded }, givers: receipts.map(({ custodian }) => custodian) };
     }
     if (kind === 'lost') {
       // A new share that may have arrived is never given again, for it could count twice. With another nonce all can be
       // given, and one that is still on its way is refused.
-      const finding = `${peer} counted fewer new shares than there are receipts: a share never arrived`;
+      const finding = `${peer} counted fewer new shares than the custodians reported submitting: a share never arrived`;
       await run.record({ event: 'note', text: `${finding}; the verification was restarted` });
       run.people.say(`  ${finding}. Submit all shares again.`);
       await operation.cancel(nonce);

@@ -38,8 +38,8 @@ export type ShareCollectionResult =
 
 /** @throws QuorateError `leader-changed`. */
 export function throwOperationGone({ peer }: QuorumOperation): never {
-  throw new QuorateError('leader-changed', `the operation is no longer in progress on ${peer}`, {
-    hint: 'It was cancelled, or the server restarted. It starts again from a clean state on every peer.',
+  throw new QuorateError('leader-changed', `the key operation is no longer in progress on ${peer}`, {
+    hint: 'The operation was cancelled, or the server restarted. It starts again from a clean state on every peer.',
   });
 }
 
@@ -53,7 +53,7 @@ export function throwTooFewShares({ name }: ShareSet, missing: string, what: str
 /** For whoever gave them; the server does not know which one is wrong. */
 export function createWrongSharesError(peers: string): QuorateError {
   return new QuorateError('shares-wrong', `the set of key shares was rejected by ${peers}`, {
-    hint: 'A share is mistyped, belongs to another cluster, or is from an older generation. Submit all shares again.',
+    hint: 'A share is mistyped, belongs to another cluster, or predates a key rotation. Submit all shares again.',
   });
 }
 

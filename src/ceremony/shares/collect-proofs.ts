@@ -77,7 +77,7 @@ export async function collectDecryptionProofs(
     throw new QuorateError(
       'ceremony-interrupted',
       `${missing.join(', ')} did not confirm that they can decrypt their share`,
-      { hint: 'Resume the ceremony when they are available.' },
+      { hint: 'Resume the ceremony when those custodians are available.' },
     );
   }
 }
@@ -98,7 +98,7 @@ export function buildRosterEntries(
 ): readonly RosterEntry[] {
   return custodians.map(({ name, pgp, ssh }): RosterEntry => {
     const proof = proofs.get(name);
-    if (proof === undefined) throw new QuorateError('bug', `no decryption proof is recorded for ${name}`);
+    if (proof === undefined) throw new QuorateError('bug', `the record has no confirmation that ${name} can decrypt their share`);
     return {
       'holder': name,
       'x': proof.x,

@@ -107,9 +107,9 @@ async function confirmException(
   if (!(await run.people.acceptException(question, 'unlisted'))) throw refusal;
   await run.record({
     event: 'exception',
-    expected: "a share from the roster's current generation",
-    happened: `${refusal.code}: a share with x ${share.x}`,
-    decision: 'submitted to the peers after a typed confirmation',
+    expected: 'a share that the roster lists as current',
+    happened: `${refusal.code}: a share with x-coordinate ${share.x}`,
+    decision: 'the share is submitted to the peers after a typed confirmation',
     by: answer.who ?? 'administrator',
   });
 }

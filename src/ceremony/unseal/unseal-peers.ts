@@ -132,7 +132,7 @@ function buildSharePrompt(
 
 function acceptedLine({ share, admission }: SubmittedShare): string {
   const { holder, generation } = admission;
-  if (holder === undefined) return `accepted: a share with x ${share.x}, which is not in any roster`;
+  if (holder === undefined) return `accepted: a share with x-coordinate ${share.x}, which is not in any roster`;
   return `accepted from ${holder} (share ${share.x}, generation ${generation})`;
 }
 

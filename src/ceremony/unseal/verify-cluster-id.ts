@@ -46,7 +46,7 @@ export async function assertSameClusterId(
   const list = [...ids].map(([id, names]) => `${id} (${names.join(', ')})`).join('; ');
   if (ids.size > 1) {
     throw new QuorateError('cluster-mismatch', `the peers belong to ${ids.size} clusters: ${list}`, {
-      hint: 'They were initialised separately. Keep the correct cluster, wipe the storage of the other peers, and let them join it.',
+      hint: 'The peers were initialised separately. Keep the correct cluster, wipe the storage of the other peers, and let them join it.',
     });
   }
   if (expected !== undefined && ids.size === 1 && !ids.has(expected)) {

@@ -50,7 +50,7 @@ describe('a proof', () => {
 
   test('under another name says which name it wants', () => {
     const text = serialiseDecryptionProof(createDecryptionProof(sample(1), ciphertext, { holder: 'alice' }));
-    const hint = 'Generate the proof again with --holder "Alice Example".';
+    const hint = 'Generate the decryption proof again with --holder "Alice Example".';
     expect(() => parseDecryptionProof(text, issued)).toThrow(expect.objectContaining({ hint }) as Error);
   });
 

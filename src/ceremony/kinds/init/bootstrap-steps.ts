@@ -122,7 +122,7 @@ async function revoke(run: CeremonyContext, root: RootTokenSession): Promise<voi
   if (!isBreakGlassVerified(run.events)) {
     throw new QuorateError(
       'no-way-back',
-      'the root token was not revoked, because access without it has not been verified',
+      'the root token was not revoked, because break-glass access without it has not been verified',
     );
   }
   if (await root.gone(run)) {

@@ -177,7 +177,7 @@ export async function revokeTokenAndVerify(
   const look = await session.request(...apiCall('tokenLookupSelf'));
   if (look.status !== 403) {
     throw new QuorateError('server-error', `the root token may still be valid (lookup-self returned ${look.status})`, {
-      hint: 'Resume the ceremony: it revokes the token and verifies that again.',
+      hint: 'Resume the ceremony: it revokes the root token again, and verifies the revocation.',
     });
   }
   await run.record({

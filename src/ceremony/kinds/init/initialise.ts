@@ -50,7 +50,7 @@ export function initialiseClusterStep(script: InitScript, keys: PgpKeysByHolder)
         const what =
           peer.namespace === '' ? `${peer.name} is not initialised` : `there is no namespace ${peer.namespace}`;
         throw new QuorateError('ceremony-interrupted', `${what}, but this ceremony has already issued shares for it`, {
-          hint: 'Its data has been wiped since then. Start a new ceremony in a new folder.',
+          hint: 'The storage has been wiped since then. Start a new ceremony in a new folder.',
         });
       }
       await issueFiles(run, script, parseReply(reply));
@@ -141,7 +141,7 @@ async function issueFiles(
   await run.record({
     event: 'exception',
     expected: 'shares and root token leave the server encrypted to their holders',
-    happened: 'they were issued in plaintext, and are stored in issued/',
+    happened: 'the shares and root token were issued in plaintext, and are stored in issued/',
     decision: 'the script sets insecure-plain-shares',
     by: 'the script',
   });

@@ -19,7 +19,7 @@ export function addRemoteCustodianPolicy(script: InitScript, login: CeremonyAuth
 
 export function validateRemoteCustodians(script: InitScript): readonly string[] {
   if (script['remote-custodians'] === true && script.namespace !== undefined) {
-    return ['remote-custodians cannot be combined with namespace: its ticket role does not cover namespaces'];
+    return ['remote-custodians cannot be combined with namespace: the token role for custodians does not cover namespaces'];
   }
   return listTicketRoleWrites(script)
     .filter(({ path }) => script['first-writes'].some((one) => one.path === path))
@@ -32,8 +32,8 @@ export function warnIfTicketRoleMissing(script: InitScript, { remote }: Prefligh
   return [
     preflightNotice(
       'tickets',
-      'The script does not set remote-custodians, so later remote rotations, drills and root token generations cannot issue tickets. ' +
-        'Set it to true, or to false if the custodians will have their own credentials.',
+      'The script does not set remote-custodians, so later remote rotations, drills and root token generations cannot issue tickets (Vault tokens for custodians). ' +
+        'Set remote-custodians to true, or to false if the custodians will have their own credentials.',
     ),
   ];
 }

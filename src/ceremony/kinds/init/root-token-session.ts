@@ -73,10 +73,10 @@ export class RootTokenSession {
     if (isBreakGlassVerified(run.events)) return true;
     throw new QuorateError(
       'no-way-back',
-      'the root token is no longer valid, and access without it has not been verified',
+      'the root token is no longer valid, and break-glass access without it has not been verified',
       {
         hint:
-          'It was revoked outside this ceremony. The cluster holds no data yet: stop all peers, wipe their storage, start them and ' +
+          'The root token was revoked outside this ceremony. The cluster holds no data yet: stop all peers, wipe their storage, start them and ' +
           'run the ceremony again in a new folder.',
       },
     );

@@ -41,8 +41,8 @@ export function formatUntestedSealWarning({ to, 'try-seal': trial }: MigrateSeal
   if (to === SHAMIR_SEAL_TYPE || trial !== undefined) return undefined;
   const how =
     to === TRANSIT
-      ? 'Add try-seal to the script to test it.'
-      : 'Test it on every server first; for an HSM, use quorate hsm doctor.';
+      ? 'Add try-seal to the script to test the new seal first.'
+      : 'Test the new seal on every server first; for an HSM, use quorate hsm doctor.';
   return `The new seal (${to}) is not tested from this machine. A seal that can encrypt but not decrypt locks the cluster at its next restart. ${how}`;
 }
 

@@ -55,7 +55,7 @@ export function createRecoveryPlan(script: RecoverScript): RestorePlan {
 export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep {
   return {
     id: 'check',
-    title: "verify the snapshot's hash against the rotation's record and, for a Shamir seal, the old roster",
+    title: "verify the snapshot's hash against the failed rotation's record and, for a Shamir seal, check the old roster",
     who: 'administrator',
     done: isSnapshotRestored,
     async run(run) {
@@ -82,7 +82,7 @@ export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep 
         event: 'check',
         code: 'old-roster',
         ok: true,
-        finding: `the shares of generation ${roster.generation} will unseal the cluster again`,
+        finding: `the old shares (share generation ${roster.generation}) will unseal the cluster again`,
         facts: { generation: roster.generation, threshold: roster.threshold, shares: countShares(roster) },
       });
     },
@@ -158,7 +158,7 @@ async function oldRoster(
   if (rotation.issued !== undefined && rotation.issued > 1 && roster.generation !== rotation.issued - 1) {
     throw new QuorateError(
       'roster-invalid',
-      `the roster is for generation ${roster.generation}, but the snapshot needs generation ${rotation.issued - 1}`,
+      `the roster lists share generation ${roster.generation}, but the snapshot needs generation ${rotation.issued - 1}`,
       { hint },
     );
   }

@@ -97,7 +97,7 @@ function checkUpgrade(surveys: readonly PeerStatus[], target: string): readonly 
     );
   }
   if (pending.length === 0 && versions.length > 0) {
-    return fail(`all peers run ${target} already`, 'To restart them, omit --to-version.');
+    return fail(`all peers run ${target} already`, 'To restart the peers without an upgrade, omit --to-version.');
   }
   return [passedCheck('upgrade', `to be upgraded to ${target}: ${pending.map(({ peer }) => peer.name).join(', ')}`)];
 }

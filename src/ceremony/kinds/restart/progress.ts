@@ -38,7 +38,7 @@ export async function recordPeerStopping(
     event: 'check',
     code: STOPPING,
     ok: true,
-    finding: `${name} is restarted next`,
+    finding: `${name} is the next peer to be restarted`,
     facts: { 'peer': name, 'version': baseline.version, 'seal': baseline.seal, 'cluster id': baseline.clusterId },
   });
   return baseline;

@@ -33,20 +33,20 @@ export function findRestartProblem(
   if (!seal.initialised) {
     return {
       message: 'came back without its data',
-      fix: 'Do not initialise it. Start it with its data folder, or let it join the cluster as a new peer.',
+      fix: 'Do not initialise the peer. Start it with its data folder, or let it join the cluster as a new peer.',
     };
   }
   if (seal.removed === true) {
-    return { message: 'was removed from the Raft cluster', fix: 'Run quorate status to see how it can rejoin.' };
+    return { message: 'was removed from the Raft cluster', fix: 'Run quorate status to see how the peer can rejoin the cluster.' };
   }
   if (seal.migration || (baseline.seal !== '' && seal.type !== baseline.seal)) {
     return {
       message: 'came back with a different seal in its configuration',
-      fix: 'Restore its old seal stanza. To change the seal, use quorate migrate-seal.',
+      fix: "Restore the peer's old seal stanza. To change the seal, use quorate migrate-seal.",
     };
   }
   if (seal.clusterId !== undefined && baseline.clusterId !== '' && seal.clusterId !== baseline.clusterId) {
-    return { message: 'came back as a member of another cluster', fix: 'Start it with its own data folder.' };
+    return { message: 'came back as a member of another cluster', fix: 'Start the peer with its original data folder.' };
   }
   const expected = script['to-version'] ?? baseline.version;
   if (expected === '' || isSameRelease(seal.version, expected)) return undefined;
@@ -77,7 +77,7 @@ export async function unsealRestartedPeer(
   let seal = await wait();
   for (let unseals = 0; seal.sealed; unseals += 1) {
     if (unseals === MAX_UNSEALS)
-      throw restartFailedError(peer, { message: 'does not stay unsealed', fix: 'Check its log.' });
+      throw restartFailedError(peer, { message: 'does not stay unsealed', fix: "Check the peer's log." });
     await unseal(run, peer, seal, options.held);
     seal = await wait();
   }
@@ -87,7 +87,7 @@ export async function unsealRestartedPeer(
   if (behind.length > 0) {
     throw restartFailedError(peer, {
       message: 'does not catch up with the active node',
-      fix: 'Check its log, and that the active node can reach its cluster port (usually 8201).',
+      fix: "Check the peer's log, and that the active node can reach its cluster port (usually 8201).",
     });
   }
   await recordPeerRestarted(run, peer, seal.version, index);
@@ -117,7 +117,7 @@ async function waitForPeer(
         baseline.seal === 'shamir' ? '' : ' A server exits or stays sealed if its HSM or key service fails.';
       throw restartFailedError(peer, {
         message: `${state} ${seconds} s after its restart`,
-        fix: `Check its log.${seals}`,
+        fix: `Check the peer's log.${seals}`,
       });
     }
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
@@ -134,7 +134,7 @@ async function unseal(run: CeremonyContext, peer: Peer, seal: SealStatus, held: 
   );
   // Otherwise the peer went away in the middle, and the caller waits for it again.
   if (left?.cause === undefined) return;
-  throw restartFailedError(peer, { message: `stays sealed: ${left.why}`, fix: 'Check its log.' });
+  throw restartFailedError(peer, { message: `stays sealed: ${left.why}`, fix: "Check the peer's log." });
 }
 
 function restartFailedError({ name }: Peer, { message, fix }: Problem): QuorateError {

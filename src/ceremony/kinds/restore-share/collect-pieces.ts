@@ -36,9 +36,9 @@ export async function collectBackupPieces(
   if (pieces.size >= threshold) return;
   throw new QuorateError(
     'ceremony-interrupted',
-    `only ${pieces.size} of ${threshold} backup pieces were submitted; nothing was changed`,
+    `only ${pieces.size} of ${threshold} pieces of the backup passphrase were submitted; nothing was changed`,
     {
-      hint: 'Pieces are never stored, so all must be submitted again: at a terminal, with --share-file, or with --remote.',
+      hint: 'Passphrase pieces are never stored, so all must be submitted again: at a terminal, with --share-file, or with --remote.',
     },
   );
 }
@@ -97,7 +97,7 @@ async function collectRemotely(
     signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
     admit: async ({ custodian, piece }) => {
       if (piece === undefined)
-        throw new QuorateError('receipt-invalid', `the receipt from ${custodian} contains no backup piece`);
+        throw new QuorateError('receipt-invalid', `the signed receipt from ${custodian} contains no piece of the backup passphrase`);
       await accept(run, source, pieces, await open(piece), custodian);
     },
     look: () => Promise.resolve({ counted: pieces.size, needed: threshold, over: pieces.size >= threshold, peers: [] }),
@@ -116,7 +116,7 @@ async function accept(
     const { custodian, x } = identifyBackupPiece(source.signed.manifest, piece, who);
     const { name, pgp, ssh } = custodian;
     if (pieces.has(name))
-      throw new QuorateError('share-duplicate', `the backup piece of ${name} was already submitted`);
+      throw new QuorateError('share-duplicate', `${name}'s piece of the backup passphrase was already submitted`);
     for (const event of findUnrecordedParticipants(
       [{ event: 'participant', role: 'custodian', name, pgp, ssh }],
       run.events,

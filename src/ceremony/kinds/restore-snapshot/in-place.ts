@@ -66,7 +66,7 @@ export function inPlaceRestoreSteps(
   const steps: readonly CeremonyStep[] = [
     {
       id: 'safety',
-      title: "save the cluster's current state, and check the snapshot against it",
+      title: "save a snapshot of the cluster's current state, and check the snapshot to restore against the cluster",
       who: 'administrator',
       done: isRestorePending,
       async run(run) {
@@ -190,7 +190,7 @@ async function send(run: CeremonyContext, plan: RestorePlan): Promise<void> {
   if (closed.length > 0 && !isFindingAccepted(run, VOTERS_CHECK_CODE)) {
     const names = closed.map(({ peer }) => peer.name).join(', ');
     throw new QuorateError('not-ready', `a peer is sealed or unreachable, and would miss the restore: ${names}`, {
-      hint: 'Nothing was changed. Start it, run quorate unseal, and resume the ceremony.',
+      hint: 'Nothing was changed. Start the peer, run quorate unseal, and resume the ceremony.',
     });
   }
   await acquireAndRecordLock(run);

@@ -49,7 +49,7 @@ async function checkEmptyPeer(
       failedCheck(
         'all-sealed',
         `the cluster is still running; unsealed: ${open.join(', ')}`,
-        'To replace its data, add --in-place. If it has lost its Raft quorum, stop these servers first.',
+        "To replace the running cluster's data, add --in-place. If it has lost its Raft quorum, stop these servers first.",
       ),
     ];
   }

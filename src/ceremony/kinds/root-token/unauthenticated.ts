@@ -175,7 +175,7 @@ async function assertPlanFits(run: CeremonyContext, session: PeerSession, plan: 
     event: 'exception',
     expected: "the server's state matches the plan",
     happened: mismatch.message,
-    decision: 'applied after a typed confirmation',
+    decision: 'the plan was applied after a typed confirmation',
     by: 'administrator',
   });
 }

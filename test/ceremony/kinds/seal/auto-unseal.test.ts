@@ -11,13 +11,13 @@ const failing = {
 
 it.each([
   ['transit', /^Do not restart.*at the risk of losing its data/],
-  ['quorate-kms', /^A seal with several HSMs.*only its threshold to unseal.*To seal it anyway/],
+  ['quorate-kms', /^A seal with several HSMs.*only its threshold of HSMs to unseal.*To seal it anyway/],
 ])('says what follows from a %s seal that does not encrypt', async (type, hint) => {
   const { run } = fakeRun([], { login: () => Promise.resolve(failing) });
   const active = { peer: { name: 'vault-1' }, state: 'active', seal: { type, storageType: 'raft' } } as PeerStatus;
   await expect(assertAutoUnsealWorks(run, [active])).rejects.toMatchObject({
     code: 'preflight-failed',
-    message: expect.stringContaining('may be unable to unseal') as string,
+    message: expect.stringContaining('might not unseal again') as string,
     hint: expect.stringMatching(hint) as string,
   });
 });
