@@ -120,5 +120,5 @@ async function simulateFailedRotation({
     await cluster.stop('SIGTERM');
     return stage.records.at(-1) ?? '';
   }
-  throw new QuorateError('bug', "the rehearsal's failing rotation unexpectedly completed");
+  throw new QuorateError('bug', 'the rotation that the rehearsal set up to fail completed instead');
 }

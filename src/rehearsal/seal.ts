@@ -106,7 +106,7 @@ export async function createSoftHsmSeal(
 
 async function makeToken(library: IsolatedPkcs11Library, label: string, file: string): Promise<void> {
   const free = (await library.tokens()).find(({ flags }) => !flags.initialised);
-  if (free === undefined) throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new token');
+  if (free === undefined) throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new HSM token');
   const digits = (): string => Array.from({ length: 12 }, () => randomInt(10).toString()).join('');
   const pin = digits();
   const pins = { so: Secret.fromText(digits()), user: Secret.fromText(pin) };
@@ -153,7 +153,7 @@ export async function rehearseAutoUnseal(
     await waitUntilAllUnsealed(peers, signal);
     return;
   }
-  say(`Restarting every peer without ${last}: the other two tokens unseal them, without key shares`);
+  say(`Restarting every peer without ${last}: the other two HSM tokens unseal them, without key shares`);
   await seal.takeAway(last);
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);
@@ -174,24 +174,24 @@ export async function rehearseAutoUnseal(
   await waitUntilAllUnsealed(peers, signal);
   await reencrypted(talk, cluster, peers, before);
 
-  say(`Restarting every peer with only ${fresh}: one token is not enough, so they stay sealed`);
+  say(`Restarting every peer with only ${fresh}: one HSM token is not enough, so they stay sealed`);
   await seal.takeAway(first);
   await seal.takeAway(second);
   const known = await logsOf(cluster);
   await restartAllPeers(cluster);
-  await until('the peers to report missing tokens', signal, async () =>
+  await until('the peers to report missing HSM tokens', signal, async () =>
     (await logsOf(cluster)).every((log, index) => log.slice(known[index]?.length).includes('decryption needs 2 of 3')),
   );
   for (const peer of peers) {
     if (!(await peer.sealStatus({ signal })).sealed) {
-      throw new QuorateError('sealed', `${peer.name} was unsealed by one token, although two are required`);
+      throw new QuorateError('sealed', `${peer.name} was unsealed by one HSM token, although two are required`);
     }
   }
   say(`${second} is back: together with ${fresh} it unseals the peers, without a restart`);
   await seal.putBack(second);
   await waitUntilAllUnsealed(peers, signal);
   await seal.putBack(first);
-  say('All tokens are back: restarting every peer, so that the servers encrypt with each of them again');
+  say('All HSM tokens are back: restarting every peer, so that the servers encrypt with each of them again');
   await restartAllPeers(cluster);
   await waitUntilAllUnsealed(peers, signal);
 }

@@ -17,7 +17,7 @@ const ADVICE: RuleAdvice = {
   rule: 'expiring-key',
   severity: 'warning',
   why: 'A job or service logs in with this API key, and cannot log in after the key expires.',
-  next: 'Issue a new key with quorate access key rotate, give it to the holder, and revoke the old key.',
+  next: 'Issue a new API key with quorate access key rotate, give it to the job or service, and revoke the old key.',
   quiet: 86_400,
 };
 const LIST_FAILED_ADVICE: RuleAdvice = {

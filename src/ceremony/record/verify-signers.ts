@@ -114,7 +114,7 @@ async function verifySignatureFile(
   const signature = join(folder, `${stem}${SIGNATURE}`);
   const bytes = dissents ? await readFileWithLimit(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
   if (bytes === undefined)
-    return { signature: 'invalid', text: 'the statement that belongs to the dissent signature is missing' };
+    return { signature: 'invalid', text: "the participant's dissent file (.dissent.json) is missing, although its signature exists" };
   const namespace = dissents ? DISSENT_SIGNATURE_NAMESPACE : RECORD_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };
@@ -134,7 +134,7 @@ async function verifySignatureFile(
     if (!dissents) return { signature: 'signed', key, text: `signed with ${key}` };
     const statement = parseDissent(bytes);
     if (statement === undefined || statement.name !== person.name || statement.head !== record.head) {
-      return { signature: 'invalid', key, text: 'the statement of dissent does not match this record' };
+      return { signature: 'invalid', key, text: "the participant's signed dissent does not match this record" };
     }
     return { signature: 'disagrees', key, reason: statement.reason, text: `DOES NOT AGREE: ${statement.reason}` };
   }
@@ -142,10 +142,10 @@ async function verifySignatureFile(
   const theirs = principals.some((name) => name === person.name || name === toSignerName(person.name));
   const whose =
     principals.length === 0
-      ? 'its key is not in the allowed signers file or was not valid when the ceremony closed, or it signs another record'
+      ? 'the signing key is not in the allowed signers file or was not valid when the ceremony closed, or the signature is for another record'
       : theirs
         ? "the key is the participant's, but the signed content differs from this record"
-        : `its key is allowed for ${printable(principals.join(', '))}, not for ${toSignerName(person.name)}, or it signs another record`;
+        : `the signing key is allowed for ${printable(principals.join(', '))}, not for ${toSignerName(person.name)}, or the signature is for another record`;
   return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
 }
 

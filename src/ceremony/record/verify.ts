@@ -212,7 +212,7 @@ function roleFindings(
   for (const role of new Set(require)) {
     const holders = people.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
     const missing = holders.filter((name) => !signed.has(name));
-    if (holders.length === 0) findings.push(createVerifyFinding('roles', 'error', `no ${role} took part`));
+    if (holders.length === 0) findings.push(createVerifyFinding('roles', 'error', `no ${role} took part in the ceremony`));
     else if (missing.length > 0)
       findings.push(createVerifyFinding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
     else findings.push(createVerifyFinding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
@@ -229,7 +229,7 @@ async function assertOutsideRecord(folder: string, keys: string): Promise<void> 
   await readFileWithLimit(keys);
   const [inside, outside] = await Promise.all([realpath(keys), realpath(folder)]);
   if (inside.startsWith(outside + sep)) {
-    throw new QuorateError('usage', 'the key file must be outside the record being verified', {
+    throw new QuorateError('usage', 'the file of SSH keys must be outside the folder of the record being verified', {
       hint: 'Keys that come with a record cannot be trusted. Use a file of keys that you got directly from the participants.',
     });
   }

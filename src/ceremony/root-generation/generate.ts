@@ -135,7 +135,7 @@ async function collect(
   });
   const encoded = collected.kind === 'complete' ? collected.made.encoded : undefined;
   return encoded === undefined
-    ? { why: 'the generation ended without returning a token: the response was lost, or the attempt was cancelled' }
+    ? { why: 'the root token generation ended without returning a token: the response was lost, or the attempt was cancelled' }
     : { encoded };
 }
 
@@ -212,7 +212,7 @@ function restartable(error: unknown): Restart {
 async function reportRestart(run: CeremonyContext, why: string): Promise<void> {
   await run.record({
     event: 'exception',
-    expected: 'one attempt completes without a leader change',
+    expected: 'root token generation completes without a leader change',
     happened: why,
     decision: 'restarted with a new nonce; all shares are submitted again',
     by: 'quorate',

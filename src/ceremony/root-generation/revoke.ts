@@ -194,7 +194,7 @@ async function confirmManualSearch(run: CeremonyContext, why: string): Promise<v
   await run.record({
     event: 'exception',
     expected: EXPECTED,
-    happened: `the token may have been lost, and ${why}`,
+    happened: `the root token may have been lost, and ${why}`,
     decision: 'continued: a manual search found no lost root token',
     by: 'administrator',
   });

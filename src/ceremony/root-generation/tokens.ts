@@ -124,7 +124,7 @@ export async function recordRootTokenCount(
     finding:
       count === undefined
         ? 'root tokens were not counted (accepted exception)'
-        : `${count.left} root tokens, ${count.before} before`,
+        : `${count.left} root tokens now, ${count.before} before the ceremony`,
     facts: { before: count?.before ?? null, left: count?.left ?? null },
   });
 }

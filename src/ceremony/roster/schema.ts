@@ -48,7 +48,7 @@ const entry = v.pipe(
   v.strictObject(entries),
   v.check(
     (one) => (one.status === 'proved') === (one['proved-at'] !== undefined),
-    '`proved-at` is required with status proved, and not allowed with status claimed',
+    '`proved-at` is required when `status` is `proved`, and not allowed when it is `claimed`',
   ),
 );
 
@@ -82,7 +82,7 @@ const roster = v.pipe(
   v.forward(
     v.check(
       (one) => distinct(one.shares.map(({ holder }) => slugifyPersonName(holder))),
-      'two holders have the same name, ignoring case and punctuation',
+      'two custodians have the same name, ignoring case and punctuation',
     ),
     ['shares'],
   ),
@@ -93,14 +93,14 @@ const roster = v.pipe(
   v.forward(
     v.check(
       (one) => one.shares.every(({ x }) => x !== '00') || countShares(one) === 1,
-      'x may be 00 only if the cluster has a single share',
+      "a share's x-coordinate may be 00 only if the cluster has a single share",
     ),
     ['shares'],
   ),
   v.forward(
     v.check(
       (one) => (one.previous ?? []).every(({ generation }) => generation < one.generation),
-      'previous shares must be from an earlier generation',
+      'shares listed under `previous` must be from an earlier share generation',
     ),
     ['previous'],
   ),

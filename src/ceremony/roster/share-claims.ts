@@ -20,7 +20,7 @@ const claim = v.strictObject({
     rosterEntrySchema,
     v.check(
       (entry) => entry.status === 'claimed',
-      'the status of an enrolled share must be claimed; only a ceremony can set proved',
+      'the status in an enrollment claim file must be `claimed`; only a ceremony can set `proved`',
     ),
   ),
 });
@@ -75,7 +75,7 @@ export function mergeShareClaims(roster: Roster, claims: readonly Claim[]): Rost
     if (cluster !== roster.cluster || otherId) {
       throw new QuorateError(
         'cluster-mismatch',
-        `${share.holder}'s claim is for a cluster other than ${roster.cluster}`,
+        `${share.holder}'s enrollment claim file is for a cluster other than ${roster.cluster}`,
         { hint: 'Ask the custodian to enroll again, with the cluster name and ID that quorate adopt prints.' },
       );
     }
@@ -88,9 +88,9 @@ export function mergeShareClaims(roster: Roster, claims: readonly Claim[]): Rost
   if (unlisted < 0) {
     throw new QuorateError(
       'roster-invalid',
-      `${roster.cluster} has ${roster.unlisted ?? 0} unlisted shares, but ${added} new shares are claimed`,
+      `${roster.cluster} has ${roster.unlisted ?? 0} shares that are not in its roster, but the enrollment claim files add ${added}`,
       {
-        hint: 'Check that every claim is for this cluster and generation, and that `unlisted` in the roster is correct.',
+        hint: 'Check that every claim file is for this cluster and its current shares, and that `unlisted` in the roster is correct.',
       },
     );
   }
@@ -110,7 +110,7 @@ export function createRosterFromClaims(
 ): Roster {
   const [first, ...rest] = claims;
   if (first === undefined)
-    throw new QuorateError('usage', 'no claim file was given', {
+    throw new QuorateError('usage', 'no enrollment claim file was given', {
       hint: 'Pass the files that the custodians created with quorate custodian enroll.',
     });
   const id = claims.find((one) => one['cluster-id'] !== undefined)?.['cluster-id'];
@@ -131,7 +131,7 @@ export function createRosterFromClaims(
 function checkClaim(value: unknown): Claim {
   const checked = v.safeParse(claim, value);
   if (checked.success) return checked.output;
-  throw new QuorateError('usage', `invalid share claim: ${checked.issues[0].message}`);
+  throw new QuorateError('usage', `invalid enrollment claim file: ${checked.issues[0].message}`);
 }
 
 function isSame(one: RosterEntry, other: RosterEntry): boolean {
@@ -142,7 +142,7 @@ function conflict(there: RosterEntry, claimed: RosterEntry): QuorateError {
   const what =
     there.holder === claimed.holder
       ? `${claimed.holder} is already in the roster with a different share or fingerprint`
-      : `${there.holder} and ${claimed.holder} claim shares with the same x-coordinate, ${claimed.x}`;
+      : `${there.holder} and ${claimed.holder} enrolled shares with the same x-coordinate, ${claimed.x}`;
   return new QuorateError('share-duplicate', what, {
     hint: 'Enrolling twice creates two different salted fingerprints. Keep the first, or remove its entry from the roster.',
   });

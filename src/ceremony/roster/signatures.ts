@@ -111,17 +111,17 @@ export async function verifyRoster(
 function selectSigningRoster(roster: Roster, before: Roster | undefined): Roster {
   if (roster.generation === 1) return roster;
   const name = `generation ${roster.generation} of ${roster.cluster}`;
-  const hint = 'Pass the roster of the previous generation, exactly as it was signed.';
+  const hint = 'Pass the roster from before the last share rotation, exactly as it was signed.';
   if (before === undefined)
-    throw new QuorateError('roster-invalid', `cannot verify ${name} without the previous generation's roster`, {
+    throw new QuorateError('roster-invalid', `cannot verify the roster for ${name} without the previous generation's roster`, {
       hint,
     });
   if (before.cluster !== roster.cluster || before.generation !== roster.generation - 1)
-    throw new QuorateError('roster-invalid', `the other roster is not the predecessor of ${name}`, { hint });
+    throw new QuorateError('roster-invalid', `the roster given as the previous one is not the predecessor of ${name}`, { hint });
   if (before['cluster-id'] !== undefined && before['cluster-id'] !== roster['cluster-id'])
-    throw new QuorateError('roster-invalid', `${name} has a different cluster ID than the previous generation`);
+    throw new QuorateError('roster-invalid', `the roster for ${name} has a different cluster ID than the previous roster`);
   const kept = new Set((roster.previous ?? []).map((one) => JSON.stringify(one.fingerprint)));
   if (!before.shares.every((one) => kept.has(JSON.stringify(one.fingerprint))))
-    throw new QuorateError('roster-invalid', `${name} omits shares of the previous generation`);
+    throw new QuorateError('roster-invalid', `the roster for ${name} omits shares of the previous roster`);
   return before;
 }

@@ -47,7 +47,7 @@ export function validateShareAgainstRoster(share: Share, options: ShareValidatio
     });
   }
   if (options.given?.has(share.x) === true) {
-    const whose = holder === undefined ? `a share with x ${share.x}` : `${holder}'s share`;
+    const whose = holder === undefined ? `a share with x-coordinate ${share.x}` : `${holder}'s share`;
     throw new QuorateError('share-duplicate', `${whose} was already submitted. Not sent.`, {
       hint: 'Each share counts once. Ask the next custodian.',
     });
@@ -67,7 +67,7 @@ function byRoster(roster: Roster, share: Share, options: ShareValidationOptions)
       return { holder, fingerprint: fingerprint.sha256, generation };
     throw new QuorateError(
       'share-generation',
-      `${holder}'s share is from generation ${generation}, but ${roster.cluster} is at generation ${roster.generation}. Not sent.`,
+      `${holder}'s share is from share generation ${generation}, but ${roster.cluster} is at generation ${roster.generation}. Not sent.`,
       {
         hint: 'Use the share from the last rotation. A server restored from an earlier snapshot needs the earlier shares: quorate unseal and root-token accept them with --unlisted-share, after a confirmation at a terminal.',
       },
@@ -108,7 +108,7 @@ function unknownHint(roster: Roster, like: string | undefined): string {
 }
 
 function describeLikelyCause(roster: Roster, like: string | undefined): string {
-  if (like !== undefined) return `It has the same ending as ${like}'s share, so check it for a typing error.`;
+  if (like !== undefined) return `The share ends like ${like}'s share, so check it for a typing error.`;
   if ((roster.unlisted ?? 0) > 0)
     return `${roster.unlisted ?? 0} of the cluster's shares are not in the roster yet; this may be one of them, or a typing error.`;
   return `Check that the share is for ${roster.cluster} and not from a rehearsal.`;

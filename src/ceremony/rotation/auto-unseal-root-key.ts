@@ -128,7 +128,7 @@ async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
       await cancelStaleOperations(run, { tolerate: true });
       if (await isAuthorised(run)) return 'repaired';
       run.people.say(
-        '  the root key was rotated again, but no receipts confirm a quorum: submit the recovery shares again',
+        "  the root key was rotated again, but the custodians' signed receipts do not confirm a quorum: submit the recovery shares again",
       );
       await run.record({ event: 'quorum.unproved' });
     }

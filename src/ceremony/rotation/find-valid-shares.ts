@@ -39,17 +39,17 @@ export async function findValidShareSet(
   leading: ActiveNodeRunner,
 ): Promise<ValidShareSet> {
   run.people.say(
-    '  The active node no longer has the pending verification. Running a drill to find out which shares are valid.',
+    '  The active node no longer has the pending verification of the new shares. Running a drill to find out which shares are valid.',
   );
   await run.record({
     event: 'note',
-    text: 'the pending verification is lost; running a drill to find out which shares are valid',
+    text: 'the pending verification of the new shares is lost; running a drill to find out which shares are valid',
   });
   const fresh = getNewShareSet(run, plan);
   const old = getCurrentShareSet(run, 'the old shares');
   const fits = await leading((leadership) => fitsNew(run, plan, leadership));
   if (!fits)
-    run.people.say('  The seal still has the old share count and threshold: the new shares are not in effect.');
+    run.people.say('  The seal configuration still has the old share count and threshold: the new shares are not in effect.');
   if (fits && (await isLive(run, plan, fresh))) return confirm(run, plan, leading, fresh, old);
   if (await isLive(run, plan, old)) return { set: 'old', by: 'a share drill' };
   if (plan.purpose === 'rotate-recovery-key') {

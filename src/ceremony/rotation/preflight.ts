@@ -246,7 +246,7 @@ export function checkQuorumHasSshKeys({
   const ok = able >= roster.threshold;
   const finding = `${able} custodians have an SSH key in the roster; ${roster.threshold} must sign`;
   const mend =
-    "Add each holder's fingerprint (ssh-keygen -lf) to their entry in the roster, under ssh, or run it without --remote.";
+    "Add each custodian's SSH key fingerprint (ssh-keygen -lf) to their roster entry, under ssh, or run the ceremony without --remote.";
   return [ok ? passedCheck(FINDING, finding) : failedCheck(FINDING, finding, mend)];
 }
 
@@ -262,7 +262,7 @@ export function checkNewCustodiansHaveSshKeys(
     failedCheck(
       FINDING,
       `no SSH key for ${without.join(', ')}; remote custodians must sign for their new share`,
-      'Add the key to the script, under ssh, or run the ceremony without --remote.',
+      "Add each custodian's SSH key to the script, under ssh, or run the ceremony without --remote.",
     ),
   ];
 }

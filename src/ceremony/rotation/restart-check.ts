@@ -67,7 +67,7 @@ export async function unsealAfterCrashWithNewShares(run: CeremonyContext, fresh:
   if (crashed !== 'opened') return;
   await recordNewKeyVerified(
     run,
-    'all peers were down, and the peers now unsealed were unsealed with only the new shares',
+    'all peers were down, and those that are back were unsealed with only the new shares',
   );
   run.people.say('  verified by unsealing after a crash: the NEW shares are valid');
 }

@@ -46,7 +46,7 @@ export async function withOpenSnapshot<T>(
   use: (session: PeerSession) => Promise<T>,
 ): Promise<T> {
   const { snapshot, flavour, set, held } = request;
-  if (run.temporaryServers === undefined) throw new QuorateError('bug', 'this run cannot start a server');
+  if (run.temporaryServers === undefined) throw new QuorateError('bug', 'this ceremony cannot start a temporary server to open the snapshot');
   const server = await run.temporaryServers.start(flavour, request.seal);
   try {
     const { version } = await server.peer.sealStatus({ signal: run.signal });
@@ -156,7 +156,7 @@ export async function checkTemporaryServer(run: PreflightContext, flavour: Serve
   }
   try {
     if (run.temporaryServers === undefined)
-      throw new QuorateError('program-missing', 'cannot start a temporary server here');
+      throw new QuorateError('program-missing', 'cannot start a temporary server on this machine');
     await run.temporaryServers.findProgram(flavour);
     return passedCheck(
       TEMPORARY_SERVER_CHECK_CODE,

@@ -49,7 +49,7 @@ export function findSnapshotRoster(
   if (generation !== undefined) {
     const chosen = candidates.find((one) => one.generation === generation);
     if (chosen !== undefined) return chosen;
-    throw createRosterMismatchError(snapshot, `the roster has no matching generation ${generation}`);
+    throw createRosterMismatchError(snapshot, `the roster has no matching share generation ${generation}`);
   }
   const plausible = candidates.filter((one) => doubted === undefined || !haveCommonShare(one, doubted));
   const [newest] = plausible;
@@ -62,11 +62,11 @@ export function findSnapshotRoster(
       },
     );
   }
-  if (newest === undefined) throw createRosterMismatchError(snapshot, 'no generation of the roster matches');
+  if (newest === undefined) throw createRosterMismatchError(snapshot, 'no share generation in the roster matches them');
   if (plausible.length === 1 || (newest === currentFit && wasProvedBefore(current, snapshot.taken))) return newest;
   const numbers = plausible.map((one) => one.generation).join(', ');
   throw new QuorateError('roster-invalid', `the snapshot matches several generations of shares: ${numbers}`, {
-    hint: `Pass the generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
+    hint: `Pass the share generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
   });
 }
 

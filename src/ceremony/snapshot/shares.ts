@@ -26,7 +26,7 @@ export function collectSnapshotShares(
 ): Promise<void> {
   const refused: CeremonyContext['people']['refused'] = (error) => {
     if (error.code !== 'share-unknown' && error.code !== 'share-generation') return run.people.refused(error);
-    const message = `this is not a share of generation ${set.roster?.generation ?? 0}, which quorate expects for this snapshot. Not sent.`;
+    const message = `this share is not from share generation ${set.roster?.generation ?? 0}, which quorate expects for this snapshot. Not sent.`;
     return run.people.refused(new QuorateError(error.code, message, { hint: WRONG_GENERATION_HINT }));
   };
   return held.collect(overrideCeremonyContext(run, { people: { refused } }), set, threshold);

@@ -40,7 +40,7 @@ export const command = defineCommand({
     seal: {
       value: 'SEAL',
       choices: ['shamir', 'transit', 'pkcs11', '2-of-3'],
-      description: 'how to unseal: with key shares (default), a key service, one SoftHSM token, or any two of three',
+      description: 'how to unseal: with key shares (default), a transit seal, one SoftHSM token, or two of three tokens',
     },
     directory: {
       value: 'DIR',

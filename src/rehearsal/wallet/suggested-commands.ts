@@ -25,7 +25,7 @@ export function suggestCommands(
     `${buildNodeCommand('shares restore', NORTH_NODE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
   return [
     {
-      title: "Show the wallet's epochs, and which failures it can survive",
+      title: "Show the wallet's share epochs, and which failures it can survive",
       commands: [`quorate shares status ${REHEARSAL_WALLET_NAME}`],
     },
     { title: "Verify a node's share and its backup", commands: [buildNodeCommand('shares verify', NORTH_NODE)] },
@@ -33,7 +33,7 @@ export function suggestCommands(
       title: 'Sign a message',
       commands: runAtOnce(REHEARSAL_NODES.map((node) => buildSignCommand(node, 'c0ffee', 'next-sign'))),
     },
-    { title: 'Try a restore, which stores nothing', commands: [trial] },
+    { title: 'Test a restore from the backup, without storing the share', commands: [trial] },
     {
       title: 'Refresh the shares, as you should after every restore',
       commands: runAtOnce([

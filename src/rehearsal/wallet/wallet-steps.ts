@@ -53,7 +53,7 @@ export async function enrollNode({ transcript }: WalletScenarioContext, { name }
 
 export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
   const { directory, addresses, people, transcript } = scene;
-  transcript.beginStep('setup', "Create each node's signing key, and its store in its own cluster");
+  transcript.beginStep('setup', "Create each node's signing key, and its share store in its own cluster");
   const nodes = await Promise.all(
     REHEARSAL_NODES.map(async (node) => {
       await mkdir(join(directory, WALLET_REHEARSAL_FOLDERS.backups, node.name), { recursive: true, mode: 0o700 });
@@ -116,7 +116,7 @@ export async function drillBackup(
   { directory, people, transcript }: WalletScenarioContext,
   backup: string,
 ): Promise<void> {
-  transcript.beginStep('drill', 'Drill: each custodian verifies that they can decrypt their backup piece');
+  transcript.beginStep('drill', 'Drill: each custodian decrypts their piece of the backup passphrase');
   const custodians = NORTH_NODE.custodians
     .slice(0, BACKUP_THRESHOLD)
     .map((name) => getSimulatedCustodian(people, name));

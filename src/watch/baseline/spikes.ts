@@ -43,7 +43,7 @@ const TEXTS: Readonly<
     severity: 'warning',
     counted: 'refused requests',
     why: 'A client is probing paths that it has no access to, or a policy that it needs was changed.',
-    next: 'Check the audit log for the refused paths. If the job does not need them, revoke its tokens and credentials.',
+    next: 'Check the audit log for the refused paths. If the client does not need them, revoke its tokens and credentials.',
   },
 };
 

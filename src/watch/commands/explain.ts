@@ -20,7 +20,7 @@ export async function explainBaseline(
   const normals = await readSavedBaselines(stateFile, falseAlarms);
   const found = who.length === 0 ? normals : filterBaselinesByIdentity(normals, who);
   if (who.length > 0 && found.length === 0) {
-    throw new QuorateError('usage', `there is no baseline for ${who.join(' ')}`, {
+    throw new QuorateError('usage', `there is no usage baseline for ${who.join(' ')}`, {
       hint: 'A baseline needs one day of logs. Specify a role, user or entity ID; quorate watch --explain lists the busiest.',
     });
   }
@@ -43,7 +43,7 @@ async function readSavedBaselines(stateFile: string, falseAlarms: number): Promi
   const baseline = new UsageBaseline(falseAlarms);
   const saved = state.rules['spike'];
   if (saved !== undefined && !baseline.restore(saved)) {
-    throw new QuorateError('file-invalid', `the baseline in ${stateFile} is corrupt`, {
+    throw new QuorateError('file-invalid', `the usage baseline in ${stateFile} is corrupt`, {
       hint: 'Run quorate watch to rebuild it.',
     });
   }

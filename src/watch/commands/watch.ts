@@ -45,7 +45,7 @@ export const command = defineCommand({
     once: { description: 'evaluate the existing log entries and exit' },
     since: { value: 'TIME', description: 'with --once: start at this time: 24h, 7d, 2026-12-24, 2026-12-24T08:00:00Z' },
     state: { value: 'FILE', description: 'the state file (default: watch.json in the state folder)' },
-    explain: { description: 'show the baseline of all identities, or of those given as arguments, and exit' },
+    explain: { description: 'show the usage baseline of all identities, or of those given as arguments, and exit' },
     metrics: { value: 'ADDRESS', description: 'serve Prometheus metrics here, such as 127.0.0.1:9105 (default: off)' },
     ...clusterOptions,
     login: { ...loginOption.login, description: `to check API key expiry: ${loginOption.login.description}` },

@@ -6,7 +6,7 @@ import { type RuleAdvice, buildAlertSubject, createRequestFinding, isWriteReques
 const ADVICE: RuleAdvice = {
   rule: 'quorum-operation',
   severity: 'critical',
-  why: 'A key operation or seal happened outside a recorded ceremony.',
+  why: 'A rekey, root token generation, seal or similar key operation happened outside a recorded ceremony.',
   next: 'Find out who did this. If the operation requires shares and the custodians submitted none, cancel it, and rotate the shares.',
   quiet: 3600,
 };

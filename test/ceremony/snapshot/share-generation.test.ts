@@ -70,12 +70,12 @@ describe('findSnapshotRoster', () => {
   });
 
   it('refuses a roster that contradicts the snapshot', () => {
-    expect(() => findSnapshotRoster(snapshot(7, 6), { current: THIRD })).toThrow('no generation of the roster');
+    expect(() => findSnapshotRoster(snapshot(7, 6), { current: THIRD })).toThrow('no share generation in the roster');
     expect(() => findSnapshotRoster(snapshot(3, 2), { current: THIRD, named: SECOND })).toThrow(
       'the specified roster does not match',
     );
     expect(() => findSnapshotRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow(
-      'no matching generation 3',
+      'no matching share generation 3',
     );
   });
 });

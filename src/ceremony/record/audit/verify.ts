@@ -161,7 +161,7 @@ function callFindings(
   isVault2: boolean,
 ): AuditFinding[] {
   if (recorded.length === 0)
-    return [['note', 'the ceremony made no request that servers log: unsealing is not audited']];
+    return [['note', 'the ceremony made no request that appears in audit logs: unsealing is not audited']];
   const of = (state: string): typeof calls => calls.filter((call) => call.state === state);
   const [found, unsure, missing, silent] = ['found', 'unsure', 'missing', 'not logged'].map(of) as [
     typeof calls,
@@ -184,7 +184,7 @@ function callFindings(
   if (unsure.length > 0) {
     const why = asked === undefined ? '' : ` The server did not return them: ${asked}.`;
     const cause = isVault2
-      ? 'Vault 2 logs an HMAC of the reply in place of the nonce, and the record lacks that HMAC. They match by path and time only'
+      ? 'Vault 2 logs an HMAC of the response in place of the nonce, and the record lacks that HMAC. The requests match by path and time only'
       : `the record has no HMACs of the nonces.${why} Use --cluster to get them from a server that still has the same audit device`;
     said.push([
       'unchecked',
@@ -216,7 +216,7 @@ function otherFinding(one: UnrelatedQuorumOperation, alone: boolean): AuditFindi
   const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${formatCount(one.calls, 'request', 'requests')}, ${how}`;
   if (one.meanwhile) return ['error', `operation without a ceremony record: ${what}`];
   // Whoever has one record alone cannot know of other ceremonies.
-  return [alone ? 'note' : 'unchecked', `operation at another time, with no record next to this one: ${what}`];
+  return [alone ? 'note' : 'unchecked', `operation at another time, whose ceremony record is not stored next to this one: ${what}`];
 }
 
 /** Clients choose what they are called. */
