@@ -83,7 +83,7 @@ export async function openCertificateKeys(
       const request = await ask();
       if (request.networks.length > 0) {
         throw new QuorateError('usage', '--network applies only to AppRole secret IDs', {
-          hint: `Role ${at.role} uses client certificates, which are valid from all of the role's networks.`,
+          hint: `Role ${at.role} uses client certificates, which work from every network that the role allows.`,
         });
       }
       return { ...(await issue(place, request)), ...NEW_KEY_FLAGS };
@@ -201,7 +201,7 @@ async function issue(
     } catch (error) {
       if (!isNoResponseError(error)) throw error;
       failure = new QuorateError('outcome-unknown', `no response to POST ${path} after several attempts`, {
-        hint: 'No key was issued. Check whether a proxy is closing connections.',
+        hint: 'No client certificate was issued. Check whether a proxy is closing connections.',
       });
     }
     const own = Buffer.from(await webcrypto.subtle.exportKey('spki', keys.publicKey));

@@ -42,7 +42,7 @@ export async function assertNoUnmanagedRoleChanges(
         'preflight-failed',
         `${path} already exists, and the engine ${engine} was not created from this setup file`,
         {
-          hint: 'Use another name or mount in the setup file, or add --take-over to apply the changes above for its current users too.',
+          hint: 'Use another name or mount in the setup file, or add --take-over to overwrite it, which also affects its current users.',
         },
       );
     }
@@ -50,7 +50,7 @@ export async function assertNoUnmanagedRoleChanges(
     const live = (await session.read(path, { signal })) as ResponseFields | null;
     if (live === null || policiesOf(live).some((one) => one.startsWith(own))) continue;
     throw new QuorateError('preflight-failed', `${path} already exists and was not created from this setup file`, {
-      hint: 'Use another name or mount in the setup file, or add --take-over to apply the changes above for its current users too.',
+      hint: 'Use another name or mount in the setup file, or add --take-over to overwrite it, which also affects its current users.',
     });
   }
 }

@@ -204,7 +204,7 @@ export async function issueSecretIdKey(
         const { accessor, secret } = parseIssuedSecretId(path, reply, wrap !== undefined);
         const key = await lookUpSecretIdAccessor(session, at, accessor);
         if (key === undefined)
-          throw new QuorateError('server-response', `cannot read back the key that ${path} issued`);
+          throw new QuorateError('server-response', `cannot read back the secret ID that ${path} issued`);
         // A request that was given up may have been served late.
         await revokeLostSecretIds(session, at, ids, id);
         return { ...key, secret: Secret.fromText(secret) };
@@ -215,14 +215,14 @@ export async function issueSecretIdKey(
     } catch (error) {
       if (!isNoResponseError(error)) throw error;
       failure = new QuorateError('outcome-unknown', `no response to POST ${path} after several attempts`, {
-        hint: 'No key was issued. Check whether a proxy is closing connections.',
+        hint: 'No secret ID was issued. Check whether a proxy is closing connections.',
       });
     } finally {
       chosen?.wipe();
     }
     await revokeLostSecretIds(session, at, ids);
   }
-  throw failure ?? new QuorateError('bug', 'no key request was sent');
+  throw failure ?? new QuorateError('bug', 'no request for a secret ID was sent');
 }
 
 function parseIssuedSecretId(
@@ -256,7 +256,7 @@ async function revokeLostSecretIds(
     await revokeMatchingSecretIds(session, at, ({ id }) => id !== undefined && lost.includes(id));
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    throw new QuorateError('outcome-unknown', `no response to the key request for role ${at.role}`, {
+    throw new QuorateError('outcome-unknown', `no response to the request for a secret ID of role ${at.role}`, {
       hint: `Run quorate access key list. If it shows a key with the id ${[...ids].join(' or ')}, revoke that key. Then try again.`,
     });
   }
@@ -281,8 +281,8 @@ export async function revokeSecretId(session: Call, at: AuthRoleRef, accessor: s
   const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
   if ((await lookUpSecretIdAccessor(session, at, accessor)) === undefined) return true;
   if (reply.status >= 300) throw refused(path, reply);
-  throw new QuorateError('lease-unrevoked', `key ${accessor} was revoked but still exists on the server`, {
-    hint: 'Run the command again. Until then, the key can still log in from its allowed networks.',
+  throw new QuorateError('lease-unrevoked', `the secret ID with accessor ${accessor} was revoked but still exists on the server`, {
+    hint: 'Run the command again. Until then, the secret ID can still log in from its allowed networks.',
   });
 }
 

@@ -100,7 +100,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     const loginExpiry = this.#login.expiresAt;
     const [expiresAt, reason] =
       obstacle === undefined || loginExpiry < lease.expires + LEASE_TTL_ROUNDING_MS
-        ? [loginExpiry, 'the auth token expires then and cannot be renewed']
+        ? [loginExpiry, "quorate's Vault token expires at that time and cannot be renewed"]
         : [lease.expires, obstacle];
     if (expiresAt === Infinity) return;
     this.#context.warn(`the credential expires in ${formatDuration((expiresAt - Date.now()) / 1000)}: ${reason}`);
@@ -148,7 +148,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
       timeoutMs,
       isRefusal: this.#engine.isRefusal,
       onError: ({ message }) => {
-        warn(`not revoked yet: ${message}`);
+        warn(`the lease is not revoked yet: ${message}`);
       },
     });
     if ('at' in outcome || outcome.why !== 'denied' || (await this.token.revoke?.()) !== true) return outcome;

@@ -143,7 +143,7 @@ export async function createChildToken(
 export function tokenSubstitutedError(feature: string): QuorateError {
   return new QuorateError(
     'usage',
-    `${feature} needs a separate token, but an agent replaces every token with its own`,
+    `${feature} needs a separate token, but a Vault Agent or Proxy replaces every token with its own`,
     {
       hint: 'Set use_auto_auth_token = true instead of "force" in the configuration of the agent or proxy.',
     },

@@ -159,7 +159,7 @@ export class CredentialSlot {
       const timeout = Math.max(2_000, Math.min(10_000, this.#leadMs / 3));
       const next = await this.#provider({ signal, timeout, previous: { expiresAt: this.expiresAt } });
       if (this.state === 'changed' || next.lifetime.expiresAt > Math.max(this.expiresAt, clock.now())) return next;
-      this.reject(next, 'the server does not issue a credential that expires later');
+      this.reject(next, 'the replacement that the server issued expires no later than the current credential');
       // The limit is that of a CA or a role, which an immediate retry would not change.
       this.#notBefore = Math.max(this.#notBefore, (clock.now() + this.expiresAt) / 2);
     } catch (error) {

@@ -37,7 +37,7 @@ const SETTINGS: Readonly<Record<string, (value: string) => Settings | undefined>
   decode: (value) => (value === 'base64' ? { isBase64: true } : undefined),
   as: (value) => (value === 'file' ? { isFile: true } : undefined),
 };
-const SETTINGS_HINT = 'The settings are version=N, prefix=NAME_, names=keep, decode=base64 and as=file.';
+const SETTINGS_HINT = 'Valid settings after the path are version=N, prefix=NAME_, names=keep, decode=base64 and as=file.';
 
 /** Splits known settings off the end. Any other comma belongs to the path or the field. Undefined for an invalid value. */
 function splitSettings(text: string): readonly [rest: string, settings: Settings] | undefined {
@@ -66,7 +66,7 @@ export function parseVariableTemplate(name: string, value: string): VariableTemp
   for (const { index } of value.matchAll(/\{\{(?=\s*kv:\/\/)/g)) {
     if (index < from) continue;
     const end = value.indexOf('}}', index);
-    if (end === -1) throw invalidReference(name, 'Close the reference with }}.');
+    if (end === -1) throw invalidReference(name, 'Close the secret reference with }}.');
     parts.push(value.slice(from, index), parseReference(name, value.slice(index + 2, end).trim()));
     from = end + 2;
   }
@@ -76,7 +76,7 @@ export function parseVariableTemplate(name: string, value: string): VariableTemp
 function parseReference(name: string, address: string): SecretReference {
   const [rest, settings] = splitSettings(address.slice(SCHEME.length)) ?? [];
   if (rest === undefined || Object.keys(settings ?? {}).some((key) => key !== 'version' && key !== 'isBase64')) {
-    throw invalidReference(name, 'The settings of a reference are version=N and decode=base64.');
+    throw invalidReference(name, 'A kv:// reference accepts only the settings version=N and decode=base64.');
   }
   const at = rest.includes('#') ? rest.indexOf('#') : rest.lastIndexOf('/');
   const [path, field] = [rest.slice(0, Math.max(0, at)), rest.slice(at + 1)];
@@ -128,7 +128,7 @@ export function expandPathVariables<S extends SecretSelector>(
       else if (/[?&#]/.test(value) || !isPath(`mount/${value}`)) {
         throw new QuorateError(
           'usage',
-          `${name} is empty or is not valid in the path ${stripQueryString(selector.path)}`,
+          `the variable ${name} is empty or is not valid in the path ${stripQueryString(selector.path)}`,
         );
       }
       return value ?? text;

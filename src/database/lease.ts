@@ -101,7 +101,7 @@ const ACCOUNT_REFUSED =
 /** Redis has users' names without blanks, and its plugin makes them from the name of the login (OpenBao 2.7.2). */
 const REDIS_NAME = /Usernames can't contain spaces/;
 const SPACE_IN_NAME_HINT =
-  "The token's display name contains a space, which Redis does not allow in user names: use quorate db exec, or another user-claim for the auth role.";
+  "The token's display name contains a space, which Redis does not allow in user names: use quorate db exec, or set another JWT claim as the auth role's user-claim.";
 
 /** PostgreSQL's SQLSTATE; MySQL's and MariaDB's options, transactions, and replicas; MongoDB's secondaries. */
 const READ_ONLY = /SQLSTATE 25006|Error (?:1290|1792|1836)\b|\bnot primary\b/;

@@ -140,7 +140,7 @@ async function prepareDelivery(
 
 /** An address that refuses a valid credential proves nothing by refusing a revoked one. */
 async function assertProvable(place: ReachableDatabase | undefined, credential: DatabaseCredential): Promise<void> {
-  if (place === undefined) throw new QuorateError('bug', "--prove needs the database's address");
+  if (place === undefined) throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");
   const { openVerifiedSession } = await import('./verify-revoked.ts');
   try {
     await (await openVerifiedSession(await place.databases(), place.target, credential)).close();
@@ -150,7 +150,7 @@ async function assertProvable(place: ReachableDatabase | undefined, credential: 
       error.code,
       `the program was not started, because the test login for --prove failed: ${error.message}`,
       {
-        hint: `${error.hint ?? ''} Use --prove-at to check at another address.`.trim(),
+        hint: `${error.hint ?? ''} Use --prove-at to verify the revocation at another database address.`.trim(),
       },
     );
   }

@@ -40,12 +40,12 @@ export function assertReplacesSecret(path: string, data: unknown, fields: Fields
   const matching = Object.keys(fields).filter((name) => Object.hasOwn(existing, name));
   if (matching.some((name) => !isDeepStrictEqual(existing[name], fields[name]))) return;
   if (matching.length > 0) {
-    throw new QuorateError('program-failed', `the program printed the values that ${path} already has`, {
+    throw new QuorateError('program-failed', `the rotation program printed the values that ${path} already has`, {
       hint: 'Nothing was written. Check that the program generates a new value.',
     });
   }
   // The printed names are not shown: a hook may print a secret as one.
-  throw new QuorateError('program-failed', `the program printed none of the fields of ${path}`, {
+  throw new QuorateError('program-failed', `the rotation program printed none of the fields of ${path}`, {
     hint: `Nothing was written. If the program created a new value, revoke it. The program must print at least one of these fields: ${Object.keys(existing).slice(0, 10).join(', ')}.`,
   });
 }

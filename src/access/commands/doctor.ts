@@ -32,7 +32,7 @@ export const command = defineCommand({
       value: 'METHOD,...',
       repeat: true,
       description:
-        'credentials to test a role whose keys quorate does not issue: cert,role=billing,certificate=FILE,key=FILE',
+        'a client certificate or JWT to test a role that has no quorate-issued keys: cert,role=billing,certificate=FILE,key=FILE',
     },
     ...clusterOptions,
     ...loginOption,
@@ -42,7 +42,7 @@ export const command = defineCommand({
       command: 'quorate access doctor build.yaml',
       text: 'for each role: issues a key or certificate, tests it, revokes it and verifies the revocation; exit 5 on a problem',
     },
-    { command: 'quorate access doctor build.yaml ci web', text: 'only the roles ci and web' },
+    { command: 'quorate access doctor build.yaml ci web', text: 'checks only the roles ci and web' },
   ],
   async run(context, values, [file = '', ...wanted]) {
     const loaded = await loadAccessSetup(resolve(context.cwd, file));

@@ -176,9 +176,9 @@ async function findLeftovers(role: RoleKeyManager): Promise<readonly Finding[]> 
   const findings = keys.flatMap(({ accessor, holder, expires }) => {
     const fix = `quorate access key revoke ${at.role} ${accessor}`;
     if (expires === undefined)
-      return [errorFinding('key', `key ${accessor} of ${holder ?? 'an unknown holder'} never expires`, fix)];
+      return [errorFinding('key', `key ${accessor} of ${holder ?? 'an unknown owner'} never expires`, fix)];
     if (holder !== HOLDER) return [];
-    const text = `key ${accessor} is from another run of this command and is valid until ${new Date(expires).toISOString()}`;
+    const text = `test key ${accessor} is from another run of quorate access doctor and is valid until ${new Date(expires).toISOString()}`;
     return [warningFinding('key', text, `If no other run is in progress: ${fix}`)];
   });
   return findings.length > 0

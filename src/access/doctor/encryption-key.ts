@@ -70,7 +70,7 @@ async function logIn(
     try {
       // Without a signal: the token can be revoked only once its reply has arrived.
       token = await createTransitToken(session, mount, name, TEST_CREDENTIAL_TTL_SECONDS * 1000, {});
-      return [okFinding('login', 'the server issued a token restricted to this key')];
+      return [okFinding('login', 'the server issued a token restricted to this transit key')];
     } catch (error) {
       if (!isQuorateError(error, 'denied')) throw error;
       return [warningFinding('login', `not tested from this machine: ${error.message}`, error.hint)];
@@ -94,7 +94,7 @@ async function tryKey(session: PeerSession, key: TransitKeyConfig): Promise<read
     return [
       valid === true
         ? okFinding('use', 'signing and verification work')
-        : errorFinding('use', 'the key failed to verify its own signature'),
+        : errorFinding('use', 'the transit key failed to verify its own signature'),
     ];
   }
   const { ciphertext } = await use('encrypt', { plaintext: value });
@@ -102,6 +102,6 @@ async function tryKey(session: PeerSession, key: TransitKeyConfig): Promise<read
   return [
     plaintext === value
       ? okFinding('use', 'encryption and decryption work')
-      : errorFinding('use', 'the key failed to decrypt its own ciphertext'),
+      : errorFinding('use', 'the transit key failed to decrypt its own ciphertext'),
   ];
 }

@@ -100,7 +100,7 @@ function planIntermediateCsr(
   const isWritten = existsSync(file);
   if (!hasKey && isWritten) {
     throw new QuorateError('file-exists', `${shown} already exists, but ${mount} has no private key for that CSR`, {
-      hint: 'Move the file away, or set request to another file name.',
+      hint: 'Move the file away, or change the request setting to another file name.',
     });
   }
   const key = createCustomChange({
@@ -198,5 +198,5 @@ export async function readSignedCertificates(file: string): Promise<readonly X50
 
 const differentCaError = (mount: string, { certificate }: PkiIssuer): QuorateError =>
   new QuorateError('preflight-failed', `${mount} already has a different CA: ${shown(certificate)}`, {
-    hint: "That CA was not changed. Use another mount in the setup file, or copy that CA's certificate into the file named by certificate.",
+    hint: "That CA was not changed. Use another mount in the setup file, or copy that CA's certificate into the file that the certificate setting names.",
   });

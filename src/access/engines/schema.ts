@@ -33,7 +33,7 @@ const authority = v.pipe(
   }),
   v.check(
     (one) => (one['self-signed'] === undefined) === (one.request !== undefined && one.certificate !== undefined),
-    'set either request and certificate (for an external root CA) or self-signed',
+    'set either request and certificate (the CSR and certificate files, for an external root CA) or self-signed',
   ),
   v.check(
     (one) => one.request === undefined || one.request !== one.certificate,

@@ -138,7 +138,7 @@ export async function runProgram(
       .catch((error: unknown) => {
         rethrowBug(error);
         // The program's result and the revocations stand.
-        warn(`the receipt could not be written: ${error.message}`);
+        warn(`the --receipt file could not be written: ${error.message}`);
       });
     return failed.length === 0 ? toShellExitStatus(result.program) : EXEC_FAILED;
   } finally {

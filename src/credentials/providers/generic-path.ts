@@ -182,7 +182,7 @@ async function assertNoToken(parent: TokenSession, path: string, reply: VaultRes
   const isGone = isCreated && (await discardIssuedToken(parent, auth));
   const fate = isGone ? 'The token was revoked.' : `The token is still valid. Accessor: ${auth.accessor}.`;
   throw new QuorateError('usage', `${path} returns a token instead of a secret`, {
-    hint: `${fate} To give the program a token, use --transit or --keep-token.`,
+    hint: `${fate} To give the program a Vault token, use --transit or --keep-token.`,
   });
 }
 

@@ -119,11 +119,11 @@ export async function revokeTransitToken(
     wasAccepted ||= (await requestTokenLookupSelf(token.session, options)).status === 200;
     const result = await revokeOwnToken(token.session, undefined, options);
     if (result === 'valid' || result === 'substituted')
-      throw new QuorateError('server-error', 'the server still accepts the token');
+      throw new QuorateError('server-error', 'the server still accepts the transit token after its revocation');
     if (wasAccepted) return true;
     if (Date.now() > token.expiresAt) return 'expired';
     // The server rejects a valid token from another network in the same words.
-    throw new QuorateError('denied', 'the server no longer accepts the token from this machine');
+    throw new QuorateError('denied', 'the server no longer accepts the transit token from this machine');
   };
   const revocation = describeRevocation(credential, await revokeAndVerify(attempt, { timeoutMs }));
   closeTransitToken(token);

@@ -22,7 +22,7 @@ export const databaseVariableOptions = {
     repeat: true,
     choices: ['pg', 'mysql', 'redis', 'mongodb', 'url', 'prisma', 'spring', 'flyway', 'plain'],
     description:
-      'use these variable names: PGUSER..., MYSQL_USER..., REDIS_URL..., MONGODB_URI..., DATABASE_URL, SPRING_DATASOURCE_..., FLYWAY_..., DB_USERNAME...',
+      'use a predefined set of variable names: PGUSER..., MYSQL_USER..., REDIS_URL..., MONGODB_URI..., DATABASE_URL, SPRING_DATASOURCE_..., FLYWAY_..., DB_USERNAME...',
   },
   env: {
     value: 'NAME=FIELD',
@@ -44,10 +44,10 @@ export const databaseJobOptions = {
     choices: ['pgpass', 'pg-service', 'my.cnf', 'json'],
     description: 'pass the credential in a 0600 file instead of variables; it is deleted when the program exits',
   },
-  'prove': { description: 'afterwards, verify that the database rejects the user and no session is left' },
+  'prove': { description: 'after revocation, verify that the database rejects the user and no session is left' },
   'prove-at': {
     value: 'URL',
-    description: 'with --prove: verify at this address, if --target is a connection pooler or a tunnel',
+    description: 'database address for the --prove revocation check, if --target is a pooler or a tunnel',
   },
 } as const;
 

@@ -78,7 +78,7 @@ export async function resolveDatabaseTarget(
   });
   if (prove && found.demandsCertificate === true) {
     throw new QuorateError('usage', `database users of ${role} need a client certificate, and quorate has none`, {
-      hint: 'Omit --prove, which logs in to the database. quorate still verifies with the server that the lease is revoked.',
+      hint: 'Omit --prove, which logs in to the database to check the revocation. quorate still verifies with the server that the lease is revoked.',
     });
   }
   const logsIn = prove && values['prove-at'] === undefined;
@@ -92,7 +92,7 @@ export async function resolveDatabaseTarget(
     return await resolveDatabaseTlsFiles(context, target, { given, theirs, ...omitUndefined({ adopt }) });
   } catch (error) {
     if (logsIn || !isQuorateError(error, 'database-authority-unknown')) throw error;
-    context.output.warn(`${error.message}. Programs that do not trust it either need --database-ca FILE.`);
+    context.output.warn(`${error.message}. If the program does not trust that CA either, pass --database-ca FILE.`);
     return { ...target, ...findLibpqClientCertificate(context, target) };
   }
 }

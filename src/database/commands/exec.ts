@@ -24,7 +24,7 @@ const options = {
     value: 'WHAT',
     choices: ['term', 'ignore', 'restart', 'replace'],
     description:
-      'when the credential can no longer be renewed: terminate the program (default), let it continue, restart it with a new credential, or replace the one in its --file',
+      'when the credential can no longer be renewed: terminate the program (default), let it continue, restart it with a new credential, or replace the credential in its --file',
   },
   'reload': {
     value: 'SIGNAL',
@@ -53,10 +53,10 @@ export const command = defineCommand({
       command: 'quorate db exec app-read --preset url --prove --receipt receipt.json -- npm test',
       text: 'sets DATABASE_URL; afterwards verifies that the user can no longer log in',
     },
-    { command: 'quorate db exec app-read --file pgpass -- psql', text: 'no password in the environment' },
+    { command: 'quorate db exec app-read --file pgpass -- psql', text: 'passes the password in a pgpass file, not in the environment' },
     {
       command: 'quorate db exec app-read --login jwt,role=ci,variable=VAULT_ID_TOKEN -- npm test',
-      text: 'in a CI job, with the ID token of the CI system',
+      text: "in a CI job: logs in with the CI system's ID token",
     },
   ],
   async run(context, values, [role = '', ...words]) {
@@ -76,7 +76,7 @@ export const command = defineCommand({
       ...policy,
       receipt({ reports: [report] }) {
         if (last === undefined || report === undefined)
-          throw new QuorateError('bug', 'a run ended without a revocation');
+          throw new QuorateError('bug', 'the program finished, but no revocation result was recorded');
         return addEarlierLeases(last, report);
       },
     });

@@ -15,7 +15,7 @@ export const command = defineCommand({
   options: { ...databaseMountOption, ...clusterOptions, ...loginOption },
   examples: [
     { command: 'quorate db leases', text: 'lists overdue leases first; exit 2 if there are any' },
-    { command: 'quorate db leases app-migrate --format json', text: "one role's leases, for scripts" },
+    { command: 'quorate db leases app-migrate --format json', text: "lists one role's leases as JSON, for scripts" },
   ],
   async run(context, values, roles) {
     const mount = parseDatabaseMount(values.mount);

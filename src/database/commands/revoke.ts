@@ -19,7 +19,7 @@ import {
 const options = {
   'idempotency-key': {
     value: 'KEY',
-    description: 'with --role: revoke the credential of this key, and delete its stored copy',
+    description: 'with --role: revoke the credential issued for this idempotency key, and its stored copy',
   },
   'role': { value: 'ROLE', description: 'with --idempotency-key: the role of the credential' },
   ...databaseMountOption,
@@ -49,11 +49,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate db revoke database/creds/app-read/Q0ur8tE',
-      text: 'exit 5 if the revocation cannot be confirmed',
+      text: 'revokes one lease; exit 5 if the revocation cannot be confirmed',
     },
     {
       command: 'quorate db revoke --role app-read --idempotency-key "$GITHUB_RUN_ID-$GITHUB_JOB-2"',
-      text: 'revokes the credential that quorate db creds issued for this key',
+      text: 'revokes the credential that quorate db creds issued for this idempotency key',
     },
   ],
   async run(context, values, ids) {
@@ -67,7 +67,7 @@ export const command = defineCommand({
     const limits = {
       timeoutMs: seconds * 1000,
       onError: (error: QuorateError) => {
-        context.output.warn(`not revoked yet: ${error.message}`);
+        context.output.warn(`the lease is not revoked yet: ${error.message}`);
       },
     };
     const rows =

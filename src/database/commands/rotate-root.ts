@@ -48,12 +48,12 @@ const options = {
   'setup': {
     value: 'FILE',
     repeat: true,
-    description: 'setup files of this and other servers, to check that the account is not shared',
+    description: 'setup files to search for other connections that use the same database account',
   },
   'other-database': {
     value: 'MOUNT/NAME',
     repeat: true,
-    description: 'a connection whose account has the same name but is on another database server',
+    description: 'declare that this connection, with the same account name, uses another database server',
   },
   'accept-sessions': { description: 'continue even if the account has other open sessions' },
   'repair': { description: 'if the password is lost, reset it without asking' },
@@ -75,7 +75,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate db rotate-root app --second-admin dba --second-admin-password-file dba --yes --repair',
-      text: 'in a job; if it is interrupted, run the same command again',
+      text: 'rotates without prompts, for a job; if it is interrupted, run the same command again',
     },
   ],
   async run(context, values, [given = '']) {
@@ -163,7 +163,7 @@ async function assertNoOtherConnectionUsesAccount(
   await assertAccountNotShared(connection, [...found, ...described], values['other-database'] ?? []);
   if (unseen.length === 0) return;
   context.output.warn(
-    `this token may not read ${unseen.join(', ')}: connections there that also use ${connection.username} would be locked out`,
+    `this token may not read ${unseen.join(', ')}: any database connection there that also uses ${connection.username} would be locked out`,
   );
 }
 

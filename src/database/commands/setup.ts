@@ -23,9 +23,9 @@ export const command = defineCommand({
     'check': { description: 'only compare; exit 5 if the server differs from the file' },
     'yes': { description: 'apply the changes without asking' },
     'account-sql': { description: "only print the SQL that creates the connection's database account" },
-    'new-password': { description: "write the admin's password again, even if the connection exists" },
+    'new-password': { description: "send the database account's password again, even if the connection exists" },
     'skip-account-check': {
-      description: "do not check the admin's account, if this machine cannot reach the database",
+      description: 'do not check the database account, if this machine cannot reach the database',
     },
     ...clusterOptions,
     ...loginOption,

@@ -83,7 +83,7 @@ async function brokenObjects(
   );
   if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(nameOf(String(row['definer']))))) {
     const text =
-      "a job's user is the definer of some views, routines, triggers or events; only an administrator can check that user's state";
+      "a temporary database user is the definer of some views, routines, triggers or events; only an administrator can check that user's state";
     return [warningFinding('unseen', text, 'Name a database administrator with --admin.')];
   }
   return rows.flatMap((row) => {

@@ -284,7 +284,7 @@ async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResu
       if (!away) throw error;
       if (Date.now() > until || signal.aborted) {
         throw new QuorateError('outcome-unknown', `it is not known which password works: ${error.message}`, {
-          hint: 'Run the command again when the database and the server are back: it finds out, and repairs the connection.',
+          hint: 'Run the command again when the database and the server are reachable: it checks which password works, and repairs the connection.',
         });
       }
     }

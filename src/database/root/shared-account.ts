@@ -93,7 +93,7 @@ export async function assertAccountNotShared(
     const sameness: Sameness = known ? await compareDatabaseServers(target, other.target) : 'unknown';
     if (sameness === 'other' || (sameness === 'unknown' && elsewhere.includes(other.name))) continue;
     const own =
-      'Give one connection a separate account: change admin in its setup file, run the SQL from --account-sql, then run quorate db setup FILE --new-password.';
+      'Give one connection a separate database account: change the admin setting in its setup file, run the SQL from --account-sql, then run quorate db setup FILE --new-password.';
     if (sameness === 'same') {
       throw new QuorateError(
         'database-account-unfit',

@@ -94,7 +94,7 @@ const connection = v.pipe(
   v.forward(
     v.check(
       (one) => hasKeys(one) === (one.database === ''),
-      'required, except for redis and valkey, where it must be omitted',
+      'a database name is required, except for redis and valkey, where it must be omitted',
     ),
     ['database'],
   ),
@@ -158,16 +158,16 @@ export const databaseSetupSchema = v.pipe(
   ),
   v.check(
     ({ connection: { engine }, roles }) => engine === 'postgresql' || roles.every(({ group }) => group === undefined),
-    'group is for PostgreSQL only',
+    'the group setting is for PostgreSQL only',
   ),
   v.check(
     ({ connection: one, roles }) =>
       hasKeys(one) || roles.every(({ keys, channels }) => keys === undefined && channels === undefined),
-    'keys and channels are for redis and valkey only',
+    'the keys and channels settings are for redis and valkey only',
   ),
   v.check(
     ({ connection: one, roles }) => !hasKeys(one) || roles.every(({ keys }) => keys !== undefined),
-    "each role for redis and valkey needs keys, such as ['app:*'], or ['*'] for all",
+    "each role for redis and valkey needs key patterns in keys, such as ['app:*'], or ['*'] for all",
   ),
   v.check(
     ({ connection: one, roles }) => !hasKeys(one) || roles.every(({ template }) => template !== 'migration'),

@@ -20,7 +20,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --ssh admin,principal=deploy -- ssh deploy@web.internal uptime',
-      text: 'the key is in a private ssh-agent, and never on disk',
+      text: 'runs ssh with a signed key that is in a private ssh-agent, and never on disk',
     },
     {
       command: 'quorate exec --transit payments -- ./server',
@@ -28,7 +28,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --kubernetes deploy,namespace=apps -- kubectl apply -f app.yaml',
-      text: 'a service account that is removed afterwards',
+      text: 'runs kubectl with a service account that is removed afterwards',
     },
     {
       command: 'quorate exec --read rabbitmq/creds/app,prefix=AMQP_ -- ./worker',
@@ -36,11 +36,11 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --db app-read --db reports,prefix=REPORTS_ -- ./export.sh',
-      text: 'two databases: PGUSER..., and REPORTS_PGUSER...',
+      text: 'sets credentials for two databases: PGUSER..., and REPORTS_PGUSER...',
     },
     {
       command: 'quorate exec --env-file .env -- npm start',
-      text: 'where .env has DB_PASSWORD=kv://secret/app/password',
+      text: 'resolves secret references in .env, such as DB_PASSWORD=kv://secret/app/password',
     },
     {
       command: 'quorate exec --db app-read --kv secret/app --watch -- ./server',

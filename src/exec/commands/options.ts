@@ -8,7 +8,7 @@ export const execOptions = {
     value: 'ROLE,...',
     repeat: true,
     description:
-      'a database user; with several: reports,prefix=REPORTS_; also target, preset, env, file, database-ca, prove-at',
+      'a database credential from this role; for a second one: reports,prefix=REPORTS_; other settings: target, preset, env, file, database-ca, prove-at',
   },
   'kv': {
     value: 'PATH#FIELD=NAME',
@@ -19,7 +19,7 @@ export const execOptions = {
   'kv-file': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
-    description: 'like --kv, but NAME holds the path of a private file',
+    description: 'like --kv, but writes the value to a private file and puts its path in NAME',
   },
   'env-file': {
     value: 'FILE',
@@ -41,7 +41,7 @@ export const execOptions = {
   'transit': {
     value: 'KEY,...',
     repeat: true,
-    description: 'a token that can use only this transit key, in BAO_TOKEN and VAULT_TOKEN; or token=NAME',
+    description: 'a Vault token limited to this transit key, in BAO_TOKEN and VAULT_TOKEN, or in token=NAME',
   },
   'kubernetes': {
     value: 'ROLE,...',
@@ -53,14 +53,14 @@ export const execOptions = {
     value: 'PATH#FIELD=NAME',
     repeat: true,
     description:
-      'fields that any path returns, selected as with --kv; a lease is renewed and revoked; as=file passes files',
+      'read any Vault path and pass its fields as with --kv; a lease is renewed and revoked; as=file passes files',
   },
   'write': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
     description: 'like --read, but writes to the path, with parameters: aws/sts/deploy?ttl=15m',
   },
-  'watch': { description: 'restart the program when a secret of --kv or --read changes; with --reload, signal it' },
+  'watch': { description: 'restart the program when a --kv or --read secret changes; with --reload, signal it' },
   'reload': {
     value: 'SIGNAL',
     description: 'replace credential files while the program runs, and send it this signal, such as SIGHUP',
@@ -79,7 +79,7 @@ export const execOptions = {
   'pristine': { description: 'pass no inherited variables to the program except PATH' },
   'preset': {
     ...databaseVariableOptions.preset,
-    description: 'with --db: use these variable names, as quorate db exec does',
+    description: 'with --db: use a predefined set of variable names, as in quorate db exec',
   },
   'env': { ...databaseVariableOptions.env, description: 'with --db: set a custom variable, such as DB_USER=username' },
   'target': {

@@ -31,7 +31,7 @@ export const command = defineCommand({
     kv: {
       value: 'PATH#FIELD=NAME',
       repeat: true,
-      description: 'fields to pass in variables, as with quorate exec (default: every field of the secret)',
+      description: 'secret fields to pass to the program, as with quorate exec --kv (default: all of this secret)',
     },
     undo: {
       value: 'PROGRAM',
@@ -43,7 +43,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate secrets rotate secret/stripe --undo ./revoke-key -- ./new-key',
-      text: 'where ./new-key prints {"api-key": "..."}; other fields are unchanged',
+      text: 'stores the fields that ./new-key prints, such as {"api-key": "..."}; other fields are unchanged',
     },
   ],
   async run(context, values, [path = '', ...words]) {
@@ -64,7 +64,7 @@ export const command = defineCommand({
       async afterExit(job, end, env) {
         const printed = (await job.output) ?? new Uint8Array();
         try {
-          if (secret === undefined) throw new QuorateError('bug', 'the hook ran before its secret was read');
+          if (secret === undefined) throw new QuorateError('bug', 'the rotation program finished before the secret was read');
           const fields = newFields(words[0] ?? '', end, printed);
           const version = await store(context, secret, fields, () =>
             runUndoProgram(context, values.undo, env, printed),

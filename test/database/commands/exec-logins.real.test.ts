@@ -74,7 +74,7 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
     ]);
     expect([plain.said, user.said, periodic.said]).toEqual(['', '', '']);
     expect(plain.receipt).toMatchObject({ proved: true, proof: { token: 'gone' } });
-    expect(bare.said).toContain('the auth token expires then');
+    expect(bare.said).toContain("quorate's Vault token expires at that time");
   });
 
   it('lasts where the login itself was made for the job, and may read credentials only', async () => {
@@ -89,9 +89,9 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
       works(['--login', await approle('batch', { ...settings, token_type: 'batch' })]),
       works(['--login', await approle('few', { ...settings, token_num_uses: 20 })]),
     ]);
-    expect(batch.said).toMatch(/the credential expires in (?:20m|19m \d+s): the auth token expires then/);
+    expect(batch.said).toMatch(/the credential expires in (?:20m|19m \d+s): quorate's Vault token expires at that time/);
     expect(batch.receipt.proof.token).toBe('kept');
-    expect(few.said).toContain('the auth token expires then');
+    expect(few.said).toContain("quorate's Vault token expires at that time");
   });
 
   it('runs nothing where the credential could never be ended', async () => {

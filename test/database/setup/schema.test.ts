@@ -28,7 +28,7 @@ it('a setup says for Redis and Valkey which keys a role is for, and for the othe
   expect(faults(redis, { ...role, keys })).toBe('');
   expect(faults({ engine: 'valkey', tls: 'disable' }, { ...role, keys, channels: ['news'] })).toBe('');
   expect(faults({ engine: 'postgresql', database: 'app' })).toBe('');
-  expect(faults(redis)).toContain('needs keys');
+  expect(faults(redis)).toContain('needs key patterns');
   expect(faults({ ...redis, database: 'app' }, { ...role, keys })).toContain('"database"');
   expect(faults({ engine: 'postgresql' })).toContain('"database"');
   expect(faults({ engine: 'postgresql', database: 'app' }, { ...role, keys })).toContain('redis and valkey only');

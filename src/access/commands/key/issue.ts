@@ -23,7 +23,7 @@ import {
 export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role created by quorate access setup' }],
   options: {
-    holder: { value: 'NAME', description: "the key's owner, shown on the server and in its audit log" },
+    holder: { value: 'NAME', description: "the access key's owner, shown on the server and in its audit log" },
     ...keyIssueOptions,
     network: {
       value: 'CIDR',
@@ -35,10 +35,10 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate access key issue ci --holder github-build --output ci.key', text: 'a key for a CI system' },
+    { command: 'quorate access key issue ci --holder github-build --output ci.key', text: 'issues an access key (secret ID or client certificate) for a CI system' },
     {
       command: 'quorate access key issue ci --holder erin --wrap 1h --output for-erin',
-      text: 'a response-wrapped key to send to someone; it can be unwrapped only once',
+      text: 'issues a response-wrapped secret ID to send to someone; it can be unwrapped only once',
     },
   ],
   async run(context, values, [role = '']) {

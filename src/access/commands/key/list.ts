@@ -21,7 +21,7 @@ const DEFAULT_EXPIRY_WARNING_DAYS = 14;
 /** `quorate access key list`: who has which key; 5 when one is about to expire. */
 export const command = defineCommand({
   arguments: [
-    { name: 'ROLE', optional: true, variadic: true, description: 'list only the keys of these roles (default: all)' },
+    { name: 'ROLE', optional: true, variadic: true, description: 'list only the access keys of these roles (default: all)' },
   ],
   options: {
     'days': {
@@ -31,17 +31,17 @@ export const command = defineCommand({
     'audit-log': {
       value: 'FILE',
       repeat: true,
-      description: "a peer's audit log, to show when each key was last used; repeatable",
+      description: "a cluster server's audit log, to show when each key was last used; repeatable",
     },
     ...authMountOption,
     ...clusterOptions,
     ...loginOption,
   },
   examples: [
-    { command: 'quorate access key list ci', text: 'for a nightly job: exit 5 if a key has to be rotated' },
+    { command: 'quorate access key list ci', text: 'for a nightly job: exit 5 if an access key has to be rotated' },
     {
       command: 'quorate access key list --days 30 --audit-log /var/log/openbao/audit.log',
-      text: 'the keys of all roles, with the time and address of their last use',
+      text: 'lists the access keys of all roles, with the time and address of their last use',
     },
   ],
   async run(context, values, names) {
@@ -118,7 +118,7 @@ export const command = defineCommand({
     if (logs.length > 0) context.output.say(describeSpan(logs));
     for (const line of describeLogsWithoutEntries(logs)) context.output.say(line);
     if (gaps.length > 0)
-      context.output.warn(`logins may be missing: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Give all rotated files.`);
+      context.output.warn(`the last-use times may be incomplete: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Give all rotated files.`);
     if (logs.length > 0 && rows.some(({ key }) => key.id === undefined)) {
       context.output.warn('audit logs cannot show the use of keys that quorate did not issue');
     }

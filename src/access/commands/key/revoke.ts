@@ -10,7 +10,7 @@ import { authMountOption, parseAuthRole } from './options.ts';
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */
 export const command = defineCommand({
   arguments: [
-    { name: 'ROLE', description: 'the role that the keys belong to' },
+    { name: 'ROLE', description: 'the auth role that the access keys belong to' },
     { name: 'KEY', optional: true, variadic: true, description: "a key's accessor, as shown by access key list" },
   ],
   options: {
@@ -22,9 +22,9 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key revoke ci 1f0c7c1e-4a36-5ac8-8c5e-6f2d1b0c9a77',
-      text: 'exit 5 if the key still exists afterwards',
+      text: 'revokes one access key; exit 5 if it still exists afterwards',
     },
-    { command: 'quorate access key revoke ci --replaced', text: 'for a nightly job, after rotations' },
+    { command: 'quorate access key revoke ci --replaced', text: 'for a nightly job: revokes old keys that have been rotated' },
   ],
   async run(context, values, [role = '', ...accessors]) {
     parseAuthRole(role, values.mount);

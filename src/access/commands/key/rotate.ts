@@ -23,7 +23,7 @@ import {
 
 /** `quorate access key rotate ROLE`: a new key beside the old one, which ends later. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', description: 'the role that the key belongs to' }],
+  arguments: [{ name: 'ROLE', description: 'the auth role that the access key belongs to' }],
   options: {
     holder: { value: 'NAME', description: "the key's owner, as shown by access key list" },
     ...keyIssueOptions,
@@ -36,7 +36,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key rotate ci --holder github-build --output new.key',
-      text: 'both keys are valid; a day later, quorate access key revoke ci --replaced revokes the old one',
+      text: 'issues a new key and keeps the old one valid; a day later, quorate access key revoke ci --replaced revokes it',
     },
     {
       command: 'quorate access key rotate ci --holder billing --output new.key --overlap 10m --wait',
@@ -115,14 +115,14 @@ function currentKey(keys: readonly AccessKey[], holder: string, role: string): A
   const replaced = new Set(keys.map(({ replaces }) => replaces));
   const [key, ...others] = keys.filter((one) => one.holder === holder && !replaced.has(one.accessor));
   if (key === undefined) {
-    throw new QuorateError('lease-unknown', `role ${role} has no key for that holder`, {
-      hint: 'List the holders with quorate access key list, or create a first key with quorate access key issue.',
+    throw new QuorateError('lease-unknown', `role ${role} has no access key for the owner given with --holder`, {
+      hint: 'List the key owners with quorate access key list, or create a first key with quorate access key issue.',
     });
   }
   if (others.length > 0) {
     throw new QuorateError(
       'usage',
-      `cannot choose a key to rotate: the holder has ${others.length + 1} keys for role ${role}`,
+      `cannot choose a key to rotate: the owner has ${others.length + 1} keys for role ${role}`,
       {
         hint: 'Revoke the unused keys, or issue a new key and revoke the old one manually.',
       },
