@@ -7,12 +7,12 @@ export const clusterOptions = {
   peer: { value: 'NAME', repeat: true, description: 'use only this peer (repeatable)' },
   address: { value: 'URL', description: 'address of a server that is not in quorate.yaml' },
   ca: { value: 'FILE', description: 'with --address: CA certificate file (PEM) or folder' },
-  pin: { value: 'SHA256', description: "with --address: the SHA-256 of the server's certificate" },
+  pin: { value: 'SHA256', description: "with --address: SHA-256 fingerprint of the server's certificate" },
 } as const;
 
 /** For commands that can work in a namespace. Without the option the environment's counts, as with `bao`. */
 export const namespaceOption = {
-  namespace: { value: 'PATH', description: 'full path of a sealable namespace to use (OpenBao)' },
+  namespace: { value: 'PATH', description: 'full path of a namespace that has its own seal (OpenBao)' },
 } as const;
 
 /** For commands that log in. */

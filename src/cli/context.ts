@@ -271,7 +271,7 @@ export async function createContext(
           const { revokeLoginTokens } = await import('../vault/auth/cached-login.ts');
           for (const left of await revokeLoginTokens(logins.splice(0))) {
             output.warn(
-              `could not confirm that quorate's own token was revoked; it may work until it expires. Accessor: ${left}`,
+              `could not confirm that quorate's token is revoked; it may work until it expires. Accessor: ${left}`,
             );
           }
         }

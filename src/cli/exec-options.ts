@@ -3,7 +3,7 @@ export const childProgramOptions = {
   'drain': {
     value: 'TIME',
     description:
-      'how long before an expiry to act (default: a quarter of the TTL and at most 30s to terminate, two fifths to replace)',
+      'how long before credentials expire to stop the program (default: 1/4 of the TTL, at most 30s) or replace them (2/5)',
   },
   'watch-interval': {
     value: 'TIME',
@@ -13,7 +13,7 @@ export const childProgramOptions = {
     value: 'TIME',
     description: 'how long a lease or token stays valid if this machine crashes (default: 3m)',
   },
-  'revoke-timeout': { value: 'TIME', description: 'how long to keep trying to revoke (default: 1m)' },
+  'revoke-timeout': { value: 'TIME', description: 'how long to keep trying to revoke credentials (default: 1m)' },
   'receipt': { value: 'FILE', description: 'write a JSON report of the run to this new file' },
   'mask': { description: "have GitHub Actions mask the secrets in the job's log" },
   'keep-token': { description: "leave quorate's own Vault token in the program's environment" },

@@ -145,4 +145,4 @@ export function parseLoginOption(line: string, folder: string, option = '--login
 }
 
 const HINT =
-  'Use the settings under auth in quorate.yaml, for example jwt,role=ci,github-audience=https://vault.example.';
+  'Use the same settings as under auth in quorate.yaml, for example jwt,role=ci,github-audience=https://vault.example.';

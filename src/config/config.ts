@@ -117,7 +117,7 @@ export const configSchema = v.pipe(
         v.record(walletIdentifierSchema, wallet),
         v.check(
           (wallets) => hasUniqueNodeNames(wallets),
-          'two nodes would get the same policy and role names (WALLET-NODE, WALLET-NODE-operator): rename one',
+          'two MPC nodes would get the same Vault policy and role names (WALLET-NODE, WALLET-NODE-operator): rename one',
         ),
       ),
       {},
@@ -135,7 +135,7 @@ export const configSchema = v.pipe(
   ),
   v.check(
     ({ clusters, edge }) => Object.keys(edge).every((key) => clusters[key]?.kubernetes === undefined),
-    'edge needs a cluster with peers: a proxy cannot connect through kubectl',
+    'edge (the HAProxy settings) needs a cluster with peers: HAProxy cannot connect through kubectl',
   ),
 );
 

@@ -90,7 +90,7 @@ const pods = v.strictObject({
     v.record(v.string(), v.string()),
     v.check(
       (labels) => Object.keys(labels).length > 0,
-      'at least one label is required, or every pod in the namespace would match',
+      'at least one pod label is required, or every pod in the namespace would match',
     ),
   ),
 });

@@ -76,7 +76,7 @@ const verifier = v.union([program, v.strictObject({ program, 'reads-share': v.bo
 
 const signingKey = v.pipe(
   v.string(),
-  v.regex(/^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/, 'expected a key as printed by quorate shares enroll'),
+  v.regex(/^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/, "expected the node's public key, as printed by quorate shares enroll"),
 );
 
 /** A wallet; `auth` is the schema of a login. */
@@ -119,7 +119,7 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
           'role': v.optional(role),
         }),
       ),
-      v.check((nodes) => Object.keys(nodes).length >= 2, 'a wallet needs at least two nodes'),
+      v.check((nodes) => Object.keys(nodes).length >= 2, 'a wallet needs at least two MPC nodes'),
     ),
     /** Checks public commitments of schemes that quorate does not know. */
     'verifier': v.optional(verifier),

@@ -83,7 +83,7 @@ export function checkSealConfig(
       errorFinding(
         'seal',
         'there is no seal stanza, so the server would use Shamir shares',
-        'Generate one with quorate hsm config.',
+        'Generate a seal stanza with quorate hsm config.',
       ),
     );
   }
@@ -93,7 +93,7 @@ export function checkSealConfig(
       warningFinding(
         'seal',
         `seal "${type}" is disabled (${place}): a migration${active.length === 0 ? ' to Shamir shares' : ''} is in progress`,
-        'Remove it once every peer has been migrated.',
+        'Remove the disabled seal stanza once every peer has been migrated.',
       ),
     );
   }
@@ -182,7 +182,7 @@ function pluginFindings(
   }
   if (pluginDirectory === undefined) {
     findings.push(
-      errorFinding('plugin', 'plugin_directory is not set', 'Set it to the folder that contains the plugin.'),
+      errorFinding('plugin', 'plugin_directory is not set', 'Set plugin_directory to the folder that contains the plugin.'),
     );
   } else if (!isAbsolute(pluginDirectory)) {
     findings.push(errorFinding('plugin', 'plugin_directory is not an absolute path'));
@@ -348,7 +348,7 @@ function checkUnusedKeyLabel({ settings, place }: ParsedSealStanza): readonly Fi
   return [
     warningFinding(
       'seal',
-      `key_label is not used: each token has its own (${place})`,
+      `key_label is not used: each HSM token has its own key label (${place})`,
       'Remove either the shared key_label or the per-token ones.',
     ),
   ];

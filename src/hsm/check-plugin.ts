@@ -37,7 +37,7 @@ export async function checkPluginFile(
   const path = join(folder, plugin.command);
   const [around, file] = [await readFilePermissions(folder), await readFilePermissions(path)];
   if (around === undefined)
-    return [errorFinding('plugin', `the folder ${folder} does not exist`, 'Create it, owned by root, with mode 755.')];
+    return [errorFinding('plugin', `the folder ${folder} does not exist`, 'Create the folder, owned by root, with mode 755.')];
   if (file === undefined) {
     const isForeign = !plugin.command.startsWith(PLUGIN_FILE_NAME);
     const install = isForeign
@@ -186,7 +186,7 @@ async function testStoredKeys(
       errorFinding(
         STORED_KEYS_CHECK,
         `the plugin cannot decrypt the server's stored keys: ${error.message}`,
-        'If the server is still unsealed, do not restart or seal it. Restore the token or key named here, or the seal stanza that the server was started with.',
+        'If the server is still unsealed, do not restart or seal it. Restore the HSM token or key named in this error, or the seal stanza that the server was started with.',
       ),
     ];
   }
@@ -214,7 +214,7 @@ export function checkRunningPlugins(program: string): readonly Finding[] {
 
 function describePluginState(pid: number, { missing, away }: SealHealth): Finding[] {
   const who = `the running plugin (process ${pid})`;
-  if (missing.length + away.length === 0) return [okFinding('running', `${who} has all tokens`)];
+  if (missing.length + away.length === 0) return [okFinding('running', `${who} can use all HSM tokens`)];
   return [
     ...(missing.length === 0
       ? []
@@ -222,7 +222,7 @@ function describePluginState(pid: number, { missing, away }: SealHealth): Findin
           warningFinding(
             'running',
             `${who} is degraded: the server's stored keys were encrypted without ${missing.join(', ')}`,
-            'Once all tokens respond, restart the peers one at a time: the active node re-encrypts the stored keys when it is unsealed.',
+            'Once all HSM tokens respond, restart the peers one at a time: the active node re-encrypts the stored keys when it is unsealed.',
           ),
         ]),
     ...(away.length === 0 ? [] : [warningFinding('running', `${who} gets no response from ${away.join(', ')}`)]),

@@ -47,7 +47,7 @@ export async function checkSealToken(
         findings.push(
           warningFinding(
             about,
-            'it is identified by its slot number, which can change',
+            'the HSM token is identified by its slot number, which can change',
             'Use token_label instead, ideally with serial.',
           ),
         );
@@ -66,10 +66,10 @@ export async function checkSealToken(
     // A library shows no tokens to somebody who may not open their files or devices, or does not start.
     const isHidden = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
     const rights = isHidden
-      ? ` If it works for you, check that ${user.name} can access the token's files and devices.`
+      ? ` If it works as your user, check that ${user.name} can access the HSM token's files and devices.`
       : '';
     const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
-    const toCome = isToCome ? ' A new server creates it when it is initialised (generate_key).' : '';
+    const toCome = isToCome ? ' A new server creates the key when it is initialised (generate_key).' : '';
     findings.push({
       ...errorFinding(
         about,
@@ -152,7 +152,7 @@ async function checkSealKey(
       if (key.mechanisms.length === 0 && allowExtractable) return findings;
       if (own?.untried !== undefined) return [...findings, ...(await checkUntestableKey(session, key, own))];
       if (mechanism !== undefined && key.mechanisms.length > 0 && !key.mechanisms.includes(mechanism)) {
-        return [...findings, errorFinding(about, `it is an ${key.type} key, but the seal needs ${mechanism}`)];
+        return [...findings, errorFinding(about, `the HSM key is an ${key.type} key, but the seal needs ${mechanism}`)];
       }
       const { encrypt, decrypt } = await testSealKey(library, session, key, {
         rounds: ROUNDS,

@@ -86,7 +86,7 @@ function gcmWork(
     encrypt: async (plaintext) => {
       const text = await session.encryptGcm(key, plaintext, AAD);
       const iv = bytesToHex(text.iv);
-      if (ivs.has(iv)) throw untrustworthy('the token reused an IV, which breaks AES-GCM');
+      if (ivs.has(iv)) throw untrustworthy('the HSM token reused an IV, which breaks AES-GCM');
       ivs.add(iv);
       return { ...text, aad: AAD };
     },
@@ -138,7 +138,7 @@ async function trial<Text>(
 function compare(plaintext: Uint8Array, back: Uint8Array): void {
   const same = Buffer.compare(plaintext, back) === 0;
   back.fill(0);
-  if (!same) throw new QuorateError('hsm-failed', 'the token could not decrypt its own ciphertext');
+  if (!same) throw new QuorateError('hsm-failed', 'the HSM token could not decrypt its own ciphertext');
 }
 
 async function assertTamperingRejected(what: string, work: () => Promise<Uint8Array>): Promise<void> {
@@ -153,7 +153,7 @@ async function assertTamperingRejected(what: string, work: () => Promise<Uint8Ar
 
 const untrustworthy = (what: string): QuorateError =>
   new QuorateError('hsm-failed', what, {
-    hint: 'Do not use this token for a seal, and report the problem to its vendor.',
+    hint: 'Do not use this HSM token for a seal, and report the problem to its vendor.',
   });
 
 const flipped = (bytes: Uint8Array, at: number): Uint8Array =>

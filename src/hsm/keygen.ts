@@ -60,8 +60,8 @@ export async function generateAndTestSealKey(
     const other = request.type === 'aes' && offered.has(MECHANISM_NAMES['rsa-oaep']);
     throw new QuorateError('hsm-mechanism-missing', `the token does not support ${wanted}, which the key needs`, {
       hint: other
-        ? 'No key was created. It supports RSA-OAEP: use --type rsa.'
-        : 'No key was created. quorate hsm tokens --mechanisms lists what it supports; some tokens support less in FIPS mode.',
+        ? 'No key was created. The HSM token supports RSA-OAEP: use --type rsa.'
+        : 'No key was created. quorate hsm tokens --mechanisms lists what the HSM token supports; some support less in FIPS mode.',
     });
   }
   const key = await generateSealKey(session, request);
@@ -98,7 +98,7 @@ export async function generateSealKey(session: IsolatedPkcs11Session, request: K
   const fault = await findGeneratedKeyProblem(session, halves, bits);
   if (fault !== undefined) throw await destroyRejectedKey(session, halves, new QuorateError('hsm-key-unfit', fault));
   const made = evaluateHsmKeys(halves, new Set(halves))[0];
-  if (made === undefined) throw new QuorateError('bug', 'the generated key was not evaluated');
+  if (made === undefined) throw new QuorateError('bug', 'the generated HSM key could not be checked for use in a seal');
   const unfit = made.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
   if (unfit.length === 0) return dropKeyHistoryWarnings(made);
   const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
@@ -135,10 +135,10 @@ async function findGeneratedKeyProblem(
 ): Promise<string | undefined> {
   for (const key of halves) {
     if (key.bits !== undefined && key.bits !== bits) {
-      return `the token created a key of ${key.bits} bits instead of ${bits}`;
+      return `the HSM token created a key of ${key.bits} bits instead of ${bits}`;
     }
     if (key.class !== 'public' && (await session.tryToReadValue(key)) === 'readable') {
-      return 'the token created a key whose value can be read';
+      return 'the HSM token created a key whose value can be read';
     }
   }
   return undefined;

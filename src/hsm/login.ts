@@ -15,7 +15,7 @@ export function checkPinLockout(
   { lastTry }: { readonly lastTry: boolean },
 ): string | undefined {
   if (!flags.initialised) {
-    throw new QuorateError('hsm-token-uninitialised', 'this token is not initialised', {
+    throw new QuorateError('hsm-token-uninitialised', 'this HSM token is not initialised', {
       hint: 'Initialise it with quorate hsm init.',
     });
   }

@@ -36,7 +36,7 @@ export async function prepareNextSealKey(
     const token = await findSealToken(library, settings);
     return await library.withSession(token, { write: true }, async (session) => {
       const old = await findSealKey(library, session, token, pin, settings);
-      if (old.label === label) throw new QuorateError('usage', 'the current key already has this label');
+      if (old.label === label) throw new QuorateError('usage', "the seal's current HSM key already has this label");
       const there = await findHsmKey(session, { label }).catch((error: unknown) => {
         if (isQuorateError(error, 'hsm-key-missing')) return undefined;
         throw error;

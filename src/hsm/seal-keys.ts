@@ -111,6 +111,8 @@ async function probeAndEvaluateKeys(
 interface KeyProblem {
   readonly severity: 'unfit' | 'warning';
   readonly text: string;
+  /** Set where the warning concerns the key's past: copies of it may exist. */
+  readonly isAboutHistory?: true;
 }
 
 /** A key of a token, or both halves of an RSA pair, and what to think of it. */
@@ -149,11 +151,9 @@ export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: Rea
   return { ...key, mechanisms: key.mechanisms.filter((one) => offered.has(MECHANISM_NAMES[one])), faults };
 }
 
-const COPIES = 'copies may exist';
-
 /** A key that was made this moment: what the token says of its past, which some never tell right, means nothing. */
 export function dropKeyHistoryWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
-  return { ...key, faults: key.faults.filter(({ text }) => !text.endsWith(COPIES)) };
+  return { ...key, faults: key.faults.filter(({ isAboutHistory }) => isAboutHistory !== true) };
 }
 
 /**
@@ -215,29 +215,29 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
   if (flags.extractable !== false)
     faults.push(unfit(told(flags.extractable, 'the key can be extracted', 'extractable')));
   if (flags.sensitive !== true && !isKept)
-    faults.push(unfit(told(flags.sensitive, 'its value is not protected', 'sensitive')));
+    faults.push(unfit(told(flags.sensitive, "the key's value is not protected (CKA_SENSITIVE)", 'sensitive')));
   if (flags.neverExtractable === false && flags.extractable === false) {
-    faults.push(keyWarning(`it was extractable before: ${COPIES}`));
+    faults.push(historyWarning('it was extractable before'));
   }
   if (flags.alwaysSensitive === false && flags.sensitive === true) {
-    faults.push(keyWarning(`its value was unprotected before: ${COPIES}`));
+    faults.push(historyWarning('its value was unprotected before'));
   }
   if (flags.local === false)
-    faults.push(keyWarning(`the token does not report that it generated the key (some tokens never do): ${COPIES}`));
-  if (flags.private === false) faults.push(keyWarning('it can be used without the PIN'));
+    faults.push(historyWarning('the token does not report that it generated the key (some tokens never do)'));
+  if (flags.private === false) faults.push(keyWarning('the key can be used without the PIN'));
   if (flags.token === false) faults.push(unfit('it is a session key, not stored on the token'));
   const opensOthers = flags.decrypt === true && flags.wrap === true;
   if (opensOthers)
-    faults.push(keyWarning('with both wrap and decrypt, it can be used to extract other keys of the token'));
+    faults.push(keyWarning('the key allows both wrap and decrypt, so it can be used to extract other keys from the HSM token'));
   const wide = UNNEEDED_KEY_USAGES.filter((flag) => flags[flag] === true && !(opensOthers && flag === 'wrap'));
-  if (wide.length > 0) faults.push(keyWarning(`it is also allowed to ${wide.join(', ')}`));
+  if (wide.length > 0) faults.push(keyWarning(`the key is also allowed to ${wide.join(', ')}`));
   if (type === 'AES') {
     if (flags.encrypt !== true || flags.decrypt !== true)
-      faults.push(unfit('it is not allowed to both encrypt and decrypt'));
+      faults.push(unfit('the key is not allowed to both encrypt and decrypt'));
     if (bits !== undefined && bits < RECOMMENDED_AES_BITS)
       faults.push(keyWarning(`it has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
-    if (flags.decrypt !== true) faults.push(unfit('it is not allowed to decrypt'));
+    if (flags.decrypt !== true) faults.push(unfit('the key is not allowed to decrypt'));
     // quorate-kms makes the public key of what the private one tells; OpenBao's own plugins want the object.
     if (publicKey === undefined)
       faults.push(keyWarning('its public key is not on this token, but the built-in pkcs11 seals need it'));
@@ -252,6 +252,10 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
 
 const unfit = (text: string): KeyProblem => ({ severity: 'unfit', text });
 const keyWarning = (text: string): KeyProblem => ({ severity: 'warning', text });
+const historyWarning = (cause: string): KeyProblem => ({
+  ...keyWarning(`${cause}: copies may exist`),
+  isAboutHistory: true,
+});
 
 function told(value: boolean | undefined, words: string, attribute: string): string {
   return value === undefined ? `the token does not report whether it is ${attribute}` : words;

@@ -43,10 +43,10 @@ const MECHANISMS = { 'aes-gcm': '0x1087', 'rsa-oaep': '0x0009' } as const;
  */
 export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec): string[] {
   const [first] = tokens;
-  if (first === undefined) throw new QuorateError('bug', 'the seal has no token');
+  if (first === undefined) throw new QuorateError('bug', 'the seal has no HSM token');
   if (server !== 'openbao') {
     if (tokens.length > 1) {
-      throw new QuorateError('usage', 'a seal with several tokens needs OpenBao 2.7 or later, with quorate-kms');
+      throw new QuorateError('usage', 'a seal with several HSM tokens needs OpenBao 2.7 or later, with quorate-kms');
     }
     return stanza('pkcs11', ownSettings(first, server));
   }
@@ -76,7 +76,7 @@ function pluginSettings(token: SealTokenSpec, prefix: string): Setting[] {
 
 function ownSettings(token: SealTokenSpec, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
   if (token.pin.kind === 'file' || token.pin.kind === 'credential') {
-    throw new QuorateError('usage', 'this server cannot read a PIN from a file', {
+    throw new QuorateError('usage', 'this type of server cannot read an HSM PIN from a file', {
       hint: `Use --pin-env: the server reads ${server === 'vault' ? 'VAULT_HSM_PIN' : 'BAO_HSM_PIN'} from its environment, which systemd can take from a file of mode 0600 (EnvironmentFile=).`,
     });
   }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { evaluateHsmKeys } from '../../src/hsm/seal-keys.ts';
+import { hsmKeyToJson } from '../../src/hsm/commands/format.ts';
+import { dropKeyHistoryWarnings, evaluateHsmKeys } from '../../src/hsm/seal-keys.ts';
 import type { Pkcs11KeyFlag, Pkcs11KeyInfo } from '../../src/hsm/pkcs11/keys.ts';
 
 const GOOD: Readonly<Record<Pkcs11KeyFlag, boolean>> = {
@@ -34,8 +35,8 @@ it('finds nothing wrong with a key as keygen makes it', () => {
 it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
   [{ extractable: true }, 'unfit: the key can be extracted'],
   [{ extractable: undefined }, 'unfit: the token does not report whether it is extractable'],
-  [{ sensitive: false }, 'unfit: its value is not protected'],
-  [{ decrypt: false }, 'unfit: it is not allowed to both encrypt and decrypt'],
+  [{ sensitive: false }, "unfit: the key's value is not protected (CKA_SENSITIVE)"],
+  [{ decrypt: false }, 'unfit: the key is not allowed to both encrypt and decrypt'],
   [{ token: false }, 'unfit: it is a session key, not stored on the token'],
 ])('%o makes a key unfit', (flags, fault) => {
   expect(judged(flags)).toEqual({ fit: 0, faults: [fault] });
@@ -48,11 +49,24 @@ it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
     { local: false },
     'warning: the token does not report that it generated the key (some tokens never do): copies may exist',
   ],
-  [{ private: false }, 'warning: it can be used without the PIN'],
-  [{ sign: true, derive: true }, 'warning: it is also allowed to sign, derive'],
-  [{ wrap: true }, 'warning: with both wrap and decrypt, it can be used to extract other keys of the token'],
+  [{ private: false }, 'warning: the key can be used without the PIN'],
+  [{ sign: true, derive: true }, 'warning: the key is also allowed to sign, derive'],
+  [{ wrap: true }, 'warning: the key allows both wrap and decrypt, so it can be used to extract other keys from the HSM token'],
 ])('%o is told, and no more', (flags, fault) => {
   expect(judged(flags)).toEqual({ fit: 1, faults: [fault] });
+});
+
+it("drops only the warnings about a key's history", () => {
+  const keys = evaluateHsmKeys([key({ alwaysSensitive: false, neverExtractable: false, local: false, private: false })]);
+  expect(keys.flatMap(({ faults }) => faults)).toHaveLength(4);
+  expect(keys.flatMap((one) => dropKeyHistoryWarnings(one).faults)).toEqual([
+    { severity: 'warning', text: 'the key can be used without the PIN' },
+  ]);
+});
+
+it('prints only the severity and text of a problem in JSON', () => {
+  const [json] = evaluateHsmKeys([key({ neverExtractable: false })]).map(hsmKeyToJson);
+  expect(json?.['faults']).toStrictEqual([{ severity: 'warning', text: 'it was extractable before: copies may exist' }]);
 });
 
 it('believes a token that was seen to keep a value, whatever it calls it', () => {

@@ -8,7 +8,7 @@ import { readTextFile } from './files.ts';
 export async function readCeremonyTemplate(kind: string): Promise<{ readonly text: string; readonly file: string }> {
   const file = join(PACKAGE_FOLDER, 'ceremonies', `${kind}.yaml`);
   if (!existsSync(file)) {
-    throw new QuorateError('file-missing', `the ${kind} ceremony script is missing from this installation`, {
+    throw new QuorateError('file-missing', `the script template for the ${kind} ceremony is missing from this installation`, {
       hint: 'Reinstall quorate.',
     });
   }

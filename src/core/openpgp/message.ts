@@ -91,6 +91,6 @@ function several(count: number): QuorateError {
 
 function refuse(message: string): QuorateError {
   return new QuorateError('share-undecryptable', message, {
-    hint: 'Use the file that the ceremony wrote for you: binary, armoured, base64 or hexadecimal.',
+    hint: 'Use the encrypted file that the ceremony wrote for you: binary, armoured, base64 or hexadecimal.',
   });
 }

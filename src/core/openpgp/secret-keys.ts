@@ -20,7 +20,7 @@ export async function decryptWithKeyFile(input: Uint8Array, keyFile: Uint8Array,
 export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8Array>> {
   const binaryMessage = decodePgpMessage(input);
   return readMessage({ binaryMessage }).catch(() => {
-    throw undecryptable('the message is damaged', 'Use the original file that the ceremony wrote.');
+    throw undecryptable('the message is damaged', 'Use the original encrypted file, as the ceremony wrote it.');
   });
 }
 
@@ -28,7 +28,7 @@ export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8A
 export async function decryptPgpMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
   // An id of zeros hides the recipient, who may be anybody.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
-  if (!fits) throw undecryptable('the message is encrypted to another key', 'Use the share file with your own name.');
+  if (!fits) throw undecryptable('the message is encrypted to another key', 'Use the share file that is named after you.');
   const opened: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
     () => {
       throw undecryptable(
@@ -79,7 +79,7 @@ async function unlock(key: PrivateKey, passphrase: Secret | undefined): Promise<
   try {
     return await decryptKey({ privateKey: key, passphrase: passphrase.exposeText() });
   } catch {
-    throw undecryptable('wrong passphrase for the key file', 'Try again. Wrong attempts do not lock a key file.');
+    throw undecryptable('wrong passphrase for the key file', 'Try again. Unlike a smart card, a key file is not locked by wrong attempts.');
   }
 }
 

@@ -121,15 +121,15 @@ function failure(status: readonly StatusLine[]): QuorateError {
   if (is('noSecretKey') || has('NO_SECKEY'))
     return undecryptable(
       'gpg does not have the secret key for this message',
-      'Insert the card with the key, specify the GnuPG home that has it, or use the share file with your own name.',
+      'Insert the smart card with the key, specify the GnuPG home that has it, or use the share file that is named after you.',
     );
   if (has('DECRYPTION_OKAY'))
     return undecryptable(
       'gpg decrypted the message, but found extra data after it',
-      'Use the original file that the ceremony wrote.',
+      'Use the original encrypted file, as the ceremony wrote it.',
     );
   // DECRYPTION_INFO comes once the session key is known: then the key was right.
   if (has('BADMDC') || has('DECRYPTION_INFO') || is('checksum'))
-    return undecryptable('the message is damaged, or was modified', 'Use the original file that the ceremony wrote.');
+    return undecryptable('the message is damaged, or was modified', 'Use the original encrypted file, as the ceremony wrote it.');
   return undecryptable('gpg could not decrypt the message', "Run `gpg --decrypt FILE > /dev/null` to see gpg's error.");
 }

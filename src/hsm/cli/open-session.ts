@@ -17,14 +17,14 @@ import { createPkcs11Opener } from './open-pkcs11.ts';
 
 export const pkcs11ModuleOptions = {
   module: { value: 'FILE', description: 'the PKCS#11 library of the HSM (default: QUORATE_PKCS11_MODULE)' },
-  timeout: { value: 'SECONDS', description: 'how long to wait for the library (default: 60)' },
+  timeout: { value: 'SECONDS', description: 'how long to wait for the PKCS#11 library (default: 60)' },
 } as const;
 
 export const hsmTokenOptions = {
   ...pkcs11ModuleOptions,
-  token: { value: 'LABEL', description: 'label of the token; not needed if there is only one' },
-  serial: { value: 'SERIAL', description: 'serial number of the token' },
-  slot: { value: 'N', description: 'slot number of the token: 5 or 0x5' },
+  token: { value: 'LABEL', description: 'label of the HSM token; not needed if there is only one' },
+  serial: { value: 'SERIAL', description: 'serial number of the HSM token' },
+  slot: { value: 'N', description: 'slot number of the HSM token: 5 or 0x5' },
 } as const;
 
 interface ModuleValues {

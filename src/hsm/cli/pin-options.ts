@@ -2,13 +2,13 @@ export const pinOptions = {
   'pin-file': { value: 'FILE', description: 'read the user PIN from this file (mode 0600)' },
   'pin-fd': { value: 'N', description: 'read the PIN from this file descriptor; 0 is standard input' },
   'pin-credential': { value: 'NAME', description: 'read the PIN from this systemd credential' },
-  'last-try': { description: 'try the PIN even if a wrong one would lock the token' },
+  'last-try': { description: 'try the PIN even if a wrong one would lock the HSM token' },
 } as const;
 
 /** The same, for tokens that open without a PIN too. */
 export const hsmLoginOptions = {
   ...pinOptions,
-  'without-pin': { description: 'the PIN is entered on the device, or the token needs none' },
+  'without-pin': { description: 'the PIN is entered on the device, or the HSM needs none' },
 } as const;
 
 export interface PinOptionValues {

@@ -32,19 +32,19 @@ const options = {
   'server': {
     value: 'SERVER',
     choices: SERVER_VARIANTS,
-    description: 'openbao (2.7 and later, default), openbao-2.6 (and before), or vault (Enterprise)',
+    description: 'server type: openbao (2.7 and later, default), openbao-2.6 (and before), or vault (Enterprise)',
   },
   'token': {
     value: 'LABEL',
     repeat: true,
-    description: 'token label; repeat with --threshold for several tokens',
+    description: 'HSM token label; repeat with --threshold for several',
   },
-  'serial': { value: 'SERIAL', repeat: true, description: 'serial number of the token, if two have the same label' },
-  'threshold': { value: 'K', description: 'number of tokens required to unseal' },
-  'key': { value: 'LABEL', description: 'key label, the same on every token' },
+  'serial': { value: 'SERIAL', repeat: true, description: 'serial number of the HSM token, if two share a label' },
+  'threshold': { value: 'K', description: 'number of HSM tokens required to unseal' },
+  'key': { value: 'LABEL', description: 'key label, the same on every HSM token' },
   'key-id': { value: 'HEX', description: 'id of the key (CKA_ID), if the label is ambiguous' },
-  'type': { value: 'TYPE', choices: ['aes', 'rsa'], description: 'type of the key (default: aes)' },
-  'oaep-hash': { value: 'HASH', choices: OAEP_HASHES, description: 'the hash of RSA-OAEP (default: sha256)' },
+  'type': { value: 'TYPE', choices: ['aes', 'rsa'], description: 'type of the HSM key (default: aes)' },
+  'oaep-hash': { value: 'HASH', choices: OAEP_HASHES, description: 'hash algorithm for RSA-OAEP (default: sha256)' },
   'pin-file': {
     value: 'FILE',
     repeat: true,
@@ -80,7 +80,7 @@ export const command = defineCommand({
     {
       command:
         'quorate hsm config --token prod-seal --key seal-2027 --pin-credential hsm-pin --plugin-dir /etc/openbao/plugins',
-      text: 'generate the stanzas for OpenBao 2.7 and later',
+      text: 'generate the seal and plugin stanzas for OpenBao 2.7 and later',
     },
     {
       command:
@@ -152,7 +152,7 @@ async function write(context: CommandContext, values: Values): Promise<undefined
   context.output.result({ stanza: lines.join('\n') }, () => lines);
   if (tokens.length === 1) {
     context.output.warn(
-      'if this token is lost, the server cannot be unsealed: keep a backup of the key, or use several tokens',
+      'if this HSM token is lost, the server cannot be unsealed: keep a backup of the key, or use several tokens',
     );
   }
   return undefined;
@@ -160,7 +160,7 @@ async function write(context: CommandContext, values: Values): Promise<undefined
 
 function tokenChoices({ token = [], serial = [] }: Values): HsmTokenSelector[] {
   if (token.length > 0 && serial.length > 0 && (token.length > 1 || serial.length > 1)) {
-    throw new QuorateError('usage', 'select several tokens either by --token or by --serial, not both');
+    throw new QuorateError('usage', 'select several HSM tokens either by --token or by --serial, not both');
   }
   if (serial.length === 0) return token.map((label) => ({ label }));
   return serial.map((one) => ({ serial: one, ...omitUndefined({ label: token[0] }) }));
@@ -184,7 +184,7 @@ async function choosePinLocation(
   const { 'pin-file': files = [], 'pin-credential': credentials = [], 'pin-env': env, 'with-pin': inside } = values;
   const kinds = [files.length > 0, credentials.length > 0, env === true, inside === true].filter(Boolean).length;
   if (kinds !== 1) {
-    throw new QuorateError('usage', 'exactly one PIN source for the server is required', {
+    throw new QuorateError('usage', 'specify exactly one way for the server to get the HSM PIN', {
       hint: 'Pass one of --pin-credential NAME, --pin-file FILE and --pin-env.',
     });
   }
@@ -204,7 +204,7 @@ async function choosePinLocation(
   const given = files.length > 0 ? files : credentials;
   const one = given[index];
   if (given.length !== count || one === undefined) {
-    throw new QuorateError('usage', `there are ${count} tokens, and each needs a PIN`, {
+    throw new QuorateError('usage', `there are ${count} HSM tokens, and each needs a PIN`, {
       hint: 'Pass --pin-file or --pin-credential once per token, in the same order, even if tokens share a PIN.',
     });
   }

@@ -33,7 +33,7 @@ export const command = defineCommand({
     server: {
       value: 'SERVER',
       choices: SERVER_VARIANTS,
-      description: 'openbao (2.7 and later, default), openbao-2.6 (and before), or vault (Enterprise)',
+      description: 'server type: openbao (2.7 and later, default), openbao-2.6 (and before), or vault (Enterprise)',
     },
     user: { value: 'NAME', description: 'the user that the server runs as, to check file permissions' },
     credentials: { value: 'DIR', description: 'folder with the systemd credentials of the running server' },
@@ -119,7 +119,7 @@ export const command = defineCommand({
             ? paint.warn('The HSM is ready. After a restart, the server stays sealed until its seal is migrated.')
             : paint.good('The server can unseal with this configuration.')
         : opens
-          ? paint.warn('The server can still unseal with its other tokens. Fix this before another one fails.')
+          ? paint.warn('The server can still unseal with its other HSM tokens. Fix this before another one fails.')
           : paint.bad('The server would fail to start or to unseal.'),
     ]);
     return hasErrorFinding(findings) ? EXIT.unverified : EXIT.done;
@@ -209,7 +209,7 @@ async function checkSeal(
     findings.push(
       warningFinding(
         STORED_KEYS_CHECK,
-        "cannot check whether the other tokens decrypt the server's stored keys: the plugin is not started with a wrong PIN",
+        "cannot check whether the other HSM tokens decrypt the server's stored keys: a PIN is wrong, so the plugin was not started",
         'Correct the PIN, and run this again before you restart the server.',
       ),
     );
@@ -248,7 +248,7 @@ function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
     return [
       warningFinding(
         'seal',
-        'it has a single token: if that token is lost, the server cannot be unsealed, even with recovery key shares',
+        'the seal has a single HSM token: if that token is lost, the server cannot be unsealed, even with recovery key shares',
         'Back up its key to another HSM, or use several tokens (quorate hsm config --threshold). If you keep this token as one of them, you need a new stanza and a restart, but no migration. Afterwards run quorate rotate-root-key --auto-unseal and quorate rotate-keyring, and destroy old snapshots and disks, which this token alone can still decrypt.',
       ),
     ];
@@ -257,7 +257,7 @@ function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
   return [
     warningFinding(
       'seal',
-      `it needs all of its ${tokens.length} tokens: if one is lost, the server cannot be unsealed`,
+      `the seal needs all of its ${tokens.length} HSM tokens: if one is lost, the server cannot be unsealed`,
       'Choose a lower threshold. This needs a new stanza and a restart, but no migration.',
     ),
   ];

@@ -27,6 +27,6 @@ export function hsmKeyToJson({
     attributes: key.flags,
     ...(publicKey === undefined ? {} : { publicAttributes: publicKey.flags }),
     fitFor: mechanisms,
-    faults,
+    faults: faults.map(({ severity, text }) => ({ severity, text })),
   };
 }

@@ -18,20 +18,20 @@ import { quoteShellWord } from '../../core/shell-word.ts';
 export const command = defineCommand({
   options: {
     ...hsmTokenOptions,
-    'token': { value: 'LABEL', description: 'label of a token that is already initialised' },
-    'label': { value: 'LABEL', description: 'new label for the token' },
+    'token': { value: 'LABEL', description: 'label of an HSM token that is already initialised' },
+    'label': { value: 'LABEL', description: 'new label for the HSM token' },
     'so-pin-file': { value: 'FILE', description: "the security officer's PIN in a file of mode 0600" },
     'pin-file': { value: 'FILE', description: 'the new user PIN, in a file of mode 0600' },
-    'erase': { description: 'erase a token that is in use; asks you to type its label' },
+    'erase': { description: 'erase an HSM token that is in use; asks you to type its label' },
   },
   examples: [
     {
       command: 'quorate hsm init --label prod-seal',
-      text: 'initialise the first unused token; asks for both PINs',
+      text: 'initialise the first unused HSM token; asks for both PINs',
     },
     {
       command: 'quorate hsm init --slot 3 --label prod-seal --so-pin-file so.pin --pin-file user.pin',
-      text: 'initialise without a terminal; this never erases a token',
+      text: 'initialise without a terminal; this never erases an HSM token',
     },
     {
       command: 'quorate hsm init --token old-seal --label prod-seal --erase',
@@ -64,7 +64,7 @@ export const command = defineCommand({
       context.output.result({ label: made.label, serial: made.serial, slot: made.slot.toString() }, () => [
         `${context.output.paint.good('ok')}    token "${made.label}"   serial ${replaceControlCharacters(made.serial)}   slot ${formatSlotId(made.slot)}`,
         'Keep both PINs, in different places.',
-        "Only the security officer's PIN can unlock the user's.",
+        "Only the security officer's PIN can unlock a locked user PIN.",
         `Next: quorate hsm keygen --token ${quoteShellWord(made.label)} --label NAME`,
       ]);
     } finally {
@@ -136,7 +136,7 @@ async function prepareToken(
   const token =
     Object.keys(choice).length > 0 ? await library.findToken(choice) : tokens.find(({ flags }) => !flags.initialised);
   if (token === undefined) {
-    throw new QuorateError('hsm-token-missing', 'all tokens are already initialised', {
+    throw new QuorateError('hsm-token-missing', 'all HSM tokens are already initialised', {
       hint: 'To erase one of them, pass --token LABEL and --erase.',
     });
   }
@@ -151,7 +151,7 @@ async function prepareToken(
     if (held === 0) return { token, objects: 'nothing' };
     throw new QuorateError(
       'hsm-token-in-use',
-      'the token reports that it is not initialised, but it contains objects',
+      'the HSM token reports that it is not initialised, but it contains objects',
       {
         hint: "quorate does not destroy these objects. To erase them, use the vendor's tool.",
       },

@@ -16,7 +16,7 @@ export const command = defineCommand({
   options: {
     ...hsmTokenOptions,
     ...hsmLoginOptions,
-    label: { value: 'LABEL', description: 'label for the key, by which the server finds it' },
+    label: { value: 'LABEL', description: 'label for the HSM key, as used in the seal stanza' },
     id: { value: 'HEX', description: 'id for the key, CKA_ID (default: random)' },
     type: { value: 'TYPE', choices: ['aes', 'rsa'], description: 'AES for AES-GCM (default), or RSA for OAEP' },
     bits: { value: 'N', description: '128, 192 or 256 (AES, default 256); 2048, 3072 or 4096 (RSA, default 3072)' },
@@ -25,7 +25,7 @@ export const command = defineCommand({
     { command: 'quorate hsm keygen --token prod-seal --label seal-2027', text: 'generate an AES-256 key for AES-GCM' },
     {
       command: 'quorate hsm keygen --token prod-seal --label seal-2027 --type rsa --bits 4096 --pin-file user.pin',
-      text: 'generate an RSA key, for tokens without AES-GCM',
+      text: 'generate an RSA key, for HSMs without AES-GCM',
     },
   ],
   async run(context, values) {

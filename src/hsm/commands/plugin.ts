@@ -11,7 +11,7 @@ export const command = defineCommand({
     dir: { value: 'DIR', description: "the server's plugin_directory: a folder that only root can write" },
     node: { value: 'FILE', description: 'Node.js binary for the plugin (default: the one that runs quorate)' },
     name: { value: 'NAME', description: 'file name of the plugin (default: quorate-kms)' },
-    replace: { description: 'replace another version, which a running server may still need' },
+    replace: { description: 'overwrite an installed plugin of another version, which a running server may still need' },
   },
   examples: [
     {
@@ -20,7 +20,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate hsm plugin install --dir /etc/openbao/plugins --name quorate-kms-2 --node /usr/bin/node',
-      text: 'install beside the plugin in use, with another Node.js',
+      text: 'install a second copy of the plugin that uses another Node.js',
     },
   ],
   async run(context, values, [action]) {

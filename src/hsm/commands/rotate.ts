@@ -29,18 +29,18 @@ import { replaceControlCharacters } from './format.ts';
 export const command = defineCommand({
   arguments: [{ name: 'CONFIG', description: "the server's configuration file or folder" }],
   options: {
-    label: { value: 'LABEL', description: 'create the next key with this label on every token of the seal' },
+    label: { value: 'LABEL', description: 'create a new key with this label on every HSM token of the seal' },
     snapshot: {
       value: 'FILE',
       repeat: true,
-      description: 'show which keys a Raft snapshot needs; exit 5 if they differ from CONFIG',
+      description: 'show which HSM keys a Raft snapshot needs; exit 5 if they differ from CONFIG',
     },
     credentials: { value: 'DIR', description: 'folder with the systemd credentials of the running server' },
   },
   examples: [
     {
       command: 'quorate hsm rotate /etc/openbao/openbao.hcl --label seal-2028',
-      text: 'create and test the key, and show the next steps',
+      text: 'create and test the new HSM key, and show the next steps',
     },
     {
       command: 'quorate hsm rotate /etc/openbao/openbao.hcl --snapshot now.snap',
@@ -68,7 +68,7 @@ export const command = defineCommand({
     if ((label === undefined) === (snapshot.length === 0)) {
       throw new QuorateError(
         'usage',
-        'pass either --label, to create the next key, or --snapshot, to see which keys are in use',
+        'pass either --label, to create a new HSM key, or --snapshot, to see which keys are in use',
       );
     }
     if (label === undefined) return verifySnapshots(context, settings, tools, snapshot);
@@ -176,7 +176,7 @@ async function verifySnapshots(
       ? paint.good('The configured keys are in use, and no others are needed.')
       : only
         ? paint.bad(
-            'No other keys are needed, but not all tokens hold a share. The server re-encrypts its keys when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.',
+            "No other keys are needed, but some HSM tokens cannot help decrypt the server's stored keys. The server re-encrypts them when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.",
           )
         : paint.bad('Do not destroy any old key: a snapshot needs it, or could not be checked.'),
   ]);

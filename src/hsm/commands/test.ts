@@ -14,10 +14,10 @@ export const command = defineCommand({
   options: {
     ...hsmTokenOptions,
     ...hsmLoginOptions,
-    'key': { value: 'LABEL', description: 'label of the key; not needed if there is only one' },
+    'key': { value: 'LABEL', description: 'label of the HSM key; not needed if there is only one' },
     'key-id': { value: 'HEX', description: 'id of the key (CKA_ID)' },
     'rounds': { value: 'N', description: `number of encrypt/decrypt rounds (default: ${DEFAULT_ROUNDS})` },
-    'oaep-hash': { value: 'HASH', choices: OAEP_HASHES, description: 'the hash of RSA-OAEP (default: sha256)' },
+    'oaep-hash': { value: 'HASH', choices: OAEP_HASHES, description: 'hash algorithm for RSA-OAEP (default: sha256)' },
   },
   examples: [
     {

@@ -11,7 +11,7 @@ import { replaceControlCharacters, formatSlotId } from './format.ts';
 export const command = defineCommand({
   options: {
     ...pkcs11ModuleOptions,
-    mechanisms: { description: 'also list the mechanisms of each token' },
+    mechanisms: { description: 'also list the PKCS#11 mechanisms of each HSM token' },
   },
   examples: [
     { command: 'quorate hsm tokens', text: 'list the PKCS#11 libraries that are installed on this machine' },
@@ -55,7 +55,7 @@ export const command = defineCommand({
       ...libraryLines(library.path, info),
       ...tokens.flatMap(({ token, mechanisms }) => ['', ...tokenLines(token, mechanisms, paint)]),
       ...slots.broken.flatMap((one) => ['', ...brokenLines(one, paint)]),
-      ...(tokens.length === 0 && broken.length === 0 ? ['', 'There are no tokens.'] : []),
+      ...(tokens.length === 0 && broken.length === 0 ? ['', 'There are no HSM tokens.'] : []),
     ]);
     return undefined;
   },

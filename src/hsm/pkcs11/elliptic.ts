@@ -29,7 +29,7 @@ export function signP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Hand
   });
   const made = callPkcs11('C_Sign', () => module.C_Sign(session, Buffer.from(digest), Buffer.alloc(SIGNATURE_BYTES)));
   if (made.length === SIGNATURE_BYTES) return new Uint8Array(made);
-  throw new QuorateError('hsm-failed', 'the token did not return a signature of 64 bytes');
+  throw new QuorateError('hsm-failed', 'the HSM token did not return a P-256 signature of 64 bytes');
 }
 
 /**
@@ -53,8 +53,8 @@ export function deriveP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Ha
   try {
     const value = readAttribute(module, session, derived, p.CKA_VALUE);
     if (typeof value !== 'string' && value.length === SHARED_SECRET_BYTES) return value;
-    throw new QuorateError('hsm-failed', 'the token does not reveal the result of ECDH, or made it too short', {
-      hint: "The token has to allow reading derived secrets (CKA_EXTRACTABLE). Otherwise keep the node's keys in files.",
+    throw new QuorateError('hsm-failed', 'the HSM token did not return the ECDH shared secret, or returned one that is too short', {
+      hint: "Configure the HSM token to allow reading derived secrets (CKA_EXTRACTABLE), or keep the MPC node's keys in files.",
     });
   } finally {
     callPkcs11('C_DestroyObject', () => {

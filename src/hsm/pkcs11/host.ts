@@ -27,7 +27,7 @@ function answer({ on, method, args }: Pkcs11HostRequest): unknown {
     library = openPkcs11Library(path);
     return undefined;
   }
-  if (library === undefined) throw new QuorateError('bug', 'the library was used before it was opened');
+  if (library === undefined) throw new QuorateError('bug', 'the PKCS#11 library was used before it was opened');
   if (on === 'library') {
     if (method !== 'openSession') return call(library, method, args);
     last += 1;

@@ -261,7 +261,7 @@ class Host {
 
   end(): void {
     if (this.#ended !== undefined) return;
-    this.#ended = new QuorateError('bug', 'the library was used after it had been closed');
+    this.#ended = new QuorateError('bug', 'the PKCS#11 library was used after it had been closed');
     this.#signal.removeEventListener('abort', this.#abort);
     if (this.#waiting.size > 0 || !this.#child.connected) this.#child.kill('SIGKILL');
     else this.#child.disconnect();

@@ -102,7 +102,7 @@ async function fromTokenFile(env: Environment, home: string): Promise<Secret | u
 function checkToken(token: Secret): void {
   const fine = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
   if (!fine) {
-    throw new QuorateError('file-invalid', 'the token is empty or contains invalid characters', {
+    throw new QuorateError('file-invalid', 'the Vault token is empty or contains invalid characters', {
       hint: `Provide the token as one line without spaces, as ${getVaultCliName()} login stores it.`,
     });
   }

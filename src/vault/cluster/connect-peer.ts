@@ -244,7 +244,7 @@ export function toUnsealError(name: string, reply: Pick<TimedVaultResponse, 'sta
   if (sealFailure !== undefined) return sealFailure;
   if (says(WRONG_SET)) {
     return new QuorateError('shares-wrong', `the shares submitted to ${name} do not unseal it`, {
-      hint: 'At least one share is wrong, duplicated, or from another cluster or generation. Submit all shares again.',
+      hint: 'At least one share is wrong, duplicated, from another cluster, or from another rekey. Submit all shares again.',
     });
   }
   return toResponseError(name, `POST ${UNSEAL}`, reply);

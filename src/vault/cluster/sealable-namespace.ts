@@ -251,7 +251,7 @@ async function create(
   }
   if (says(reply, 'cannot modify existing namespace')) {
     throw new QuorateError('already-initialised', `the namespace ${namespace} already exists`, {
-      hint: 'If it is sealable, its shares were issued when it was created. An existing namespace cannot be made sealable.',
+      hint: 'If the namespace has its own seal, its key shares were issued when it was created. A seal cannot be added to an existing namespace.',
     });
   }
   if (reply.status !== 200) throw namespaceRefusal(name, 'POST', fromRoot, namespace, reply);
@@ -278,7 +278,7 @@ function namespaceRefusal(
 ): QuorateError {
   if (says(reply, 'not sealable')) {
     return new QuorateError('server-unsupported', `the namespace ${namespace} is not sealable`, {
-      hint: 'It is sealed and unsealed with the cluster. Only a namespace that was created with a seal has shares.',
+      hint: 'This namespace is sealed and unsealed with the cluster. Only a namespace that was created with its own seal has key shares.',
     });
   }
   if (isMissing(reply)) {

@@ -5,8 +5,8 @@ export const POD_PLAINTEXT_NOTICE =
 /** The fixes for a pod, whose address the user does not write. */
 export const POD_ERROR_HINTS = {
   noTls: `${POD_PLAINTEXT_NOTICE} Enable TLS in the pods, or accept this: accept-plaintext: true under kubernetes in quorate.yaml, or quorate adopt --accept-plaintext.`,
-  hasTls: 'Remove accept-plaintext, and name the CA: ca in quorate.yaml, or quorate adopt --ca FILE.',
+  hasTls: 'Remove accept-plaintext, and specify the CA certificate: ca in quorate.yaml, or quorate adopt --ca FILE.',
   wrongName:
-    'Specify a name that the certificate has: server-name under kubernetes in quorate.yaml, or VAULT_TLS_SERVER_NAME when adopting the cluster.',
+    "Specify a host name from the pod's certificate: server-name under kubernetes in quorate.yaml, or VAULT_TLS_SERVER_NAME for quorate adopt.",
   redirect: 'This pod is a standby. Run the command again without --peer, so that quorate finds the active pod.',
 } as const;

@@ -97,7 +97,7 @@ export class Kubectl {
     const message = `cannot ${action}: ${reason === '' ? 'kubectl exited' : `kubectl reports: ${reason}`}`;
     if (/is forbidden|\(Forbidden\)/.test(stderr)) {
       return new QuorateError('kubernetes-denied', message, {
-        hint: `Ask for a Role in the namespace ${this.namespace} that allows get and list on pods and statefulsets, and get and create on pods/portforward. docs/kubernetes.md has one.`,
+        hint: `Ask for a Role in the namespace ${this.namespace} that allows get and list on pods and statefulsets, and get and create on pods/portforward. docs/kubernetes.md has an example.`,
       });
     }
     if (/Unauthorized|must be logged in|getting credentials/.test(stderr)) {

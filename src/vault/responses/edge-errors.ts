@@ -25,7 +25,7 @@ export function findEdgeRefusal(
   }
   if (status === 400 && text === EDGE_ERROR_TEXTS.ambiguousPath) {
     return new QuorateError('edge-refused', `${refused}: the path is ambiguous`, {
-      hint: "Use a name without a backslash, or connect to the active node's frontend.",
+      hint: "Use a name without a backslash, or connect to the active node's HAProxy frontend.",
     });
   }
   return undefined;

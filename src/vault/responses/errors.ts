@@ -55,7 +55,7 @@ export function toResponseError(who: string, asked: string, reply: ErrorResponse
   }
   if (status === 503 && errors.includes(EDGE_ERROR_TEXTS.noActiveNode)) {
     return new QuorateError('not-ready', `${who} cannot serve ${asked}${said}`, {
-      hint: "The peers are sealed, offline or in an election. Run quorate status with the peers' own frontends.",
+      hint: "The peers are sealed, offline or in an election. Run quorate status against each peer's own HAProxy frontend.",
     });
   }
   if (status === 503 && errors.some((line) => line.includes('sealed'))) {

@@ -51,7 +51,7 @@ export async function applyResourceChanges(
         'server-response',
         `${resource.path} was written, but reading it back returns different values`,
         {
-          hint: 'Another client may be changing it. Run the setup again to see the differences.',
+          hint: 'Another client may be changing the resource. Run the setup again to see the differences.',
         },
       );
     }
@@ -69,7 +69,7 @@ function checkAndSet({ resource, state, version }: ResourceChange): Readonly<Rec
 const sameChange = (one: ResourceChange, other: ResourceChange): boolean =>
   one.state === other.state && isDeepStrictEqual(one.lines, other.lines);
 
-const CONCURRENT_CHANGE_HINT = 'Another client changed it in the meantime. Run the setup again to see the differences.';
+const CONCURRENT_CHANGE_HINT = 'Another client changed the resource in the meantime. Run the setup again to see the differences.';
 
 function chooseWriteHint(path: string): string | undefined {
   if (path.includes('/config/')) {

@@ -7,13 +7,13 @@ import { DURATION_PATTERN, parseDuration } from '../../core/duration.ts';
  */
 export const resourceNameSchema = v.pipe(
   v.string(),
-  v.regex(/^[a-z0-9][a-z0-9_-]{0,47}$/, 'lowercase letters, digits, - and _'),
+  v.regex(/^[a-z0-9][a-z0-9_-]{0,47}$/, 'expected only lowercase letters, digits, - and _'),
 );
 export const durationSecondsSchema = v.pipe(
   v.string(),
-  v.regex(DURATION_PATTERN, 'a duration such as 90s, 15m or 1h30m'),
+  v.regex(DURATION_PATTERN, 'expected a duration such as 90s, 15m or 1h30m'),
   v.transform((text) => parseDuration(text) ?? 0),
-  v.minValue(10, 'at least 10s'),
+  v.minValue(10, 'expected a duration of at least 10s'),
 );
 const text = v.pipe(v.string(), v.minLength(1));
 const texts = v.pipe(v.array(text), v.minLength(1));
@@ -52,19 +52,19 @@ const jwt = {
   'method': v.literal('jwt'),
   'mount': v.optional(resourceNameSchema, 'jwt'),
   /** Whose tokens are believed. Without it the method is somebody else's to enable and configure. */
-  'issuer': v.optional(v.pipe(v.string(), v.regex(/^https:\/\/[^\s?#@]+$/, 'an https address'))),
+  'issuer': v.optional(v.pipe(v.string(), v.regex(/^https:\/\/[^\s?#@]+$/, 'expected an https address'))),
   /** In place of asking the issuer for its keys: a file of them, in PEM. */
   'public-keys': v.optional(text),
   /** The authority of the issuer's own https, where that is no public one. */
   'issuer-ca': v.optional(text),
   'audience': text,
   'user-claim': v.optional(text, 'sub'),
-  'match': v.optional(v.picklist(['exact', 'glob'], 'exact or glob'), 'exact'),
+  'match': v.optional(v.picklist(['exact', 'glob'], 'expected exact or glob'), 'exact'),
   'claims': v.pipe(
     v.record(text, v.union([text, v.pipe(v.array(text), v.minLength(1))])),
     v.check(
       (claims) => bindsProjectClaim(claims),
-      'bind a claim that identifies your project, such as repository, project_path or sub: jobs of any project can match the other claims',
+      'bind a JWT claim that identifies your project, such as repository, project_path or sub: jobs of any project can match the other claims',
     ),
   ),
 };
@@ -120,7 +120,7 @@ export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, ke
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority === undefined || (dns === undefined && common === undefined);
-      }, 'omit dns-names and common-names: with authority, certificates are issued for the role'),
+      }, 'omit dns-names and common-names when authority is set: certificates are then issued for the role'),
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority !== undefined || dns !== undefined || common !== undefined;

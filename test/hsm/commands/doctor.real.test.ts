@@ -63,7 +63,7 @@ it('finds a good seal good, with a round trip through the plugin, and warns of a
     0,
     expect.stringMatching(/round trip: the plugin \(type quorate-kms\)/) as unknown,
   ]);
-  expect(one.stdout).toContain('warning  seal: it has a single token');
+  expect(one.stdout).toContain('warning  seal: the seal has a single HSM token');
 });
 
 it('says that the server still opens where enough tokens are well, and no more than that', async () => {
@@ -71,7 +71,7 @@ it('says that the server still opens where enough tokens are well, and no more t
   expect([status, faults.join('\n')]).toEqual([5, expect.stringContaining('token "gone": ') as unknown]);
   const verdict = async (): Promise<string> =>
     (await run('doctor', 'now.hcl')).stdout.trimEnd().split('\n').at(-1) ?? '';
-  expect(await verdict()).toMatch(/^The server can still unseal with its other tokens/);
+  expect(await verdict()).toMatch(/^The server can still unseal with its other HSM tokens/);
   await doctor('both.hcl', (text) => text.replace('"two"', '"gone"').replace(/(threshold += )"1"/, '$1"2"'));
   expect(await verdict()).toBe('The server would fail to start or to unseal.');
 });
@@ -134,7 +134,7 @@ it.skipIf(process.getuid?.() !== 0)('tries library and plugin as the user of the
   };
   await chmod(hsm.folder, 0o700);
   expect(await asNobody()).toMatch(
-    /^fault token "one": for nobody: .* check that nobody can access the token's files/m,
+    /^fault token "one": for nobody: .* check that nobody can access the HSM token's files/m,
   );
   await promisify(execFile)('chown', ['-R', 'nobody', hsm.folder]);
   const found = await asNobody();

@@ -59,7 +59,7 @@ function stateOf(plugin: InstalledPlugin): readonly string[] {
     .map(toFindingJson)
     .map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
 }
-const HEALTHY = ['ok the running plugin (process N) has all tokens'];
+const HEALTHY = ['ok the running plugin (process N) can use all HSM tokens'];
 const WITHOUT_C = [
   "warning the running plugin (process N) is degraded: the server's stored keys were encrypted without hsm-c/seal",
 ];

@@ -272,7 +272,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
   it('goes on without one whose library hangs in the middle, and leaves no plugin then when it is killed', async () => {
     await cluster.restart(0);
     await waitUnsealed(cluster);
-    await says('ok the running plugin (process N) has all tokens');
+    await says('ok the running plugin (process N) can use all HSM tokens');
     const from = (await logOf(cluster)).length;
     slow.hang();
     try {
