@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { setTimeout as pause } from 'node:timers/promises';
 import { mapConcurrent } from '../core/map-concurrent.ts';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { isQuorateError, isNoResponseError, QuorateError } from '../core/errors.ts';
@@ -8,6 +7,7 @@ import { apiCall, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession, VaultResponse } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseSection, getResponseData } from '../vault/responses/parse.ts';
+import { pollUntil } from '../core/retry.ts';
 
 /** A role whose secret ids are the keys. */
 export interface AuthRoleRef {
@@ -281,9 +281,13 @@ export async function revokeSecretId(session: Call, at: AuthRoleRef, accessor: s
   const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
   if ((await lookUpSecretIdAccessor(session, at, accessor)) === undefined) return true;
   if (reply.status >= 300) throw refused(path, reply);
-  throw new QuorateError('lease-unrevoked', `the secret ID with accessor ${accessor} was revoked but still exists on the server`, {
-    hint: 'Run the command again. Until then, the secret ID can still log in from its allowed networks.',
-  });
+  throw new QuorateError(
+    'lease-unrevoked',
+    `the secret ID with accessor ${accessor} was revoked but still exists on the server`,
+    {
+      hint: 'Run the command again. Until then, the secret ID can still log in from its allowed networks.',
+    },
+  );
 }
 
 /**
@@ -325,12 +329,14 @@ export async function awaitSecretIdReplication(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
-  const end = Date.now() + REPLICATION_TIMEOUT_MS;
-  for (;;) {
+  const findLatePeers = async (): Promise<string[]> => {
     const options = { repeatable: true, timeout: REPLICATION_TIMEOUT_MS / 5, signal };
     const asked = await session.atOthers(method, path, { secret_id_accessor: accessor }, options);
     const late = asked.filter(({ reply }) => reply !== undefined && reply.status !== 200 && reply.status !== 503);
-    if (late.length === 0 || signal.aborted || Date.now() > end) return late.map(({ peer }) => peer.name);
-    await pause(REPLICATION_POLL_INTERVAL_MS);
-  }
+    return late.map(({ peer }) => peer.name);
+  };
+  return pollUntil(findLatePeers, (late) => late.length === 0 || signal.aborted, {
+    timeoutMs: REPLICATION_TIMEOUT_MS,
+    intervalMs: REPLICATION_POLL_INTERVAL_MS,
+  });
 }

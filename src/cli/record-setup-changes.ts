@@ -18,7 +18,9 @@ export async function recordPlannedSetupChanges(
   const config = await context.config();
   if (config === undefined || paths.length === 0) return;
   const warn = (why: string): void => {
-    context.output.warn(`quorate watch will alert on these changes, because they could not be recorded as planned: ${why}`);
+    context.output.warn(
+      `quorate watch will alert on these changes, because they could not be recorded as planned: ${why}`,
+    );
   };
   try {
     const missing = await recordSetup(config.records, session, { command, paths: [...paths] });

@@ -76,7 +76,10 @@ const verifier = v.union([program, v.strictObject({ program, 'reads-share': v.bo
 
 const signingKey = v.pipe(
   v.string(),
-  v.regex(/^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/, "expected the node's public key, as printed by quorate shares enroll"),
+  v.regex(
+    /^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/,
+    "expected the node's public key, as printed by quorate shares enroll",
+  ),
 );
 
 /** A wallet; `auth` is the schema of a login. */

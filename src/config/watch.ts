@@ -82,7 +82,10 @@ export const watchSchema = v.strictObject({
   'rules': v.optional(
     v.pipe(
       v.array(rule),
-      v.check((rules) => new Set(rules.map((one) => one.name)).size === rules.length, 'two alert rules have the same name'),
+      v.check(
+        (rules) => new Set(rules.map((one) => one.name)).size === rules.length,
+        'two alert rules have the same name',
+      ),
     ),
     [],
   ),

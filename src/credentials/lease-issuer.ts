@@ -120,9 +120,13 @@ async function logInForReplacement(
     if (ttlMs > 0 && (oldExpiry === Infinity || expiresAt > oldExpiry + LEASE_TTL_ROUNDING_MS)) return login;
     throw (
       denial ??
-      new QuorateError('denied', "a new credential would not last longer, because quorate's Vault token expires no later than the current one", {
-        hint: 'Use --login, or keep the token file that quorate reads up to date.',
-      })
+      new QuorateError(
+        'denied',
+        "a new credential would not last longer, because quorate's Vault token expires no later than the current one",
+        {
+          hint: 'Use --login, or keep the token file that quorate reads up to date.',
+        },
+      )
     );
   } catch (error) {
     await login.release();

@@ -37,7 +37,8 @@ const SETTINGS: Readonly<Record<string, (value: string) => Settings | undefined>
   decode: (value) => (value === 'base64' ? { isBase64: true } : undefined),
   as: (value) => (value === 'file' ? { isFile: true } : undefined),
 };
-const SETTINGS_HINT = 'Valid settings after the path are version=N, prefix=NAME_, names=keep, decode=base64 and as=file.';
+const SETTINGS_HINT =
+  'Valid settings after the path are version=N, prefix=NAME_, names=keep, decode=base64 and as=file.';
 
 /** Splits known settings off the end. Any other comma belongs to the path or the field. Undefined for an invalid value. */
 function splitSettings(text: string): readonly [rest: string, settings: Settings] | undefined {

@@ -140,7 +140,8 @@ async function prepareDelivery(
 
 /** An address that refuses a valid credential proves nothing by refusing a revoked one. */
 async function assertProvable(place: ReachableDatabase | undefined, credential: DatabaseCredential): Promise<void> {
-  if (place === undefined) throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");
+  if (place === undefined)
+    throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");
   const { openVerifiedSession } = await import('./verify-revoked.ts');
   try {
     await (await openVerifiedSession(await place.databases(), place.target, credential)).close();

@@ -182,7 +182,11 @@ function pluginFindings(
   }
   if (pluginDirectory === undefined) {
     findings.push(
-      errorFinding('plugin', 'plugin_directory is not set', 'Set plugin_directory to the folder that contains the plugin.'),
+      errorFinding(
+        'plugin',
+        'plugin_directory is not set',
+        'Set plugin_directory to the folder that contains the plugin.',
+      ),
     );
   } else if (!isAbsolute(pluginDirectory)) {
     findings.push(errorFinding('plugin', 'plugin_directory is not an absolute path'));

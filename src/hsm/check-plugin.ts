@@ -37,7 +37,9 @@ export async function checkPluginFile(
   const path = join(folder, plugin.command);
   const [around, file] = [await readFilePermissions(folder), await readFilePermissions(path)];
   if (around === undefined)
-    return [errorFinding('plugin', `the folder ${folder} does not exist`, 'Create the folder, owned by root, with mode 755.')];
+    return [
+      errorFinding('plugin', `the folder ${folder} does not exist`, 'Create the folder, owned by root, with mode 755.'),
+    ];
   if (file === undefined) {
     const isForeign = !plugin.command.startsWith(PLUGIN_FILE_NAME);
     const install = isForeign

@@ -228,7 +228,9 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
   if (flags.token === false) faults.push(unfit('it is a session key, not stored on the token'));
   const opensOthers = flags.decrypt === true && flags.wrap === true;
   if (opensOthers)
-    faults.push(keyWarning('the key allows both wrap and decrypt, so it can be used to extract other keys from the HSM token'));
+    faults.push(
+      keyWarning('the key allows both wrap and decrypt, so it can be used to extract other keys from the HSM token'),
+    );
   const wide = UNNEEDED_KEY_USAGES.filter((flag) => flags[flag] === true && !(opensOthers && flag === 'wrap'));
   if (wide.length > 0) faults.push(keyWarning(`the key is also allowed to ${wide.join(', ')}`));
   if (type === 'AES') {

@@ -1,6 +1,5 @@
 import { readdir, realpath, rm, rmdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 import { toFileError } from '../core/files/file-errors.ts';
@@ -8,6 +7,7 @@ import { readTextFile, replaceFile } from '../core/files/files.ts';
 import { listCommandLines, readWorkingFolder } from '../core/platform/processes.ts';
 import type { SubprocessRunner } from '../core/programs/run.ts';
 import { isRehearsalGnupgHome, removeGnupgHome } from './custodians.ts';
+import { pollUntil } from '../core/retry.ts';
 
 /** The file in a kept cluster's folder that says what still runs. */
 const KEPT_FILE = 'cluster.json';
@@ -180,11 +180,8 @@ function findProcesses({ argument, folder }: KeptServer): readonly number[] {
 async function endServer(server: KeptServer): Promise<void> {
   for (const signal of [server.stopSignal, 'SIGKILL'] as const) {
     for (const pid of findProcesses(server)) send(pid, signal);
-    const limit = Date.now() + STOP_TIMEOUT_MS;
-    while (Date.now() < limit) {
-      if (findProcesses(server).length === 0) return;
-      await sleep(POLL_INTERVAL_MS);
-    }
+    const hasExited = (): Promise<boolean> => Promise.resolve(findProcesses(server).length === 0);
+    if (await pollUntil(hasExited, Boolean, { timeoutMs: STOP_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS })) return;
   }
   throw new QuorateError(
     'program-failed',

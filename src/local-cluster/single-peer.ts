@@ -9,7 +9,8 @@ export async function initialiseAndUnsealPeer(peer: Peer, signal: AbortSignal): 
   const made = await peer.initialise({ shares: 1, threshold: 1, recovery: false }, { signal });
   try {
     const [share] = made.shares;
-    if (share === undefined) throw new QuorateError('server-response', 'the temporary server returned no unseal key share');
+    if (share === undefined)
+      throw new QuorateError('server-response', 'the temporary server returned no unseal key share');
     await peer.unseal(share, { signal });
     const until = Date.now() + READY_TIMEOUT_MS;
     while (!(await serves(peer))) {

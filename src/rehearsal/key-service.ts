@@ -38,7 +38,8 @@ export async function startTransitKeyService(
     const created = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['seal'], period: '24h' });
     session.close();
     const token = getResponseSection(created, 'auth')['client_token'];
-    if (typeof token !== 'string') throw new QuorateError('server-response', 'the server for the transit seal issued no token');
+    if (typeof token !== 'string')
+      throw new QuorateError('server-response', 'the server for the transit seal issued no token');
     const tokenFile = join(cluster.folder, 'seal.token');
     await writeExclusive(tokenFile, token);
     const stanzaOf = (key: string, more: object = {}): string => {

@@ -28,7 +28,8 @@ export function createMissingLogFinding(log: string, state: 'missing' | 'deleted
       releasedWhat: `${log} was deleted; the server may write on into it`,
     };
   }
-  const next = 'Restart the command that pipes the audit log to quorate watch, and check the missed period with quorate watch --once.';
+  const next =
+    'Restart the command that pipes the audit log to quorate watch, and check the missed period with quorate watch --once.';
   return { ...finding, what: `${log} has ended`, next };
 }
 

@@ -51,13 +51,18 @@ it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
   ],
   [{ private: false }, 'warning: the key can be used without the PIN'],
   [{ sign: true, derive: true }, 'warning: the key is also allowed to sign, derive'],
-  [{ wrap: true }, 'warning: the key allows both wrap and decrypt, so it can be used to extract other keys from the HSM token'],
+  [
+    { wrap: true },
+    'warning: the key allows both wrap and decrypt, so it can be used to extract other keys from the HSM token',
+  ],
 ])('%o is told, and no more', (flags, fault) => {
   expect(judged(flags)).toEqual({ fit: 1, faults: [fault] });
 });
 
 it("drops only the warnings about a key's history", () => {
-  const keys = evaluateHsmKeys([key({ alwaysSensitive: false, neverExtractable: false, local: false, private: false })]);
+  const keys = evaluateHsmKeys([
+    key({ alwaysSensitive: false, neverExtractable: false, local: false, private: false }),
+  ]);
   expect(keys.flatMap(({ faults }) => faults)).toHaveLength(4);
   expect(keys.flatMap((one) => dropKeyHistoryWarnings(one).faults)).toEqual([
     { severity: 'warning', text: 'the key can be used without the PIN' },
@@ -66,7 +71,9 @@ it("drops only the warnings about a key's history", () => {
 
 it('prints only the severity and text of a problem in JSON', () => {
   const [json] = evaluateHsmKeys([key({ neverExtractable: false })]).map(hsmKeyToJson);
-  expect(json?.['faults']).toStrictEqual([{ severity: 'warning', text: 'it was extractable before: copies may exist' }]);
+  expect(json?.['faults']).toStrictEqual([
+    { severity: 'warning', text: 'it was extractable before: copies may exist' },
+  ]);
 });
 
 it('believes a token that was seen to keep a value, whatever it calls it', () => {

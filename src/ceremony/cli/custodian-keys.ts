@@ -82,7 +82,8 @@ export async function openCustodianKeys(context: CommandContext, options: KeyOpt
     isRecipient,
     async decrypt(message) {
       if (await isRecipient(message)) return (await unlockOnce()).decrypt(message);
-      if (options.quietsTerminal !== false) announceGpgPrompt(context, { object: 'your share or ticket (Vault token)' });
+      if (options.quietsTerminal !== false)
+        announceGpgPrompt(context, { object: 'your share or ticket (Vault token)' });
       const { gpg } = await context.programs();
       const gpgOptions = { home: options['gnupg-home'], signal: context.signal };
       return lendTerminal(context, options, () => gpg.decrypt(message, gpgOptions)).catch((error: unknown) => {
@@ -168,7 +169,8 @@ async function unlockWithAge(
   // age fails on a missing file even when another one would do.
   const present = identityFiles.filter((path) => existsSync(path));
   if (present.length === 0) {
-    const missing = identityFiles.length === 0 ? 'no age identity file is configured' : `${identityFiles.join(', ')} is missing`;
+    const missing =
+      identityFiles.length === 0 ? 'no age identity file is configured' : `${identityFiles.join(', ')} is missing`;
     throw new QuorateError('key-unusable', `the custodian key is encrypted with age, and ${missing}`, {
       hint: 'Set QUORATE_AGE_IDENTITY to your age identity file or SSH private key.',
     });

@@ -211,7 +211,8 @@ async function withLeaderRetry<T>(
 export async function offerLockTakeover(run: CeremonyContext): Promise<string | undefined> {
   const state = await withLeaderRetry(run, (session) => readCeremonyLock(session, { signal: run.signal }));
   if (state.kind !== 'held') return undefined;
-  if (await cleanUpKilledCeremony(run, state.holder)) return 'the ceremony that holds the lock was killed on this machine';
+  if (await cleanUpKilledCeremony(run, state.holder))
+    return 'the ceremony that holds the lock was killed on this machine';
   return (await confirmAbandoned(run, state.holder)) ? 'confirmed at the terminal' : undefined;
 }
 

@@ -62,7 +62,10 @@ export const command = defineCommand({
       text: 'the cluster at this address',
     },
     { command: 'quorate adopt --kube-namespace vault --ca ca.pem', text: 'a cluster installed by a Helm chart' },
-    { command: 'quorate adopt --remote-custodians yes', text: 'lets remote custodians get tickets (temporary Vault tokens)' },
+    {
+      command: 'quorate adopt --remote-custodians yes',
+      text: 'lets remote custodians get tickets (temporary Vault tokens)',
+    },
     { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 if anything is missing' },
   ],
   async run(context, values) {

@@ -9,7 +9,10 @@ export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed root-token script; otherwise use --plan' }],
   options: {
     ...shareCeremonyOptions,
-    'plan': { value: 'FILE', description: 'a YAML list of actions to run with the root token, like `plan` in a script' },
+    'plan': {
+      value: 'FILE',
+      description: 'a YAML list of actions to run with the root token, like `plan` in a script',
+    },
     'unlisted-share': { description: 'accept a share that is not in the roster, after a typed confirmation' },
   },
   examples: [

@@ -52,7 +52,10 @@ function createNotStoredError(
   const latest = ofCluster.at(-1);
   if (latest === undefined) return error('no such share is stored on this machine', `${LIST_HINT} ${add}`);
   if (generation !== undefined) {
-    return error(`no usable share of generation ${generation} of ${latest.cluster} is stored on this machine`, `${LIST_HINT} ${add}`);
+    return error(
+      `no usable share of generation ${generation} of ${latest.cluster} is stored on this machine`,
+      `${LIST_HINT} ${add}`,
+    );
   }
   const cause = latest.reason === undefined ? `is ${latest.state}.` : `has an unknown state: ${latest.reason}`;
   return error(

@@ -46,7 +46,9 @@ function evaluate(
   if (reviewed !== undefined && marked !== undefined) {
     const roster = chooseRoster(reviewed, marked);
     if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
-    return unknown('the reviewed roster differs from that of the last ceremony that you joined. Pull the current roster.');
+    return unknown(
+      'the reviewed roster differs from that of the last ceremony that you joined. Pull the current roster.',
+    );
   }
   const roster = reviewed ?? marked?.roster;
   if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
@@ -74,7 +76,9 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
   if (entry.generation > roster.generation) {
     return Date.parse(entry.storedAt) > findEarliestProofTime(roster)
       ? { state: 'pending' }
-      : unknown('the share is older than the roster, which does not list it. The cluster may have been initialised again.');
+      : unknown(
+          'the share is older than the roster, which does not list it. The cluster may have been initialised again.',
+        );
   }
   const peers =
     entry.generation === roster.generation
@@ -82,7 +86,9 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
       : previous.filter(({ generation }) => generation === entry.generation);
   // Fingerprints with different salts cannot be compared without the share.
   if (peers.some(({ x }) => x === entry.x)) {
-    return unknown(`the roster may list this share under a differently salted fingerprint. To find out: quorate custodian add-share ${entry.file}`);
+    return unknown(
+      `the roster may list this share under a differently salted fingerprint. To find out: quorate custodian add-share ${entry.file}`,
+    );
   }
   const isBeforeRoster = Date.parse(entry.storedAt) < getLastShareVerificationTime(roster);
   // Proof that the share is from this cluster's history, and not from another cluster that had its name.

@@ -58,9 +58,13 @@ function drillStep(): CeremonyStep {
       const { givers } = await runShareDrill(run, purpose, getCurrentShareSet(run, 'the shares'));
       const after = await describeKeyState(run, purpose);
       if (before !== after) {
-        throw new QuorateError('server-response', "the cluster's share counts, rotation status or keyring term changed during the drill", {
-          hint: `Before: ${before}. After: ${after}. Check which other operation ran at the same time.`,
-        });
+        throw new QuorateError(
+          'server-response',
+          "the cluster's share counts, rotation status or keyring term changed during the drill",
+          {
+            hint: `Before: ${before}. After: ${after}. Check which other operation ran at the same time.`,
+          },
+        );
       }
       await run.record({
         event: 'check',

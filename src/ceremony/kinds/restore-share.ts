@@ -33,7 +33,9 @@ export const restoreShareCeremony: CeremonyKind<RestoreShareScript> = {
     ...(script.namespace === undefined
       ? []
       : ["namespace: not supported here; the node's namespace is set in quorate.yaml"]),
-    ...(script.trial && script['go-back'] ? ['trial (only test the backup) and go-back (revert to an earlier epoch) cannot be combined'] : []),
+    ...(script.trial && script['go-back']
+      ? ['trial (only test the backup) and go-back (revert to an earlier epoch) cannot be combined']
+      : []),
   ],
   preflight,
   steps: (script) => (script.trial ? [openStep(script)] : [openStep(script), readBackStep(script)]),
@@ -114,7 +116,13 @@ function epochFindings(
   if (script['go-back']) {
     return epoch < committed
       ? [passedCheck('epoch', `the nodes revert from epoch ${committed} to the shares of epoch ${epoch}`)]
-      : [failedCheck('epoch', `the backup's epoch ${epoch} is not earlier than the epoch that the nodes have committed`, 'Omit --go-back.')];
+      : [
+          failedCheck(
+            'epoch',
+            `the backup's epoch ${epoch} is not earlier than the epoch that the nodes have committed`,
+            'Omit --go-back.',
+          ),
+        ];
   }
   if (epoch < committed) {
     const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must revert: use --go-back.`;

@@ -130,7 +130,10 @@ const EXPECTED_UNSEAL_QUORUM = 'an unseal quorum at hand';
 async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
   const question = 'It has not been verified that this cluster can be unsealed again. It may stay sealed permanently.';
   if (!(await run.people.acceptException(question, 'seal without quorum'))) {
-    throw new QuorateError('cancelled', 'sealing without checking that the cluster can be unsealed was not confirmed; nothing was sealed');
+    throw new QuorateError(
+      'cancelled',
+      'sealing without checking that the cluster can be unsealed was not confirmed; nothing was sealed',
+    );
   }
   await run.record({
     event: 'exception',

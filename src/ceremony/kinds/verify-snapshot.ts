@@ -30,7 +30,9 @@ const verifySnapshotScript = v.strictObject({
   /** For auto-unseal: a file with the seal's stanzas, and the names of the variables that the seal reads. */
   'seal-config': v.optional(scriptFilePathSchema),
   'seal-env': v.optional(
-    v.array(v.pipe(v.string(), v.regex(/^[A-Za-z_]\w{0,99}$/, 'the name of an environment variable, without its value'))),
+    v.array(
+      v.pipe(v.string(), v.regex(/^[A-Za-z_]\w{0,99}$/, 'the name of an environment variable, without its value')),
+    ),
   ),
 });
 

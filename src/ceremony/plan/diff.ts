@@ -43,7 +43,11 @@ export async function diffPlanAgainstServer(
       code: 'plan',
       severity: ok ? 'ok' : 'error',
       message: printable(title),
-      ...(ok ? {} : { fix: 'This action of the plan would fail after the shares were submitted. Correct the plan or the server.' }),
+      ...(ok
+        ? {}
+        : {
+            fix: 'This action of the plan would fail after the shares were submitted. Correct the plan or the server.',
+          }),
     });
     for (const line of lines) findings.push(passedCheck('plan', printable(`    ${line}`)));
   }

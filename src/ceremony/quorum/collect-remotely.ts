@@ -54,7 +54,8 @@ export async function collectSharesRemotely(
     if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further receipt arrived');
     if (kind === 'over') {
       const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
-      if (last?.decides === true && !yes) return { kind: 'open', why: "no custodian's signed receipt confirms the last share" };
+      if (last?.decides === true && !yes)
+        return { kind: 'open', why: "no custodian's signed receipt confirms the last share" };
       const { issued, encoded } = receipts.find((one) => one.issued !== undefined || one.encoded !== undefined) ?? {};
       return { kind: 'complete', made: { issued, encoded }, givers: receipts.map(({ custodian }) => custodian) };
     }

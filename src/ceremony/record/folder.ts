@@ -40,7 +40,10 @@ export function isSafeRelativePath(name: string): boolean {
  */
 export async function hashRecordFile(folder: string, name: string): Promise<string> {
   if (!isSafeRelativePath(name))
-    throw new QuorateError('file-invalid', "the name of a ceremony output file is not a valid path inside the record's folder");
+    throw new QuorateError(
+      'file-invalid',
+      "the name of a ceremony output file is not a valid path inside the record's folder",
+    );
   const path = join(folder, name);
   try {
     if (!(await lstat(path)).isFile()) throw new QuorateError('file-invalid', `${path} is not a regular file`);

@@ -114,7 +114,10 @@ async function verifySignatureFile(
   const signature = join(folder, `${stem}${SIGNATURE}`);
   const bytes = dissents ? await readFileWithLimit(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
   if (bytes === undefined)
-    return { signature: 'invalid', text: "the participant's dissent file (.dissent.json) is missing, although its signature exists" };
+    return {
+      signature: 'invalid',
+      text: "the participant's dissent file (.dissent.json) is missing, although its signature exists",
+    };
   const namespace = dissents ? DISSENT_SIGNATURE_NAMESPACE : RECORD_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };

@@ -212,7 +212,8 @@ function roleFindings(
   for (const role of new Set(require)) {
     const holders = people.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
     const missing = holders.filter((name) => !signed.has(name));
-    if (holders.length === 0) findings.push(createVerifyFinding('roles', 'error', `no ${role} took part in the ceremony`));
+    if (holders.length === 0)
+      findings.push(createVerifyFinding('roles', 'error', `no ${role} took part in the ceremony`));
     else if (missing.length > 0)
       findings.push(createVerifyFinding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
     else findings.push(createVerifyFinding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));

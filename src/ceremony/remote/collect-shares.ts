@@ -175,9 +175,13 @@ function reportsWrongShares({ said }: ReceiptBody): boolean {
 /** Those who hold these shares, with what their receipts must say of them. */
 function listReceiptSigners({ roster, name }: ShareSet): readonly ReceiptSigner[] {
   if (roster === undefined) {
-    throw new QuorateError('roster-invalid', `cannot verify custodians' signed receipts for ${name}: there is no roster`, {
-      hint: "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.",
-    });
+    throw new QuorateError(
+      'roster-invalid',
+      `cannot verify custodians' signed receipts for ${name}: there is no roster`,
+      {
+        hint: "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.",
+      },
+    );
   }
   return roster.shares.map(({ holder, ssh, x, fingerprint }) => ({
     holder,

@@ -175,7 +175,9 @@ async function bindTickets(run: CeremonyContext, invitation: Invitation): Promis
     if (bound === true) await recordTicketUse(run);
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
-    run.people.say(`  ${error.message}: the custodians' tickets (Vault tokens) still allow only the previous operation. ${error.hint ?? ''}`);
+    run.people.say(
+      `  ${error.message}: the custodians' tickets (Vault tokens) still allow only the previous operation. ${error.hint ?? ''}`,
+    );
   } finally {
     session.close();
   }

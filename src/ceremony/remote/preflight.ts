@@ -21,7 +21,8 @@ export const TICKETS_FINDING_CODE = 'tickets';
 
 const ADD_KEYS_HINT =
   "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
-const MANUAL_TICKETS_HINT = 'Each custodian needs their own credentials, or a ticket (temporary Vault token) from `quorate custodian ticket`.';
+const MANUAL_TICKETS_HINT =
+  'Each custodian needs their own credentials, or a ticket (temporary Vault token) from `quorate custodian ticket`.';
 
 interface RemoteCheck {
   readonly kind: CeremonyKind;
@@ -50,7 +51,8 @@ export async function checkRemoteCustodians(
         ...(custodians.length > 0 ? checkNewCustodiansHaveSshKeys(run, custodians) : []),
       ];
   if (run.cluster.namespace !== undefined) {
-    const problem = 'a namespace accepts shares only with a Vault token, and quorate issues these tokens (tickets) automatically only for a cluster';
+    const problem =
+      'a namespace accepts shares only with a Vault token, and quorate issues these tokens (tickets) automatically only for a cluster';
     return [...signing, failedCheck(TICKETS_FINDING_CODE, problem, MANUAL_TICKETS_HINT)];
   }
   if (needs.operation === undefined) return signing;
@@ -98,7 +100,10 @@ async function checkTickets(
     role = await withPeerSession(run, active, (session) => findTicketRoleProblem(session, run.signal));
   } catch (error) {
     rethrowUnexpected(error);
-    role = { problem: `the token role for custodians' tickets could not be checked: ${error.message}`, fix: TICKET_SETUP_HINT };
+    role = {
+      problem: `the token role for custodians' tickets could not be checked: ${error.message}`,
+      fix: TICKET_SETUP_HINT,
+    };
   }
   const keys = await findTicketEncryptionKeys(run, custodians);
   const { shares = [], threshold = 1 } = run.roster ?? {};
@@ -115,7 +120,10 @@ async function checkTickets(
   };
   const problems = [...(role === undefined ? [] : [role]), ...(able < threshold ? [keyProblem] : [])];
   if (problems.length === 0)
-    return passedCheck(TICKETS_FINDING_CODE, `${keys.size} of ${names.size} custodians can get a ticket (Vault token)${missing}`);
+    return passedCheck(
+      TICKETS_FINDING_CODE,
+      `${keys.size} of ${names.size} custodians can get a ticket (Vault token)${missing}`,
+    );
   return failedCheck(
     TICKETS_FINDING_CODE,
     problems.map(({ problem }) => problem).join('; '),
@@ -133,7 +141,8 @@ const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly str
 
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
 export function downgradeTicketFailures(findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
-  const unchecked = 'Not checked whether the custodians have their own credentials, or will get tickets (Vault tokens) by hand.';
+  const unchecked =
+    'Not checked whether the custodians have their own credentials, or will get tickets (Vault tokens) by hand.';
   return findings.flatMap((one) =>
     isTicketProblem(one)
       ? [...explain(one), unchecked].map((line) => preflightNotice(TICKETS_FINDING_CODE, line))

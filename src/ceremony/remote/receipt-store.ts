@@ -60,9 +60,13 @@ export async function loadSavedReceipts(
     if (one.event !== 'receipt') continue;
     const bytes = await readFileWithLimit(join(run.folder, one.file));
     if (sha256(bytes) !== one.digest) {
-      throw new QuorateError('record-invalid', `the custodian's signed receipt ${one.file} does not match its hash in the record`, {
-        hint: "Restore the ceremony's folder from an unmodified copy.",
-      });
+      throw new QuorateError(
+        'record-invalid',
+        `the custodian's signed receipt ${one.file} does not match its hash in the record`,
+        {
+          hint: "Restore the ceremony's folder from an unmodified copy.",
+        },
+      );
     }
     // It was checked when it was taken.
     kept.push(JSON.parse(new TextDecoder().decode(bytes)) as ReceiptBody);

@@ -132,9 +132,13 @@ function buildTicketRules(
 function toRelativeNamespace(namespace: string, home: string): string {
   if (home === '') return namespace;
   if (namespace.startsWith(`${home}/`)) return namespace.slice(home.length + 1);
-  throw new QuorateError('usage', `tickets (Vault tokens) issued in the namespace ${home} are not valid in ${namespace}`, {
-    hint: "Set `namespace` in quorate.yaml to a parent of the ceremony's namespace.",
-  });
+  throw new QuorateError(
+    'usage',
+    `tickets (Vault tokens) issued in the namespace ${home} are not valid in ${namespace}`,
+    {
+      hint: "Set `namespace` in quorate.yaml to a parent of the ceremony's namespace.",
+    },
+  );
 }
 
 /** Where the parent keeps the seal of `team/a/`: `team/sys/namespaces/a`. */
@@ -253,7 +257,10 @@ export async function issueTicket(login: TicketIssuer, terms: TicketTerms): Prom
   const reply = await requestOrThrow(session, method, path, body, wrapTtl);
   const wrap = (reply.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
   if (typeof wrap?.token !== 'string' || wrap.creation_path !== path) {
-    throw new QuorateError('server-response', `${session.peer.name} did not return the custodian's token as a wrapped response`);
+    throw new QuorateError(
+      'server-response',
+      `${session.peer.name} did not return the custodian's token as a wrapped response`,
+    );
   }
   return { ceremony, holder, wrapped: wrap.token, path };
 }

@@ -68,7 +68,9 @@ export async function collectRemoteShareProofs(
           seen.add(custodian);
           const message = left.get(custodian)?.ciphertext;
           if (proof === undefined || message === undefined || proof.ciphertext !== sha256(message)) {
-            run.people.say(`  ${custodian}'s proof of decryption is not for the encrypted share that was issued to them.`);
+            run.people.say(
+              `  ${custodian}'s proof of decryption is not for the encrypted share that was issued to them.`,
+            );
             continue;
           }
           await accept({ ...receipt, proof });

@@ -135,7 +135,9 @@ async function collect(
   });
   const encoded = collected.kind === 'complete' ? collected.made.encoded : undefined;
   return encoded === undefined
-    ? { why: 'the root token generation ended without returning a token: the response was lost, or the attempt was cancelled' }
+    ? {
+        why: 'the root token generation ended without returning a token: the response was lost, or the attempt was cancelled',
+      }
     : { encoded };
 }
 

@@ -113,13 +113,22 @@ function selectSigningRoster(roster: Roster, before: Roster | undefined): Roster
   const name = `generation ${roster.generation} of ${roster.cluster}`;
   const hint = 'Pass the roster from before the last share rotation, exactly as it was signed.';
   if (before === undefined)
-    throw new QuorateError('roster-invalid', `cannot verify the roster for ${name} without the previous generation's roster`, {
+    throw new QuorateError(
+      'roster-invalid',
+      `cannot verify the roster for ${name} without the previous generation's roster`,
+      {
+        hint,
+      },
+    );
+  if (before.cluster !== roster.cluster || before.generation !== roster.generation - 1)
+    throw new QuorateError('roster-invalid', `the roster given as the previous one is not the predecessor of ${name}`, {
       hint,
     });
-  if (before.cluster !== roster.cluster || before.generation !== roster.generation - 1)
-    throw new QuorateError('roster-invalid', `the roster given as the previous one is not the predecessor of ${name}`, { hint });
   if (before['cluster-id'] !== undefined && before['cluster-id'] !== roster['cluster-id'])
-    throw new QuorateError('roster-invalid', `the roster for ${name} has a different cluster ID than the previous roster`);
+    throw new QuorateError(
+      'roster-invalid',
+      `the roster for ${name} has a different cluster ID than the previous roster`,
+    );
   const kept = new Set((roster.previous ?? []).map((one) => JSON.stringify(one.fingerprint)));
   if (!before.shares.every((one) => kept.has(JSON.stringify(one.fingerprint))))
     throw new QuorateError('roster-invalid', `the roster for ${name} omits shares of the previous roster`);

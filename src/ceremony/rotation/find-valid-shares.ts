@@ -49,7 +49,9 @@ export async function findValidShareSet(
   const old = getCurrentShareSet(run, 'the old shares');
   const fits = await leading((leadership) => fitsNew(run, plan, leadership));
   if (!fits)
-    run.people.say('  The seal configuration still has the old share count and threshold: the new shares are not in effect.');
+    run.people.say(
+      '  The seal configuration still has the old share count and threshold: the new shares are not in effect.',
+    );
   if (fits && (await isLive(run, plan, fresh))) return confirm(run, plan, leading, fresh, old);
   if (await isLive(run, plan, old)) return { set: 'old', by: 'a share drill' };
   if (plan.purpose === 'rotate-recovery-key') {

@@ -10,6 +10,7 @@ import { parseOperationStatus } from '../quorum/server-responses.ts';
 import { formatCancelCommand } from '../quorum/server-operation.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { getActiveDurationMs, LEADER_STABILITY_MS, withPeerSession } from '../cluster/active-node.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 export const OPERATION_STATUS_TIMEOUT_MS = 5000;
 const LOCAL_RESPONSE_TIMEOUT_MS = 10_000;
@@ -192,13 +193,12 @@ async function statusOf(
 ): Promise<ReturnType<typeof parseOperationStatus> | undefined> {
   let reply;
   try {
-    const deadline = Date.now() + LOCAL_RESPONSE_TIMEOUT_MS;
-    for (;;) {
-      reply = await session.request('GET', path, undefined, { timeout: OPERATION_STATUS_TIMEOUT_MS });
-      // It passes this on, and has not heard yet who leads now.
-      if (!isNoActiveNodeResponse(reply) || Date.now() > deadline) break;
-      await sleep(POLL_INTERVAL_MS);
-    }
+    // A standby forwards this request, and may not know the new active node yet.
+    reply = await pollUntil(
+      () => session.request('GET', path, undefined, { timeout: OPERATION_STATUS_TIMEOUT_MS }),
+      (response) => !isNoActiveNodeResponse(response),
+      { timeoutMs: LOCAL_RESPONSE_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS },
+    );
   } catch (error) {
     // A standby of Vault sends on to the active node. It forgets a rekey at step-down; for root tokens see `reportStaleRootGenerations`.
     if (isQuorateError(error, 'server-redirect')) return undefined;

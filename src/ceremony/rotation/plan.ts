@@ -109,7 +109,9 @@ export function validateRotationScript(script: RotationScript): readonly string[
   const faults = [...validateParticipants(script, custodians), ...validateShareCounts(script)];
   for (const { name, pgp } of custodians) if (pgp === undefined) faults.push(`${name} has no OpenPGP key`);
   if (script.namespace !== undefined && script.cold !== undefined)
-    faults.push('`cold` (the peer to restart) cannot be combined with `namespace`: the namespace is sealed and unsealed instead');
+    faults.push(
+      '`cold` (the peer to restart) cannot be combined with `namespace`: the namespace is sealed and unsealed instead',
+    );
   return faults;
 }
 

@@ -103,7 +103,10 @@ export async function retryUntilOutcomeKnown<T>(
     } catch (error) {
       if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || tries >= MAX_ATTEMPTS) throw error;
       run.people.say(`  ${error.message}. ${again.say}`);
-      await run.record({ event: 'note', text: `cannot determine the rotation's outcome yet: ${error.code}; ${again.note}` });
+      await run.record({
+        event: 'note',
+        text: `cannot determine the rotation's outcome yet: ${error.code}; ${again.note}`,
+      });
       await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
     }
   }
@@ -165,7 +168,10 @@ async function giveAgain(
   const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan));
   if (outcome.kind === 'complete') return { set: 'new', by: 'giving the new shares again' };
   const why = outcome.kind === 'open' ? outcome.why : outcome.kind;
-  throw new QuorateError('leader-changed', `the new shares were submitted again, but the server did not confirm the rotation: ${why}`);
+  throw new QuorateError(
+    'leader-changed',
+    `the new shares were submitted again, but the server did not confirm the rotation: ${why}`,
+  );
 }
 
 /**

@@ -117,7 +117,10 @@ async function start(
   await leadership.check(run);
   const { nonce, shares, threshold, replyText } = await recordOperationStart(run, use, () => operation.start(request));
   if (nonce === '' || shares !== request.shares || threshold !== request.threshold) {
-    throw new QuorateError('server-response', `${operation.peer} started a rotation without a nonce, or with a different share count or threshold than requested`);
+    throw new QuorateError(
+      'server-response',
+      `${operation.peer} started a rotation without a nonce, or with a different share count or threshold than requested`,
+    );
   }
   await run.record({
     event: 'request',

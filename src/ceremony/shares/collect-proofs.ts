@@ -98,7 +98,8 @@ export function buildRosterEntries(
 ): readonly RosterEntry[] {
   return custodians.map(({ name, pgp, ssh }): RosterEntry => {
     const proof = proofs.get(name);
-    if (proof === undefined) throw new QuorateError('bug', `the record has no confirmation that ${name} can decrypt their share`);
+    if (proof === undefined)
+      throw new QuorateError('bug', `the record has no confirmation that ${name} can decrypt their share`);
     return {
       'holder': name,
       'x': proof.x,

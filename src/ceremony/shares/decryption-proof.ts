@@ -59,9 +59,13 @@ export function parseDecryptionProof(
   const parsed = text.length > MAX_PROOF_CHARS ? undefined : parseJsonOrUndefined(text);
   const checked = v.safeParse(proof, parsed);
   if (!checked.success) {
-    throw new QuorateError('share-invalid', 'the input is not a decryption proof (the line that confirms that a custodian decrypted their share)', {
-      hint: 'Paste the line that `quorate custodian decrypt FILE --proof` prints, from { to }. If an email wrapped it, join the lines. Never paste the share.',
-    });
+    throw new QuorateError(
+      'share-invalid',
+      'the input is not a decryption proof (the line that confirms that a custodian decrypted their share)',
+      {
+        hint: 'Paste the line that `quorate custodian decrypt FILE --proof` prints, from { to }. If an email wrapped it, join the lines. Never paste the share.',
+      },
+    );
   }
   const { holder, ceremony, ciphertext } = checked.output;
   const hint = `Generate the decryption proof from the share file that was issued to ${issued.holder} in this ceremony.`;
@@ -70,10 +74,14 @@ export function parseDecryptionProof(
       hint,
     });
   if (holder !== undefined && holder !== issued.holder)
-    throw new QuorateError('share-owner', `the decryption proof names ${holder} as the custodian, not ${issued.holder}`, {
-      // The file is the right one, which nobody else can read.
-      hint: `Generate the decryption proof again with --holder ${JSON.stringify(issued.holder)}.`,
-    });
+    throw new QuorateError(
+      'share-owner',
+      `the decryption proof names ${holder} as the custodian, not ${issued.holder}`,
+      {
+        // The file is the right one, which nobody else can read.
+        hint: `Generate the decryption proof again with --holder ${JSON.stringify(issued.holder)}.`,
+      },
+    );
   if (ceremony !== undefined && issued.ceremony !== undefined && ceremony !== issued.ceremony)
     throw new QuorateError('share-owner', 'the decryption proof is for a different ceremony', { hint });
   return checked.output;

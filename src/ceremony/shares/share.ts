@@ -100,7 +100,8 @@ export function encodeShareAsHex(share: Share): Secret {
  * @param salt 32 hexadecimal digits; random when left out.
  */
 export function fingerprintShare(share: Share, salt = randomBytes(SALT_BYTES).toString('hex')): Fingerprint {
-  if (!/^[0-9a-f]{32}$/.test(salt)) throw new QuorateError('bug', 'the salt of a share fingerprint must be 32 lower-case hexadecimal digits');
+  if (!/^[0-9a-f]{32}$/.test(salt))
+    throw new QuorateError('bug', 'the salt of a share fingerprint must be 32 lower-case hexadecimal digits');
   const sha256 = share.bytes.expose((bytes) =>
     createHash('sha256').update(Buffer.from(salt, 'hex')).update(bytes).digest('hex'),
   );

@@ -46,7 +46,8 @@ export async function withOpenSnapshot<T>(
   use: (session: PeerSession) => Promise<T>,
 ): Promise<T> {
   const { snapshot, flavour, set, held } = request;
-  if (run.temporaryServers === undefined) throw new QuorateError('bug', 'this ceremony cannot start a temporary server to open the snapshot');
+  if (run.temporaryServers === undefined)
+    throw new QuorateError('bug', 'this ceremony cannot start a temporary server to open the snapshot');
   const server = await run.temporaryServers.start(flavour, request.seal);
   try {
     const { version } = await server.peer.sealStatus({ signal: run.signal });

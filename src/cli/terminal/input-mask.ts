@@ -118,7 +118,8 @@ export function createHiddenAnswerHistory(): HiddenAnswerHistory {
 
 /** Why an answer in free words is not taken at once: it may be a secret that went astray. */
 export function checkAnswerForSecret(text: string, hidden: HiddenAnswerHistory): string | undefined {
-  if (hidden.has(text)) return 'Not accepted: that is a secret you entered at an earlier hidden prompt. Answer this question instead.';
+  if (hidden.has(text))
+    return 'Not accepted: that is a secret you entered at an earlier hidden prompt. Answer this question instead.';
   if (mayContainSecret(text)) return 'Not accepted: that looks like a share or a token. Rephrase your answer.';
   return undefined;
 }

@@ -8,9 +8,13 @@ import { readTextFile } from './files.ts';
 export async function readCeremonyTemplate(kind: string): Promise<{ readonly text: string; readonly file: string }> {
   const file = join(PACKAGE_FOLDER, 'ceremonies', `${kind}.yaml`);
   if (!existsSync(file)) {
-    throw new QuorateError('file-missing', `the script template for the ${kind} ceremony is missing from this installation`, {
-      hint: 'Reinstall quorate.',
-    });
+    throw new QuorateError(
+      'file-missing',
+      `the script template for the ${kind} ceremony is missing from this installation`,
+      {
+        hint: 'Reinstall quorate.',
+      },
+    );
   }
   return { text: await readTextFile(file), file };
 }

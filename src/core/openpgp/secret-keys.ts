@@ -28,7 +28,8 @@ export async function parsePgpMessage(input: Uint8Array): Promise<Message<Uint8A
 export async function decryptPgpMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
   // An id of zeros hides the recipient, who may be anybody.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
-  if (!fits) throw undecryptable('the message is encrypted to another key', 'Use the share file that is named after you.');
+  if (!fits)
+    throw undecryptable('the message is encrypted to another key', 'Use the share file that is named after you.');
   const opened: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
     () => {
       throw undecryptable(
@@ -79,7 +80,10 @@ async function unlock(key: PrivateKey, passphrase: Secret | undefined): Promise<
   try {
     return await decryptKey({ privateKey: key, passphrase: passphrase.exposeText() });
   } catch {
-    throw undecryptable('wrong passphrase for the key file', 'Try again. Unlike a smart card, a key file is not locked by wrong attempts.');
+    throw undecryptable(
+      'wrong passphrase for the key file',
+      'Try again. Unlike a smart card, a key file is not locked by wrong attempts.',
+    );
   }
 }
 

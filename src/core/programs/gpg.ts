@@ -130,6 +130,9 @@ function failure(status: readonly StatusLine[]): QuorateError {
     );
   // DECRYPTION_INFO comes once the session key is known: then the key was right.
   if (has('BADMDC') || has('DECRYPTION_INFO') || is('checksum'))
-    return undecryptable('the message is damaged, or was modified', 'Use the original encrypted file, as the ceremony wrote it.');
+    return undecryptable(
+      'the message is damaged, or was modified',
+      'Use the original encrypted file, as the ceremony wrote it.',
+    );
   return undecryptable('gpg could not decrypt the message', "Run `gpg --decrypt FILE > /dev/null` to see gpg's error.");
 }

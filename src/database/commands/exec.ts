@@ -53,7 +53,10 @@ export const command = defineCommand({
       command: 'quorate db exec app-read --preset url --prove --receipt receipt.json -- npm test',
       text: 'sets DATABASE_URL; afterwards verifies that the user can no longer log in',
     },
-    { command: 'quorate db exec app-read --file pgpass -- psql', text: 'passes the password in a pgpass file, not in the environment' },
+    {
+      command: 'quorate db exec app-read --file pgpass -- psql',
+      text: 'passes the password in a pgpass file, not in the environment',
+    },
     {
       command: 'quorate db exec app-read --login jwt,role=ci,variable=VAULT_ID_TOKEN -- npm test',
       text: "in a CI job: logs in with the CI system's ID token",

@@ -16,7 +16,10 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate db renew database/creds/app-read/Q0ur8tE --by 30m', text: 'renews the lease for 30 minutes; exit 2 if it has expired' },
+    {
+      command: 'quorate db renew database/creds/app-read/Q0ur8tE --by 30m',
+      text: 'renews the lease for 30 minutes; exit 2 if it has expired',
+    },
   ],
   async run(context, values, ids) {
     const by = parseDurationSeconds('by', values.by ?? '0s');

@@ -181,7 +181,12 @@ export async function checkRevocationOfTableOwner(
     await session.query(`CREATE TABLE ${table} ()`);
   } catch (error) {
     if (!isQuorateError(error, 'database-denied')) throw error;
-    findings.push(okFinding('revocation', 'the test user cannot create tables under its own name, so no table can block its revocation'));
+    findings.push(
+      okFinding(
+        'revocation',
+        'the test user cannot create tables under its own name, so no table can block its revocation',
+      ),
+    );
     return;
   }
   const drop = async (user: DatabaseCredential, acting: 'as it logs in' | 'as itself'): Promise<void> => {

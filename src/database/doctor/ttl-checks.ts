@@ -90,7 +90,10 @@ export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): read
       ),
     );
   }
-  if (findings.length === 0) findings.push(okFinding('lease', `${formatCount(leases.length, 'active lease', 'active leases')} on this mount, none overdue`));
+  if (findings.length === 0)
+    findings.push(
+      okFinding('lease', `${formatCount(leases.length, 'active lease', 'active leases')} on this mount, none overdue`),
+    );
   return findings;
 }
 
@@ -164,7 +167,9 @@ export function checkTokenLifetimes(
     }
     return [];
   });
-  return findings.length > 0 ? findings : [okFinding('login-ttl', 'no Vault token expires before the database credentials issued to it')];
+  return findings.length > 0
+    ? findings
+    : [okFinding('login-ttl', 'no Vault token expires before the database credentials issued to it')];
 }
 
 /** The server counts in whole seconds, and some have passed since the login. */

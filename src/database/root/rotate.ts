@@ -17,6 +17,7 @@ import {
 import { testDatabaseLogin } from '../verify-revoked.ts';
 import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import type { DatabaseAccountSession, SecondDatabaseAdmin } from './second-admin.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 interface RotateRequest {
   readonly caller: VaultSession;
@@ -234,16 +235,16 @@ async function tryOld({ old, connection }: RotateRequest): Promise<'accepted' | 
 /** @throws QuorateError `preflight-failed`. */
 async function assertNoOtherSessions(request: RotateRequest, before: readonly DatabaseAccountSession[]): Promise<void> {
   const { second, acceptSessions, say, connection } = request;
-  const until = Date.now() + SESSION_CLOSE_WAIT_MS;
-  let others: readonly DatabaseAccountSession[];
-  for (;;) {
-    // The server's own were closed by its fresh login: what was there before it, and still is, is somebody else's.
-    const now = new Set((await second.sessions()).map(({ id }) => id));
-    others = before.filter(({ id }) => now.has(id));
-    if (others.length === 0) return;
-    if (Date.now() > until) break;
-    await pause(POLL_INTERVAL_MS / 2);
-  }
+  // The server closed its own sessions when it reconnected, so the remaining ones belong to other clients.
+  const listRemaining = async (): Promise<readonly DatabaseAccountSession[]> => {
+    const open = new Set((await second.sessions()).map(({ id }) => id));
+    return before.filter(({ id }) => open.has(id));
+  };
+  const others = await pollUntil(listRemaining, ({ length }) => length === 0, {
+    timeoutMs: SESSION_CLOSE_WAIT_MS,
+    intervalMs: POLL_INTERVAL_MS / 2,
+  });
+  if (others.length === 0) return;
   const from = [...new Set(others.map((one) => one.from))].join(', ');
   const what = `${formatCount(others.length, 'session is', 'sessions are')} open as ${connection.username}, besides the server's own (from ${from})`;
   if (acceptSessions) {
@@ -263,12 +264,11 @@ async function logsIn(
   { caller, connection }: RotateRequest,
   options: VaultRequestOptions,
 ): Promise<ConnectionResetResult> {
-  const until = Date.now() + REPLICATION_WAIT_MS;
-  for (;;) {
-    const login = await resetDatabaseConnection(caller, connection, options);
-    if (login === 'ok' || Date.now() > until) return login;
-    await pause(POLL_INTERVAL_MS);
-  }
+  return pollUntil(
+    () => resetDatabaseConnection(caller, connection, options),
+    (result) => result === 'ok',
+    { timeoutMs: REPLICATION_WAIT_MS, intervalMs: POLL_INTERVAL_MS },
+  );
 }
 
 /** @throws QuorateError `outcome-unknown` when the database, or the server, does not come back in time. */

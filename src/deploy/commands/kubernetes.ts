@@ -82,7 +82,8 @@ export const command = defineCommand({
     for (const node of wanted) {
       const deployment = all.find((one) => one.node === node);
       const config = known.config.nodes[node];
-      if (deployment === undefined || config === undefined) throw new QuorateError('usage', `the wallet ${name} has no such node`);
+      if (deployment === undefined || config === undefined)
+        throw new QuorateError('usage', `the wallet ${name} has no such node`);
       const given = {
         ...{ image, port, elsewhere, dns, memory, networks: networks.get(node) ?? [] },
         ...{ maintenance: values.maintenance === true, probes: values['without-probes'] !== true },

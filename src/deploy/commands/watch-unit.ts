@@ -32,7 +32,9 @@ export async function renderWatchSystemdUnit(
     );
   }
   if (login.length === 0 && !words.some((word) => /^--login(?:=|$)/.test(word))) {
-    context.output.say('The service will not check the expiry of API keys (secret ids): to enable that, set watch: auth in quorate.yaml');
+    context.output.say(
+      'The service will not check the expiry of API keys (secret ids): to enable that, set watch: auth in quorate.yaml',
+    );
   }
   return [
     '[Unit]',

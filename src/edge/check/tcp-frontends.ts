@@ -40,7 +40,11 @@ export async function checkPeerFrontends(
     );
     if (other !== undefined) {
       findings.push(
-        errorFinding(about, `reaches ${other}: unseal key shares would go to the wrong peer`, HAPROXY_CONFIG_DRIFT_HINT),
+        errorFinding(
+          about,
+          `reaches ${other}: unseal key shares would go to the wrong peer`,
+          HAPROXY_CONFIG_DRIFT_HINT,
+        ),
       );
       continue;
     }

@@ -67,9 +67,13 @@ export async function installPlugin({
     return { ...result, unchanged: true };
   }
   if (existsSync(path) && !replace) {
-    throw new QuorateError('file-exists', `${path} already exists, but is another version of the plugin or uses another Node.js`, {
-      hint: "A running server checks the plugin's SHA-256 whenever it restarts the plugin. Install the new version next to the old one with --name, and change command and sha256sum together, or use --replace.",
-    });
+    throw new QuorateError(
+      'file-exists',
+      `${path} already exists, but is another version of the plugin or uses another Node.js`,
+      {
+        hint: "A running server checks the plugin's SHA-256 whenever it restarts the plugin. Install the new version next to the old one with --name, and change command and sha256sum together, or use --replace.",
+      },
+    );
   }
   const temporary = `${path}.${process.pid}.new`;
   const file = await open(temporary, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o755).catch(() => {

@@ -53,9 +53,13 @@ export function deriveP256(p: Pkcs11js, module: PKCS11, session: Handle, key: Ha
   try {
     const value = readAttribute(module, session, derived, p.CKA_VALUE);
     if (typeof value !== 'string' && value.length === SHARED_SECRET_BYTES) return value;
-    throw new QuorateError('hsm-failed', 'the HSM token did not return the ECDH shared secret, or returned one that is too short', {
-      hint: "Configure the HSM token to allow reading derived secrets (CKA_EXTRACTABLE), or keep the MPC node's keys in files.",
-    });
+    throw new QuorateError(
+      'hsm-failed',
+      'the HSM token did not return the ECDH shared secret, or returned one that is too short',
+      {
+        hint: "Configure the HSM token to allow reading derived secrets (CKA_EXTRACTABLE), or keep the MPC node's keys in files.",
+      },
+    );
   } finally {
     callPkcs11('C_DestroyObject', () => {
       module.C_DestroyObject(session, derived);

@@ -40,7 +40,8 @@ export const command = defineCommand({
     seal: {
       value: 'SEAL',
       choices: ['shamir', 'transit', 'pkcs11', '2-of-3'],
-      description: 'how to unseal: with key shares (default), a transit seal, one SoftHSM token, or two of three tokens',
+      description:
+        'how to unseal: with key shares (default), a transit seal, one SoftHSM token, or two of three tokens',
     },
     directory: {
       value: 'DIR',

@@ -61,7 +61,7 @@ export async function createDatabase(transcript: ScenarioTranscript): Promise<vo
 }
 
 export async function createDatabaseAdminUser(transcript: ScenarioTranscript): Promise<void> {
-  transcript.beginStep('account', "Create the database user for Vault or OpenBao, and a group that may read the table");
+  transcript.beginStep('account', 'Create the database user for Vault or OpenBao, and a group that may read the table');
   transcript.note(
     `${DATABASE_REHEARSAL_FILES.setup} describes the database, the role ${REHEARSAL_DATABASE_ROLE} and the AppRole ${JOB_APPROLE_NAME}.`,
   );

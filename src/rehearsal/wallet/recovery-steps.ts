@@ -46,7 +46,10 @@ export async function destroyNode({ directory, transcript }: WalletScenarioConte
 
 export async function replaceSigningKey(scene: WalletScenarioContext): Promise<void> {
   const { transcript } = scene;
-  transcript.beginStep('replace-key', `Give the new ${NORTH_NODE.name} a signing key, pin it, and update the share stores`);
+  transcript.beginStep(
+    'replace-key',
+    `Give the new ${NORTH_NODE.name} a signing key, pin it, and update the share stores`,
+  );
   const key = await enrollNode(scene, NORTH_NODE);
   await transcript.run(
     REHEARSAL_OPERATOR_NAME,
@@ -74,7 +77,9 @@ async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
   const words = deriveVerificationWords(parseInvitation((await readTextFile(join(directory, invitation))).trim())).join(
     ' ',
   );
-  transcript.note(`The restore waits. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its check words aloud.`);
+  transcript.note(
+    `The restore waits. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its check words aloud.`,
+  );
   const receipts = await Promise.all(
     RESTORING_CUSTODIANS.map(async (name) => {
       const person = getSimulatedCustodian(people, name);

@@ -64,7 +64,8 @@ export const command = defineCommand({
       async afterExit(job, end, env) {
         const printed = (await job.output) ?? new Uint8Array();
         try {
-          if (secret === undefined) throw new QuorateError('bug', 'the rotation program finished before the secret was read');
+          if (secret === undefined)
+            throw new QuorateError('bug', 'the rotation program finished before the secret was read');
           const fields = newFields(words[0] ?? '', end, printed);
           const version = await store(context, secret, fields, () =>
             runUndoProgram(context, values.undo, env, printed),

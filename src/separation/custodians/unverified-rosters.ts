@@ -13,7 +13,12 @@ export function findUnverifiedRosters(
   for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findNodeSealName(node, worlds))))) {
     if (known.has(seal)) continue;
     const what = `the custodians of ${seal}'s unseal or recovery key shares are unknown`;
-    doubts.push({ code: 'custodians-unknown', cluster: seal, what, mend: "Add the seal's roster (its list of custodians) to quorate.yaml." });
+    doubts.push({
+      code: 'custodians-unknown',
+      cluster: seal,
+      what,
+      mend: "Add the seal's roster (its list of custodians) to quorate.yaml.",
+    });
   }
   for (const { cluster, namespace, threshold, clusterId } of custodians) {
     const world = worlds.get(cluster);
@@ -22,7 +27,12 @@ export function findUnverifiedRosters(
     const other = namespace === '' && clusterId !== undefined && clusterId !== world.export.clusterId;
     if (seal === undefined || seal === null || (seal.threshold === threshold && !other)) continue;
     const what = `the roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal configuration`;
-    doubts.push({ code: 'custodians-mismatch', cluster, what, mend: 'Add the current roster (list of custodians) to quorate.yaml.' });
+    doubts.push({
+      code: 'custodians-mismatch',
+      cluster,
+      what,
+      mend: 'Add the current roster (list of custodians) to quorate.yaml.',
+    });
   }
   return doubts;
 }

@@ -85,7 +85,8 @@ function rulesBelow(
   line: number | undefined,
 ): readonly ParsedPolicyRule[] {
   if (Array.isArray(value)) return (value as readonly HclValue[]).flatMap((one) => rulesBelow(name, labels, one, line));
-  if (!isHclObject(value) || labels.length > 1) throw invalid(name, 'a path rule needs exactly one path and a block', line);
+  if (!isHclObject(value) || labels.length > 1)
+    throw invalid(name, 'a path rule needs exactly one path and a block', line);
   const [path] = labels;
   if (path !== undefined) return [readRule(name, path, value, line)];
   return value.entries.flatMap((entry) => rulesBelow(name, entry.keys, entry.value, entry.line ?? line));

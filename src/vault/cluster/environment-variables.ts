@@ -117,14 +117,22 @@ export function chooseProxy(
 export function buildVaultClientEnv(settings: PeerSettings, address: string): ReadonlyMap<string, string> {
   const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace, proxy } = settings;
   if (settings.pod !== undefined) {
-    throw new QuorateError('usage', `other programs cannot use quorate's kubectl port-forward to the pod ${settings.name}`, {
-      hint: "Give --address with the URL of the cluster's Service or Ingress.",
-    });
+    throw new QuorateError(
+      'usage',
+      `other programs cannot use quorate's kubectl port-forward to the pod ${settings.name}`,
+      {
+        hint: "Give --address with the URL of the cluster's Service or Ingress.",
+      },
+    );
   }
   if (pin !== undefined && ca === undefined && authorities === undefined) {
-    throw new QuorateError('usage', "quorate's certificate pin cannot be passed to other programs, so they cannot verify the server", {
-      hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
-    });
+    throw new QuorateError(
+      'usage',
+      "quorate's certificate pin cannot be passed to other programs, so they cannot verify the server",
+      {
+        hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${getVaultVariableName('CACERT')}.`,
+      },
+    );
   }
   const isFolder = ca !== undefined && existsSync(ca) && statSync(ca).isDirectory();
   const values = {

@@ -69,7 +69,8 @@ function checkAndSet({ resource, state, version }: ResourceChange): Readonly<Rec
 const sameChange = (one: ResourceChange, other: ResourceChange): boolean =>
   one.state === other.state && isDeepStrictEqual(one.lines, other.lines);
 
-const CONCURRENT_CHANGE_HINT = 'Another client changed the resource in the meantime. Run the setup again to see the differences.';
+const CONCURRENT_CHANGE_HINT =
+  'Another client changed the resource in the meantime. Run the setup again to see the differences.';
 
 function chooseWriteHint(path: string): string | undefined {
   if (path.includes('/config/')) {

@@ -92,7 +92,8 @@ const MAX_INDEX = 2n ** 256n - 1n;
 const MAX_SHARE_BYTES = 4 * 1024 * 1024;
 const FULL_PIPE_PAUSE_MS = 2;
 const REDACTED = '[redacted]';
-const BOOT_HINT = 'Start the program with `quorate node boot WALLET --exec -- PROGRAM`, and call readHandover() only once.';
+const BOOT_HINT =
+  'Start the program with `quorate node boot WALLET --exec -- PROGRAM`, and call readHandover() only once.';
 const PUT_HINT = 'Pipe the program into `quorate shares put WALLET --from-json`.';
 
 /**
@@ -168,7 +169,11 @@ function readDescriptor(): Uint8Array {
     return bytes;
   } catch (error) {
     bytes.fill(0);
-    throw new NodeError('handover-missing', `cannot read the key shares from quorate node boot (${getSystemCode(error)})`, BOOT_HINT);
+    throw new NodeError(
+      'handover-missing',
+      `cannot read the key shares from quorate node boot (${getSystemCode(error)})`,
+      BOOT_HINT,
+    );
   } finally {
     closeSync(descriptor);
   }
@@ -188,7 +193,11 @@ function readFile(file: string): Uint8Array {
     return readFileSync(file);
   } catch (error) {
     const hint = 'Pass the path of the file that `quorate node boot WALLET --output FILE` wrote.';
-    throw new NodeError('handover-missing', `cannot read the key share file from quorate node boot (${getSystemCode(error)})`, hint);
+    throw new NodeError(
+      'handover-missing',
+      `cannot read the key share file from quorate node boot (${getSystemCode(error)})`,
+      hint,
+    );
   }
 }
 
@@ -239,7 +248,8 @@ function parseShare(entry: JsonObject, secrets: SecretStore): EpochShare {
   const epoch = requireField(entry, 'epoch', isPositiveInteger);
   const encoded = requireField(entry, 'share', isText);
   if (Object.keys(entry).length === 2) {
-    const message = 'the share document from quorate node boot has no scheme, index or commitment: it comes from an older version of quorate';
+    const message =
+      'the share document from quorate node boot has no scheme, index or commitment: it comes from an older version of quorate';
     throw new NodeError('handover-outdated', message, 'Upgrade quorate on this node.');
   }
   const index = requireIndex(entry['index'], 'index');
@@ -308,7 +318,11 @@ class SecretStore {
   #read(owner: object): Uint8Array | string {
     const value = this.#values.get(owner);
     if (value !== undefined) return value;
-    throw new NodeError('handover-wiped', 'the key shares from readHandover() were wiped', 'Call wipe() only after the last use of the key shares and the TLS key.');
+    throw new NodeError(
+      'handover-wiped',
+      'the key shares from readHandover() were wiped',
+      'Call wipe() only after the last use of the key shares and the TLS key.',
+    );
   }
 }
 

@@ -117,9 +117,13 @@ export async function saveCommittedEpoch(wallet: Wallet, node: MpcNode, current:
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
   if (state !== undefined && !follows(wallet, state, current)) {
-    throw new QuorateError('node-busy', `${node.name} signed an epoch later than ${epoch} while this command was running`, {
-      hint: 'Try again.',
-    });
+    throw new QuorateError(
+      'node-busy',
+      `${node.name} signed an epoch later than ${epoch} while this command was running`,
+      {
+        hint: 'Try again.',
+      },
+    );
   }
   const { decided, signed = 0 } = state ?? {};
   const beyond = {

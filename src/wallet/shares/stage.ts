@@ -233,7 +233,8 @@ async function assertStageable(
       `a former signing key is still valid for this epoch; use a number above ${lastFormerEpoch(wallet)}`,
     );
   }
-  if ((state.decided?.epoch ?? 0) > epoch) throw nodeEpochConflictError(wallet, epoch, 'a refresh to a later epoch is in progress');
+  if ((state.decided?.epoch ?? 0) > epoch)
+    throw nodeEpochConflictError(wallet, epoch, 'a refresh to a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
   if (isAbandoned || isEpochUncommittable(view.epochs.get(epoch) ?? createEmptyEpochState(epoch))) {
     throw nodeEpochConflictError(

@@ -145,7 +145,8 @@ function storeFindings(
 }
 
 function contradictions({ epoch, contradicted }: EpochState): WalletFinding[] {
-  const text = 'it signed two contradictory statements: its signing key may be stolen, or its state or store was rolled back';
+  const text =
+    'it signed two contradictory statements: its signing key may be stolen, or its state or store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 

@@ -103,7 +103,9 @@ it('completes an init and, with the pasted login, a rotation', async () => {
   const newShare = async (person: Custodian): Promise<string[]> => ['--share-file', await findIssued(person)];
 
   const init = start('init', 'init.yaml');
-  expect(await init.waitFor(asks('Alice, where will you decrypt'))).toMatch(/new shares, a threshold of custodians\s+must\s+submit\s+them/);
+  expect(await init.waitFor(asks('Alice, where will you decrypt'))).toMatch(
+    /new shares, a threshold of custodians\s+must\s+submit\s+them/,
+  );
   for (const person of people) await proveOnOwnMachine(init, person);
   expect(await init.waitFor(asks('Share 1 of 2: who submits it'))).toContain(
     'Alice, Bo verified their share on another machine',

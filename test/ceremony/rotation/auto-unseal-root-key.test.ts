@@ -110,7 +110,8 @@ describe('a new root key of a cluster that unseals itself', () => {
     /** What happens each time that receipts are waited for: none comes yet, or (null) none will come. */
     let waiting: (() => Promise<null | undefined>)[] = [];
     const said: string[] = [];
-    const unauthorised = (): readonly string[] => said.filter((line) => line.includes('receipts do not confirm a quorum'));
+    const unauthorised = (): readonly string[] =>
+      said.filter((line) => line.includes('receipts do not confirm a quorum'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
       key: createSessionSigningKey(),

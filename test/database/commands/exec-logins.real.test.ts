@@ -89,7 +89,9 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
       works(['--login', await approle('batch', { ...settings, token_type: 'batch' })]),
       works(['--login', await approle('few', { ...settings, token_num_uses: 20 })]),
     ]);
-    expect(batch.said).toMatch(/the credential expires in (?:20m|19m \d+s): quorate's Vault token expires at that time/);
+    expect(batch.said).toMatch(
+      /the credential expires in (?:20m|19m \d+s): quorate's Vault token expires at that time/,
+    );
     expect(batch.receipt.proof.token).toBe('kept');
     expect(few.said).toContain("quorate's Vault token expires at that time");
   });

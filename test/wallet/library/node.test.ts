@@ -140,7 +140,10 @@ describe('readHandover', () => {
 
   it('does not quote the name of a missing file', () => {
     const error = catchError(() => readHandover(join(folder, 'canary')));
-    expect(error).toMatchObject({ code: 'handover-missing', message: 'cannot read the key share file from quorate node boot (ENOENT)' });
+    expect(error).toMatchObject({
+      code: 'handover-missing',
+      message: 'cannot read the key share file from quorate node boot (ENOENT)',
+    });
   });
 
   it('reads descriptor 3 from its start, closes it, and does not read it again', async () => {

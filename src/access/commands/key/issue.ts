@@ -35,7 +35,10 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate access key issue ci --holder github-build --output ci.key', text: 'issues an access key (secret ID or client certificate) for a CI system' },
+    {
+      command: 'quorate access key issue ci --holder github-build --output ci.key',
+      text: 'issues an access key (secret ID or client certificate) for a CI system',
+    },
     {
       command: 'quorate access key issue ci --holder erin --wrap 1h --output for-erin',
       text: 'issues a response-wrapped secret ID to send to someone; it can be unwrapped only once',

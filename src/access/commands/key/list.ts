@@ -21,7 +21,12 @@ const DEFAULT_EXPIRY_WARNING_DAYS = 14;
 /** `quorate access key list`: who has which key; 5 when one is about to expire. */
 export const command = defineCommand({
   arguments: [
-    { name: 'ROLE', optional: true, variadic: true, description: 'list only the access keys of these roles (default: all)' },
+    {
+      name: 'ROLE',
+      optional: true,
+      variadic: true,
+      description: 'list only the access keys of these roles (default: all)',
+    },
   ],
   options: {
     'days': {
@@ -118,7 +123,9 @@ export const command = defineCommand({
     if (logs.length > 0) context.output.say(describeSpan(logs));
     for (const line of describeLogsWithoutEntries(logs)) context.output.say(line);
     if (gaps.length > 0)
-      context.output.warn(`the last-use times may be incomplete: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Give all rotated files.`);
+      context.output.warn(
+        `the last-use times may be incomplete: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Give all rotated files.`,
+      );
     if (logs.length > 0 && rows.some(({ key }) => key.id === undefined)) {
       context.output.warn('audit logs cannot show the use of keys that quorate did not issue');
     }

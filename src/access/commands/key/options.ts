@@ -15,7 +15,11 @@ export const authMountOption = {
 } as const;
 
 export const keyIssueOptions = {
-  'output': { value: 'FILE', short: 'o', description: 'write the access key to this new file, which only you can read' },
+  'output': {
+    value: 'FILE',
+    short: 'o',
+    description: 'write the access key to this new file, which only you can read',
+  },
   'wrap': {
     value: 'TIME',
     description: 'write a single-use wrapping token with this TTL instead of the key',
@@ -139,7 +143,9 @@ export function reportIdempotentKey(
 ): void {
   if (again) output.say('Returning the key already issued for this idempotency key.');
   if (replaced)
-    output.warn('this access key has been rotated and is due for revocation after the overlap period. Use the newer key');
+    output.warn(
+      'this access key has been rotated and is due for revocation after the overlap period. Use the newer key',
+    );
   if (afterEnded) {
     output.warn('the previous key for this idempotency key was revoked or has expired; issued a new key');
   }

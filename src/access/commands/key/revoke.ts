@@ -24,7 +24,10 @@ export const command = defineCommand({
       command: 'quorate access key revoke ci 1f0c7c1e-4a36-5ac8-8c5e-6f2d1b0c9a77',
       text: 'revokes one access key; exit 5 if it still exists afterwards',
     },
-    { command: 'quorate access key revoke ci --replaced', text: 'for a nightly job: revokes old keys that have been rotated' },
+    {
+      command: 'quorate access key revoke ci --replaced',
+      text: 'for a nightly job: revokes old keys that have been rotated',
+    },
   ],
   async run(context, values, [role = '', ...accessors]) {
     parseAuthRole(role, values.mount);

@@ -17,13 +17,22 @@ export const command = defineCommand({
     'as': { value: 'NAME', description: 'your name in the roster (default: the name listed for your key)' },
     'key': {
       value: 'FILE',
-      description: 'the SSH key that signs your responses (receipts), private or in ssh-agent (default: your custodian key)',
+      description:
+        'the SSH key that signs your responses (receipts), private or in ssh-agent (default: your custodian key)',
     },
     'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if it is not stored' },
-    'ticket': { value: 'FILE', description: 'a ticket (Vault token) file from `quorate custodian ticket`, if the invitation has none for you' },
-    'once': { description: 'complete one ceremony step, print your signed receipt and exit (default without a terminal)' },
+    'ticket': {
+      value: 'FILE',
+      description: 'a ticket (Vault token) file from `quorate custodian ticket`, if the invitation has none for you',
+    },
+    'once': {
+      description: 'complete one ceremony step, print your signed receipt and exit (default without a terminal)',
+    },
     'share-fd': { value: 'N', description: 'read the share from a file descriptor; implies --once' },
-    'words': { value: 'WORDS', description: 'the verification words that the administrator reads aloud; implies --once' },
+    'words': {
+      value: 'WORDS',
+      description: 'the verification words that the administrator reads aloud; implies --once',
+    },
     'receipt': { value: 'FILE', description: 'write your signed receipt for the step to this file; implies --once' },
     'keep': { value: 'FILE', description: 'write your new share, encrypted to you, to this file; implies --once' },
   },

@@ -33,7 +33,9 @@ export async function revokeManualTickets(
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     if (!had) return;
-    output.say(`This ceremony's tickets (custodians' Vault tokens) could not be revoked: ${error.message}. They will expire automatically.`);
+    output.say(
+      `This ceremony's tickets (custodians' Vault tokens) could not be revoked: ${error.message}. They will expire automatically.`,
+    );
   }
 }
 

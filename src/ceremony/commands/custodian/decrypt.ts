@@ -130,7 +130,7 @@ async function prove(context: CommandContext, values: Values, share: Share, sour
     const stored = await storeProved(context, values, share, source, { salt: proof.salt, sha256: proof.sha256 });
     const outcome =
       stored === undefined
-        ? 'Not stored: the share\'s cluster, generation or custodian is unknown. Keep the file, and after the ceremony run `quorate custodian add-share FILE`.'
+        ? "Not stored: the share's cluster, generation or custodian is unknown. Keep the file, and after the ceremony run `quorate custodian add-share FILE`."
         : `Stored ${describeStoredShare(stored)}.`;
     for (const line of wrapLines(outcome)) output.say(line);
   } catch (error) {

@@ -40,7 +40,10 @@ const options = {
   'pgp-key': { value: 'KEYFILE', description: 'your OpenPGP public key (default: your custodian key)' },
   'ssh-key': { value: 'KEYFILE', description: 'your SSH key (default: your custodian key)' },
   'single': { description: 'the cluster has a single key share (32 bytes)' },
-  'merge': { value: 'ROSTER', description: "merge custodians' enrollment claim files into this roster, and print the result for review" },
+  'merge': {
+    value: 'ROSTER',
+    description: "merge custodians' enrollment claim files into this roster, and print the result for review",
+  },
   'shares': {
     value: 'N',
     description: "with --merge, for a new roster: the cluster's total number of shares",
@@ -58,7 +61,12 @@ type Values = OptionValues<typeof options>;
 /** `quorate custodian enroll`: a roster for a cluster that lives already, one claim a custodian, then merged. */
 export const command = defineCommand({
   arguments: [
-    { name: 'CLAIM', optional: true, variadic: true, description: "with --merge: the custodians' enrollment claim files" },
+    {
+      name: 'CLAIM',
+      optional: true,
+      variadic: true,
+      description: "with --merge: the custodians' enrollment claim files",
+    },
   ],
   options,
   examples: [
@@ -75,7 +83,8 @@ export const command = defineCommand({
   async run(context, values, args) {
     const { merge } = values;
     if (merge === undefined) {
-      if (args.length > 0) throw new QuorateError('usage', 'enrollment claim files can only be given with --merge ROSTER');
+      if (args.length > 0)
+        throw new QuorateError('usage', 'enrollment claim files can only be given with --merge ROSTER');
       const claim = await claimShare(context, values);
       await writeResult(context, values.output, claim, renderShareClaim(claim));
       if (values.output !== undefined) {

@@ -16,7 +16,10 @@ export const command = defineCommand({
     ...decryptOptions,
   },
   examples: [
-    { command: 'quorate custodian paper --output share.txt', text: 'a paper copy of your current share; print the file, then delete it' },
+    {
+      command: 'quorate custodian paper --output share.txt',
+      text: 'a paper copy of your current share; print the file, then delete it',
+    },
   ],
   async run(context, values) {
     const { output } = values;

@@ -55,7 +55,10 @@ export const command = defineCommand({
         'quorate custodian ticket records/ID --holder "Alice Example" --cidr 203.0.113.7/32 --remote handover --output alice.ticket',
       text: 'issues Alice a Vault token that can only submit her share to this ceremony',
     },
-    { command: 'quorate custodian ticket records/ID --end', text: "revokes all custodians' tokens, if one may have been stolen" },
+    {
+      command: 'quorate custodian ticket records/ID --end',
+      text: "revokes all custodians' tokens, if one may have been stolen",
+    },
   ],
   async run(context, values, [record = '']) {
     const { ceremony, cluster: name } = await readCeremonyIdentity(resolve(context.cwd, record));
@@ -167,7 +170,8 @@ async function bindAllTickets(
   { ceremony, home }: TicketScope,
   invitation: Invitation | undefined,
 ): Promise<void> {
-  if (invitation === undefined) throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
+  if (invitation === undefined)
+    throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
   await writeTicketPolicy(login, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
     `The tickets of ${ceremony} are now bound to step ${invitation.step.id}.`,
@@ -177,9 +181,13 @@ async function bindAllTickets(
 async function revokeAllTickets(context: CommandContext, login: TicketIssuer, ceremony: string): Promise<void> {
   await deleteTicketPolicyAndRoles(login, ceremony).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
-    throw new QuorateError('denied', `${error.message}: the tickets (custodians' Vault tokens) stay valid until they expire`, {
-      hint: error.hint ?? "Ask an administrator to delete the ACL policy of the custodians' tokens.",
-    });
+    throw new QuorateError(
+      'denied',
+      `${error.message}: the tickets (custodians' Vault tokens) stay valid until they expire`,
+      {
+        hint: error.hint ?? "Ask an administrator to delete the ACL policy of the custodians' tokens.",
+      },
+    );
   });
   context.output.result({ ceremony, ended: true }, () => [`The tickets of ${ceremony} are revoked.`]);
 }

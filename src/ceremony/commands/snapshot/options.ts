@@ -5,7 +5,10 @@ import { QuorateError } from '../../../core/errors.ts';
 
 /** The options that name a snapshot's shares. */
 export const snapshotRosterOptions = {
-  generation: { value: 'N', description: 'the share generation (in the roster) that unseals the snapshot, if it is not detected' },
+  generation: {
+    value: 'N',
+    description: 'the share generation (in the roster) that unseals the snapshot, if it is not detected',
+  },
   roster: { value: 'FILE', description: "the roster of the snapshot's shares, if the current one does not list them" },
 } as const;
 

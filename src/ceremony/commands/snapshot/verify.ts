@@ -35,7 +35,10 @@ export const command = defineCommand({
     ...openOptions,
   },
   examples: [
-    { command: 'quorate snapshot verify prod.snap', text: 'verifies checksums and manifest; needs no shares and no server' },
+    {
+      command: 'quorate snapshot verify prod.snap',
+      text: 'verifies checksums and manifest; needs no shares and no server',
+    },
     { command: 'quorate snapshot verify prod.snap --open', text: 'a full restore test; the cluster is not contacted' },
     { command: 'quorate snapshot verify prod.snap --open --seal-config seal.hcl', text: 'with auto-unseal' },
   ],

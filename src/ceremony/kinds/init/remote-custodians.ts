@@ -19,7 +19,9 @@ export function addRemoteCustodianPolicy(script: InitScript, login: CeremonyAuth
 
 export function validateRemoteCustodians(script: InitScript): readonly string[] {
   if (script['remote-custodians'] === true && script.namespace !== undefined) {
-    return ['remote-custodians cannot be combined with namespace: the token role for custodians does not cover namespaces'];
+    return [
+      'remote-custodians cannot be combined with namespace: the token role for custodians does not cover namespaces',
+    ];
   }
   return listTicketRoleWrites(script)
     .filter(({ path }) => script['first-writes'].some((one) => one.path === path))

@@ -10,7 +10,8 @@ import { type FailedRotation, readFailedRotation } from './failed-rotation.ts';
 /** Removes what the failed rotation has left in its snapshot. */
 export function cleanUpFailedRotationStep(script: RecoverScript, plan: RestorePlan): CeremonyStep {
   return postRestoreCleanupStep(plan, {
-    title: "count restored root tokens, remove the failed rotation's ceremony lock and share backup, and report the lost data",
+    title:
+      "count restored root tokens, remove the failed rotation's ceremony lock and share backup, and report the lost data",
     notes: async (run) => notes(selectRestorePeer(run, plan).name, await readFailedRotation(run, script)),
     cleanUps: [
       async (run, session) => freeLock(run, session, (await readFailedRotation(run, script)).id),

@@ -55,7 +55,8 @@ export function createRecoveryPlan(script: RecoverScript): RestorePlan {
 export function verifyRecoverySnapshotStep(script: RecoverScript): CeremonyStep {
   return {
     id: 'check',
-    title: "verify the snapshot's hash against the failed rotation's record and, for a Shamir seal, check the old roster",
+    title:
+      "verify the snapshot's hash against the failed rotation's record and, for a Shamir seal, check the old roster",
     who: 'administrator',
     done: isSnapshotRestored,
     async run(run) {

@@ -37,7 +37,10 @@ export function findRestartProblem(
     };
   }
   if (seal.removed === true) {
-    return { message: 'was removed from the Raft cluster', fix: 'Run quorate status to see how the peer can rejoin the cluster.' };
+    return {
+      message: 'was removed from the Raft cluster',
+      fix: 'Run quorate status to see how the peer can rejoin the cluster.',
+    };
   }
   if (seal.migration || (baseline.seal !== '' && seal.type !== baseline.seal)) {
     return {
@@ -46,7 +49,10 @@ export function findRestartProblem(
     };
   }
   if (seal.clusterId !== undefined && baseline.clusterId !== '' && seal.clusterId !== baseline.clusterId) {
-    return { message: 'came back as a member of another cluster', fix: 'Start the peer with its original data folder.' };
+    return {
+      message: 'came back as a member of another cluster',
+      fix: 'Start the peer with its original data folder.',
+    };
   }
   const expected = script['to-version'] ?? baseline.version;
   if (expected === '' || isSameRelease(seal.version, expected)) return undefined;

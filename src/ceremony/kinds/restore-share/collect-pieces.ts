@@ -97,7 +97,10 @@ async function collectRemotely(
     signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
     admit: async ({ custodian, piece }) => {
       if (piece === undefined)
-        throw new QuorateError('receipt-invalid', `the signed receipt from ${custodian} contains no piece of the backup passphrase`);
+        throw new QuorateError(
+          'receipt-invalid',
+          `the signed receipt from ${custodian} contains no piece of the backup passphrase`,
+        );
       await accept(run, source, pieces, await open(piece), custodian);
     },
     look: () => Promise.resolve({ counted: pieces.size, needed: threshold, over: pieces.size >= threshold, peers: [] }),

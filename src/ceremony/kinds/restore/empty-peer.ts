@@ -151,7 +151,8 @@ export function forceRestoreStep(plan: RestorePlan, throwaway: ThrowawayInitiali
     done: isSnapshotRestored,
     async run(run) {
       const { held } = throwaway;
-      if (held === undefined) throw new QuorateError('bug', 'no empty peer has been initialised to receive the snapshot');
+      if (held === undefined)
+        throw new QuorateError('bug', 'no empty peer has been initialised to receive the snapshot');
       try {
         const peer = selectRestorePeer(run, plan);
         const source = await plan.source(run);

@@ -129,7 +129,7 @@ export function unsealRestoredPeerStep(plan: RestorePlan): CeremonyStep {
       if (still === undefined)
         return recordSnapshotDecrypted(run, set, `the snapshot's shares have unsealed ${peer.name}`);
       throw new QuorateError('not-ready', `${still.peer}: ${still.why}`, {
-        hint: "Resume the ceremony with more of the shares that were valid when the snapshot was taken.",
+        hint: 'Resume the ceremony with more of the shares that were valid when the snapshot was taken.',
       });
     },
   };

@@ -44,7 +44,9 @@ export async function runUnauthenticatedPreflight(
     return isLoggedIn ? undefined : [failedCheck('login', error.message, fixLogin), closed];
   }
   if (run.remote !== undefined && !(await allowsUnauthenticatedAccess(active, 'generate-root', run.signal))) {
-    return refuse('Omit --remote: on this server, remote custodians need tickets (Vault tokens for one operation), and issuing them requires authentication.');
+    return refuse(
+      'Omit --remote: on this server, remote custodians need tickets (Vault tokens for one operation), and issuing them requires authentication.',
+    );
   }
   return [
     passedCheck(UNAUTHENTICATED_CHECK_CODE, `${session.peer.name} allows unauthenticated root token generation`),

@@ -216,7 +216,10 @@ function otherFinding(one: UnrelatedQuorumOperation, alone: boolean): AuditFindi
   const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${formatCount(one.calls, 'request', 'requests')}, ${how}`;
   if (one.meanwhile) return ['error', `operation without a ceremony record: ${what}`];
   // Whoever has one record alone cannot know of other ceremonies.
-  return [alone ? 'note' : 'unchecked', `operation at another time, whose ceremony record is not stored next to this one: ${what}`];
+  return [
+    alone ? 'note' : 'unchecked',
+    `operation at another time, whose ceremony record is not stored next to this one: ${what}`,
+  ];
 }
 
 /** Clients choose what they are called. */

@@ -54,9 +54,13 @@ export function createReceiptJournal(file: string, { ceremony, task, round }: In
       if (line !== undefined) {
         const { body } = parseReceipt(line);
         if (formatReceiptSubject(body) === subject) return { kind: 'done', line, body };
-        throw new QuorateError('file-exists', `${file} already contains a signed receipt for another ceremony or step`, {
-          hint: 'Name another file with --receipt.',
-        });
+        throw new QuorateError(
+          'file-exists',
+          `${file} already contains a signed receipt for another ceremony or step`,
+          {
+            hint: 'Name another file with --receipt.',
+          },
+        );
       }
       const [of = '', text = ''] = ((await ignoreMissingFile(readTextFile(pending))) ?? '').split('\n');
       if (of !== subject) return { kind: 'nothing' };

@@ -36,9 +36,13 @@ export function parseUnwrappedTicket(plaintext: Secret, ceremony: string, custod
   if (v.is(opened, found) && found.ceremony === ceremony && found.holder === custodian) {
     return Secret.fromText(found.token);
   }
-  throw new QuorateError('invitation-invalid', 'the encrypted message in the invitation is not your ticket (Vault token) for this ceremony', {
-    hint: 'Do not send your share. Call the administrator.',
-  });
+  throw new QuorateError(
+    'invitation-invalid',
+    'the encrypted message in the invitation is not your ticket (Vault token) for this ceremony',
+    {
+      hint: 'Do not send your share. Call the administrator.',
+    },
+  );
 }
 
 /**
@@ -103,7 +107,8 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
       const reply = await session.request(...apiCall('unwrap'));
       const { auth } = (reply.body ?? {}) as { auth?: { client_token?: unknown } };
       if (reply.status !== 200) throw createTicketUnwrapError('another client has just unwrapped the token');
-      if (typeof auth?.client_token !== 'string') throw createTicketUnwrapError('the wrapped response does not contain a token');
+      if (typeof auth?.client_token !== 'string')
+        throw createTicketUnwrapError('the wrapped response does not contain a token');
       return Secret.fromText(auth.client_token);
     } finally {
       session.close();

@@ -59,7 +59,9 @@ async function checkRotation(
     throw createScriptMismatchError('the new shares would take effect without verification');
   if (task.use === 'drill') {
     if (size !== '1 of 1')
-      throw createScriptMismatchError(`the rotation would issue ${size} shares, but a drill issues one throwaway share`);
+      throw createScriptMismatchError(
+        `the rotation would issue ${size} shares, but a drill issues one throwaway share`,
+      );
     return [`a drill: it issues one throwaway share, and is then cancelled; ${counted}`];
   }
   if (!issues) return [`a new root key, which issues no shares; ${counted}`];

@@ -58,7 +58,9 @@ export const command = defineCommand({
         '- passes it to the program with the shares, as "tls"',
     },
     'ready': { description: 'with --exec: notify systemd that the unit is ready, just before the program starts' },
-    'first-boot': { description: 'trust the KV store without a rollback check, because this node has no local state yet' },
+    'first-boot': {
+      description: 'trust the KV store without a rollback check, because this node has no local state yet',
+    },
     'acknowledgements': {
       value: 'FILE',
       description: "export of the other nodes' stores (quorate shares status --export), for a node that lost its state",
@@ -271,5 +273,6 @@ function report(
   }
   if (commitment === 'unchecked')
     context.output.say('the share was not checked against a commitment: quorate cannot verify its scheme');
-  if (unacknowledged !== undefined) context.output.warn(`this node has not acknowledged its share of the epoch yet: ${unacknowledged.message}`);
+  if (unacknowledged !== undefined)
+    context.output.warn(`this node has not acknowledged its share of the epoch yet: ${unacknowledged.message}`);
 }

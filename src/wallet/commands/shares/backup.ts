@@ -21,7 +21,11 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...nodeCommandOptions,
-    to: { value: 'DIR', repeat: true, description: 'existing folder for a backup copy, in addition to those in quorate.yaml' },
+    to: {
+      value: 'DIR',
+      repeat: true,
+      description: 'existing folder for a backup copy, in addition to those in quorate.yaml',
+    },
     region: { value: 'NAME', description: 'region where the --to folders are located' },
   },
   examples: [

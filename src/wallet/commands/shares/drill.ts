@@ -21,7 +21,10 @@ const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
 /** `quorate shares drill BACKUP`: a custodian proves alone that they can read their piece. Nothing is put together. */
 export const command = defineCommand({
   arguments: [
-    { name: 'BACKUP', description: 'backup folder; a custodian needs only its manifest and their own passphrase piece' },
+    {
+      name: 'BACKUP',
+      description: 'backup folder; a custodian needs only its manifest and their own passphrase piece',
+    },
   ],
   options: {
     as: { value: 'NAME', description: 'your custodian name; omit it to check the recorded backup drills' },

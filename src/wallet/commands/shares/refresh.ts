@@ -30,14 +30,19 @@ export const command = defineCommand({
   options: {
     ...nodeCommandOptions,
     wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to switch to the new epoch' },
-    next: { description: 'for an operator, with --wait: wait for a new epoch, even if no node has stored a new share yet' },
+    next: {
+      description: 'for an operator, with --wait: wait for a new epoch, even if no node has stored a new share yet',
+    },
     abandon: {
       value: 'EPOCH',
       description:
         'with --node: abandon this epoch for all nodes, unless this node has signed it; for a committed epoch, abandon this ' +
         "node's lost share",
     },
-    republish: { description: "with --node: publish this node's copy of the signed epoch commit record, if no node's KV store has it" },
+    republish: {
+      description:
+        "with --node: publish this node's copy of the signed epoch commit record, if no node's KV store has it",
+    },
   },
   examples: [
     {

@@ -24,7 +24,8 @@ export const command = defineCommand({
     'key': { value: 'PUBLIC-KEY', description: "the node's new public key, as printed by quorate shares enroll" },
     'last-epoch': {
       value: 'N',
-      description: 'last share epoch for which the old signing key is valid (default: the last epoch it signed in any store)',
+      description:
+        'last share epoch for which the old signing key is valid (default: the last epoch it signed in any store)',
     },
     'yes': { description: 'change quorate.yaml without asking' },
   },
@@ -111,9 +112,13 @@ async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, n
     ...statements.filter((one) => one.node === node).map((one) => getVerifiedStatementEpoch(wallet, one) ?? 0),
   );
   if (last > 0) return last;
-  throw new QuorateError('epoch-uncommitted', `no KV store has an epoch statement signed with ${node}'s current signing key`, {
-    hint: "If the stores are new, set --last-epoch to the last backup's epoch. For a wallet without shares, set it to 0.",
-  });
+  throw new QuorateError(
+    'epoch-uncommitted',
+    `no KV store has an epoch statement signed with ${node}'s current signing key`,
+    {
+      hint: "If the stores are new, set --last-epoch to the last backup's epoch. For a wallet without shares, set it to 0.",
+    },
+  );
 }
 
 function withNewKey(text: string, node: readonly string[], key: string, former: object): string {

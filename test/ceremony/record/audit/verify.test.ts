@@ -88,7 +88,9 @@ describe('a record and the audit logs', () => {
     const beside = summariseRecordForAudit(recordOf('theirs', 299, ...rootToken('n2')));
     const { wrong } = await compare([log], { others: () => Promise.resolve([beside]) });
     expect(wrong).toEqual([
-      expect.stringMatching(/^unchecked: operation at another time, whose ceremony record is not stored next to this one/),
+      expect.stringMatching(
+        /^unchecked: operation at another time, whose ceremony record is not stored next to this one/,
+      ),
     ]);
   });
 

@@ -103,7 +103,8 @@ export async function answerInvitation(
   let body: ReceiptBody;
   if (message !== undefined)
     body = await proveShare(participant, joining, message.ciphertext, { ...options, otherRosters });
-  else if (roster === undefined) throw new QuorateError('bug', 'the ceremony invitation requests neither a share nor a decryption test');
+  else if (roster === undefined)
+    throw new QuorateError('bug', 'the ceremony invitation requests neither a share nor a decryption test');
   else {
     const { wanted } = invitation;
     const share = await options.readShare({ roster, otherRosters, clusterNames, wanted });

@@ -103,9 +103,13 @@ async function readPiece(
   if (source !== undefined) return readShareSource(context, gpg, source, options);
   const message = Buffer.from(messages.find(({ holder }) => holder === name)?.ciphertext ?? '', 'base64');
   if (sha256(message) === encrypted) return gpg.decrypt(message, options);
-  throw new QuorateError('invitation-invalid', `the ceremony invitation does not contain the backup piece (passphrase part) of ${name}`, {
-    hint: 'Use --share-file with your file from another copy of the backup.',
-  });
+  throw new QuorateError(
+    'invitation-invalid',
+    `the ceremony invitation does not contain the backup piece (passphrase part) of ${name}`,
+    {
+      hint: 'Use --share-file with your file from another copy of the backup.',
+    },
+  );
 }
 
 function showRequest(
@@ -121,7 +125,9 @@ function showRequest(
     ['backup', `${node} of ${wallet}, epoch ${epoch}, created on ${manifest.created.slice(0, 10)}`],
     [
       'purpose',
-      script.trial === true ? 'a trial restore: the share is only decrypted and verified' : 'the share is restored to the node',
+      script.trial === true
+        ? 'a trial restore: the share is only decrypted and verified'
+        : 'the share is restored to the node',
     ],
     ['recipient', `${node}, verified with its signing key in your quorate.yaml`],
     ['words', deriveVerificationWords(invitation).join(' ')],

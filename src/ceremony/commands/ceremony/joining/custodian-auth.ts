@@ -103,9 +103,13 @@ export class CustodianAuthenticator {
         const message = `your ticket (Vault token) in the invitation cannot be decrypted: ${ticketError.message}`;
         throw new QuorateError(ticketError.code, message, { hint: ticketError.hint });
       }
-      throw new QuorateError('token-missing', 'the server requires a Vault token, and the ceremony invitation has none (no ticket) for you', {
-        hint: 'Ask the administrator for a ticket (temporary Vault token) and pass it with --ticket, or configure your own auth method under auth in quorate.yaml.',
-      });
+      throw new QuorateError(
+        'token-missing',
+        'the server requires a Vault token, and the ceremony invitation has none (no ticket) for you',
+        {
+          hint: 'Ask the administrator for a ticket (temporary Vault token) and pass it with --ticket, or configure your own auth method under auth in quorate.yaml.',
+        },
+      );
     }
   }
 }

@@ -181,7 +181,9 @@ export class JoinSession {
     if (when === 'if needed' && this.#ticketOf === undefined && this.#channels.sharesFolder(invitation)) return;
     this.#ticketOf = invitation;
     if (when === 'if needed' && participant.keys.needsPassphrase()) {
-      this.#say('Your passphrase decrypts your ticket (Vault token), which is used to fetch the next steps. No share is sent.');
+      this.#say(
+        'Your passphrase decrypts your ticket (Vault token), which is used to fetch the next steps. No share is sent.',
+      );
     }
     try {
       const token = await login.openEnclosedTicket(invitation);
@@ -191,7 +193,9 @@ export class JoinSession {
     } catch (error) {
       rethrowUnexpected(error);
       if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
-      this.#say(`Your ticket (Vault token) cannot be decrypted: ${error.message}. You will need later invitations as files.`);
+      this.#say(
+        `Your ticket (Vault token) cannot be decrypted: ${error.message}. You will need later invitations as files.`,
+      );
     }
   }
 
