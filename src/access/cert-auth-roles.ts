@@ -5,7 +5,7 @@ import { applyResourceChanges } from '../vault/setup/apply.ts';
 import { type ResourceChange, diffResource, diffResources } from '../vault/setup/diff.ts';
 import type { VaultResource } from '../vault/setup/resource.ts';
 import { readDefaultIssuer } from './engines/issuers.ts';
-import { buildCertAuthResources, type IssuedCertAuthRole, listIssuedCertRoles } from './resources.ts';
+import { buildCertAuthResources, type PkiBackedCertAuthRole, listPkiBackedCertAuthRoles } from './resources.ts';
 import type { AccessSetup } from './schema.ts';
 
 interface Options {
@@ -27,7 +27,7 @@ export async function planCertAuthRoles(
 ): Promise<{ readonly changes: readonly ResourceChange[]; readonly waiting: readonly string[] }> {
   const changes: ResourceChange[] = [];
   const waiting: string[] = [];
-  for (const role of listIssuedCertRoles(setup)) {
+  for (const role of listPkiBackedCertAuthRoles(setup)) {
     const { authority, name } = role;
     const resources = async (): Promise<readonly VaultResource[] | undefined> => {
       const certificate = await readRoleCaCertificate(session, role, signal);
@@ -58,7 +58,7 @@ export async function planCertAuthRoles(
 /** The certificate of whoever signs a role's keys, PEM. */
 export const readRoleCaCertificate = async (
   session: PeerSession,
-  { authority }: IssuedCertAuthRole,
+  { authority }: PkiBackedCertAuthRole,
   signal: AbortSignal,
 ): Promise<string | undefined> => (await readDefaultIssuer(session, authority, signal))?.certificate.toString();
 

@@ -8,10 +8,10 @@ import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { NEW_KEY_FLAGS } from './idempotent-key.ts';
+import { FIRST_ISSUE_RESULT_FLAGS } from './idempotent-key.ts';
 import type { AccessKey, IssuedAccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 import { CERTIFICATE_URN_PREFIX } from './resources.ts';
-import type { RoleKeyManager } from './role-keys.ts';
+import type { AccessKeyManager } from './role-keys.ts';
 
 /*
  * Keys that are client certificates. An engine of the server signs them; their private keys are made here, and never sent.
@@ -42,10 +42,10 @@ interface CertificateRoleContext {
  * Undefined for a role that is not there, or whose certificates somebody else issues.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function openCertificateKeys(
+export async function createClientCertificateManager(
   session: ClusterSession,
   at: AuthRoleRef,
-): Promise<RoleKeyManager | undefined> {
+): Promise<AccessKeyManager | undefined> {
   const reply = await session.request(...apiCall('readCertRole', { mount_point: at.mount, role_name: at.role }));
   if (reply.status !== 200) return undefined;
   const live = getResponseData(reply);
@@ -86,7 +86,7 @@ export async function openCertificateKeys(
           hint: `Role ${at.role} uses client certificates, which work from every network that the role allows.`,
         });
       }
-      return { ...(await issue(place, request)), ...NEW_KEY_FLAGS };
+      return { ...(await issue(place, request)), ...FIRST_ISSUE_RESULT_FLAGS };
     },
     // Whoever has a certificate is judged by the role alone, which is there.
     waitForPeers: () => Promise.resolve([]),

@@ -2,13 +2,13 @@ import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
-import { type IdempotencyClaim, IdempotencyKey, issueIdempotently } from '../credentials/idempotency.ts';
+import { type IdempotentIssueAttempt, IdempotencyKey, issueIdempotently } from '../credentials/idempotency.ts';
 import {
   revokeSecretId,
   revokeMatchingSecretIds,
   lookUpSecretId,
   type IssuedAccessKey,
-  issueSecretIdKey,
+  issueAppRoleSecretId,
   type AccessKeyRequest,
   listSecretIds,
   type AuthRoleRef,
@@ -27,7 +27,7 @@ const claimed = v.object({
 });
 const issued = v.object({ secret: v.string() });
 
-export interface IdempotentAccessKey extends IssuedAccessKey {
+export interface AccessKeyIssueResult extends IssuedAccessKey {
   /** Whether an earlier run made it. */
   readonly again: boolean;
   /** Whether the key that an earlier run made was revoked or has expired, so that this is another one. */
@@ -37,7 +37,7 @@ export interface IdempotentAccessKey extends IssuedAccessKey {
 }
 
 /** Of a key that no earlier run can have made. */
-export const NEW_KEY_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
+export const FIRST_ISSUE_RESULT_FLAGS = { again: false, afterEnded: false, replaced: false } as const;
 
 /**
  * The key that an idempotency key stands for: the earlier one while it lives, else a new one.
@@ -46,22 +46,26 @@ export const NEW_KEY_FLAGS = { again: false, afterEnded: false, replaced: false 
  * check-and-set, has made the one that counts; everybody else revokes their own. A key of somebody who died in between was
  * given to nobody, and is found by its claim. No secret is ever registered twice, so one that was revoked stays so.
  * @param ask what is wanted; only called where there is nothing yet.
- * @throws QuorateError `usage` (no identity), `idempotency-busy`, and as `issueSecretIdKey`.
+ * @throws QuorateError `usage` (no identity), `idempotency-busy`, and as `issueAppRoleSecretId`.
  */
 export async function issueSecretIdIdempotently(
   session: ClusterSession,
   at: AuthRoleRef,
   ask: () => Promise<AccessKeyRequest>,
   idempotencyKey: string,
-): Promise<IdempotentAccessKey> {
+): Promise<AccessKeyIssueResult> {
   let afterEnded = false;
   /** The ID of another job's claim, under which that job may have created a key too. */
   let sharedClaim: string | undefined;
-  const claimFor = (request: AccessKeyRequest, isShared: boolean): IdempotencyClaim<IdempotentAccessKey> => ({
+  const claimFor = (request: AccessKeyRequest, isShared: boolean): IdempotentIssueAttempt<AccessKeyIssueResult> => ({
     content: { request },
     async issue(claim) {
       sharedClaim = isShared ? claim : undefined;
-      return { ...(await issueSecretIdKey(session, at, request, { claim })), ...NEW_KEY_FLAGS, afterEnded };
+      return {
+        ...(await issueAppRoleSecretId(session, at, request, { claim })),
+        ...FIRST_ISSUE_RESULT_FLAGS,
+        afterEnded,
+      };
     },
   });
   const findStored = async (text: string): Promise<IssuedAccessKey | undefined> => {
@@ -76,7 +80,7 @@ export async function issueSecretIdIdempotently(
     await revokeSecretId(session, at, accessor);
   };
 
-  const key = await issueIdempotently<IdempotentAccessKey>(
+  const key = await issueIdempotently<AccessKeyIssueResult>(
     IdempotencyKey.at(session, ['access', at.mount, at.role, idempotencyKey], HINT),
     {
       async restore(content) {

@@ -9,7 +9,7 @@ import {
 } from '../vault/audit/read.ts';
 import type { AccessKey } from './secret-ids.ts';
 
-export interface AccessKeyUse {
+export interface AccessKeyLastUse {
   /** Milliseconds since 1970. */
   readonly at: number;
   /** The client's address, as the server saw it. */
@@ -19,7 +19,7 @@ export interface AccessKeyUse {
 /** The logins with API keys in a set of audit logs. */
 export interface AccessKeyUsage {
   /** The last login by each key's id, which audit logs have in plaintext. */
-  readonly lastUses: ReadonlyMap<string, AccessKeyUse>;
+  readonly lastUses: ReadonlyMap<string, AccessKeyLastUse>;
   readonly logs: readonly AuditLogSummary[];
   /** The reasons why a login may have been missed. */
   readonly gaps: readonly string[];
@@ -32,7 +32,7 @@ export async function readAccessKeyUsage(
   inputs: readonly AuditLogInput[],
   signal?: AbortSignal,
 ): Promise<AccessKeyUsage> {
-  const lastUses = new Map<string, AccessKeyUse>();
+  const lastUses = new Map<string, AccessKeyLastUse>();
   // Only the response to a login names the key.
   const unanswered = new Set<string>();
   const logs = await readAuditLogs(
@@ -58,5 +58,5 @@ export async function readAccessKeyUsage(
 }
 
 /** Whether the logs show that a key was not used in their time. A key that another tool issued has no id to search for. */
-export const isKeyAbsentFromLogs = ({ id }: AccessKey, { lastUses, logs, gaps }: AccessKeyUsage): boolean =>
+export const isAccessKeyAbsentFromAuditLogs = ({ id }: AccessKey, { lastUses, logs, gaps }: AccessKeyUsage): boolean =>
   id !== undefined && logs.length > 0 && gaps.length === 0 && !lastUses.has(id);

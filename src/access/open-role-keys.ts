@@ -2,29 +2,33 @@ import { isQuorateError } from '../core/errors.ts';
 import { listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/cluster/peer.ts';
 import { getVaultCliName } from '../vault/cluster/cli-name.ts';
-import { openCertificateKeys } from './certificate-keys.ts';
-import { NEW_KEY_FLAGS, issueSecretIdIdempotently } from './idempotent-key.ts';
+import { createClientCertificateManager } from './certificate-keys.ts';
+import { FIRST_ISSUE_RESULT_FLAGS, issueSecretIdIdempotently } from './idempotent-key.ts';
 import {
   revokeSecretId,
-  issueSecretIdKey,
+  issueAppRoleSecretId,
   listSecretIds,
   readAppRole,
   type AuthRoleRef,
   awaitSecretIdReplication,
 } from './secret-ids.ts';
-import type { RoleKeyManager } from './role-keys.ts';
+import type { AccessKeyManager } from './role-keys.ts';
 
 /**
  * The keys of a role, whichever kind they are.
  * @param mount of its method; by default AppRole's, and then that of certificates.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function openRoleKeys(session: ClusterSession, role: string, mount?: string): Promise<RoleKeyManager> {
+export async function loadAccessKeyManager(
+  session: ClusterSession,
+  role: string,
+  mount?: string,
+): Promise<AccessKeyManager> {
   try {
-    return await openSecretIdKeys(session, { mount: mount ?? 'approle', role });
+    return await createSecretIdManager(session, { mount: mount ?? 'approle', role });
   } catch (error) {
     if (!isQuorateError(error, 'denied') && !isQuorateError(error, 'server-error')) throw error;
-    const certificates = await openCertificateKeys(session, { mount: mount ?? 'cert', role });
+    const certificates = await createClientCertificateManager(session, { mount: mount ?? 'cert', role });
     if (certificates !== undefined) return certificates;
     throw error;
   }
@@ -35,15 +39,15 @@ export async function openRoleKeys(session: ClusterSession, role: string, mount?
  * @param warn is told what this login may not see.
  * @throws QuorateError `denied`, `server-error`.
  */
-export async function openAllRoleKeys(
+export async function loadAllAccessKeyManagers(
   session: ClusterSession,
   mount: string | undefined,
   warn: (text: string) => void,
-): Promise<readonly RoleKeyManager[]> {
-  const found: RoleKeyManager[] = [];
+): Promise<readonly AccessKeyManager[]> {
+  const found: AccessKeyManager[] = [];
   const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
   for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
-    found.push(await openSecretIdKeys(session, { mount: approle, role }));
+    found.push(await createSecretIdManager(session, { mount: approle, role }));
   }
   const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
@@ -51,14 +55,14 @@ export async function openAllRoleKeys(
     return [];
   });
   for (const role of await certificates) {
-    const keys = await openCertificateKeys(session, { mount: cert, role });
+    const keys = await createClientCertificateManager(session, { mount: cert, role });
     if (keys !== undefined) found.push(keys);
   }
   return found;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
-export async function openSecretIdKeys(session: ClusterSession, at: AuthRoleRef): Promise<RoleKeyManager> {
+export async function createSecretIdManager(session: ClusterSession, at: AuthRoleRef): Promise<AccessKeyManager> {
   const role = await readAppRole(session, at);
   return {
     at,
@@ -66,7 +70,7 @@ export async function openSecretIdKeys(session: ClusterSession, at: AuthRoleRef)
     list: () => listSecretIds(session, at),
     issue: async (ask, { wrap, once }) =>
       once === undefined
-        ? { ...(await issueSecretIdKey(session, at, await ask(), { wrap })), ...NEW_KEY_FLAGS }
+        ? { ...(await issueAppRoleSecretId(session, at, await ask(), { wrap })), ...FIRST_ISSUE_RESULT_FLAGS }
         : issueSecretIdIdempotently(session, at, ask, once),
     waitForPeers: (key, signal) => awaitSecretIdReplication(session, at, key, signal),
     end: (accessor) => revokeSecretId(session, at, accessor),

@@ -5,7 +5,7 @@ import type { ResponseFields } from '../vault/responses/parse.ts';
 import type { ResourceChange } from '../vault/setup/diff.ts';
 import { type StaleResource, findStaleAuthRoles } from '../vault/setup/stale-resources.ts';
 import { findObsoleteEngineRoles, findObsoleteTransitTokenRoles, findUnmanagedEngine } from './engines/ownership.ts';
-import { keyAdminPolicyName, listRolesWithIssuedKeys, rolePolicyName } from './resources.ts';
+import { accessKeyAdminPolicyName, listRolesWithAccessKeys, rolePolicyName } from './resources.ts';
 import { type AccessSetup, listAuthRolePaths } from './schema.ts';
 
 const policiesOf = (login: ResponseFields): readonly string[] =>
@@ -77,8 +77,8 @@ export async function findObsoleteAccessResources(
     (await session.list(folder, { signal }))
       .filter((name) => name.startsWith(own) && !wanted.has(name.slice(own.length)))
       .map((name) => ({ path: `${folder}/${name}`, lines: [] }));
-  const keeper = keyAdminPolicyName(setup);
-  const isKept = listRolesWithIssuedKeys(setup).length > 0;
+  const keeper = accessKeyAdminPolicyName(setup);
+  const isKept = listRolesWithAccessKeys(setup).length > 0;
   const policies = await session.list(listPath('listAclPolicies'), { signal });
   return [
     ...logins,

@@ -1,4 +1,4 @@
-import { createPlainResource, type PolicyRule, renderPolicyHcl, type VaultResource } from '../vault/setup/resource.ts';
+import { createVaultResource, type PolicyRule, renderPolicyHcl, type VaultResource } from '../vault/setup/resource.ts';
 import { getAuthRolePath, buildAuthResources, type AuthRoleSpec } from '../vault/setup/auth-roles.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { IDEMPOTENCY_HEADER } from '../vault/http/idempotency-header.ts';
@@ -13,22 +13,23 @@ import type { AccessRole, AccessSetup, LoadedAccessSetup } from './schema.ts';
 export const rolePolicyName = ({ name }: Pick<AccessSetup, 'name'>, role: string): string =>
   `quorate-access.${name}.${role}`;
 /** The policy of whoever looks after the keys of a file's roles. */
-export const keyAdminPolicyName = ({ name }: Pick<AccessSetup, 'name'>): string => `quorate-access.${name}`;
+export const accessKeyAdminPolicyName = ({ name }: Pick<AccessSetup, 'name'>): string => `quorate-access.${name}`;
 
-export type IssuedCertAuthRole = Extract<AccessRole, { readonly method: 'cert' }> & { readonly authority: string };
+export type PkiBackedCertAuthRole = Extract<AccessRole, { readonly method: 'cert' }> & { readonly authority: string };
 
 /** The roles whose keys are certificates that an engine of the server signs. */
-export const listIssuedCertRoles = ({ roles }: Pick<AccessSetup, 'roles'>): readonly IssuedCertAuthRole[] =>
-  roles.filter((one): one is IssuedCertAuthRole => one.method === 'cert' && one.authority !== undefined);
+export const listPkiBackedCertAuthRoles = ({ roles }: Pick<AccessSetup, 'roles'>): readonly PkiBackedCertAuthRole[] =>
+  roles.filter((one): one is PkiBackedCertAuthRole => one.method === 'cert' && one.authority !== undefined);
 
 /** Those of which `quorate access key` makes the keys. */
-export const listRolesWithIssuedKeys = (setup: Pick<AccessSetup, 'roles'>): readonly AccessRole[] => [
+export const listRolesWithAccessKeys = (setup: Pick<AccessSetup, 'roles'>): readonly AccessRole[] => [
   ...setup.roles.filter(({ method }) => method === 'approle'),
-  ...listIssuedCertRoles(setup),
+  ...listPkiBackedCertAuthRoles(setup),
 ];
 
 /** How the policy of a key's logins begins: several files may have keys in one engine. */
-export const policyOwnerComment = (setup: Pick<AccessSetup, 'name'>): string => `# ${keyAdminPolicyName(setup)}\n`;
+export const policyOwnerComment = (setup: Pick<AccessSetup, 'name'>): string =>
+  `# ${accessKeyAdminPolicyName(setup)}\n`;
 
 /** Everybody may look at and end their own login. */
 const OWN_TOKEN_RULES: readonly PolicyRule[] = [
@@ -37,7 +38,7 @@ const OWN_TOKEN_RULES: readonly PolicyRule[] = [
 ];
 
 /** What not every server can. */
-export interface ServerFeatures {
+export interface SupportedVaultFeatures {
   /** Demand check-and-set of whoever writes a policy. */
   readonly checksPolicies: boolean;
   /** Limit the logins of one role of the cert method. Vault 1.14 takes such a limit, and lets everybody in. */
@@ -51,29 +52,29 @@ export interface ServerFeatures {
  */
 export function buildAccessResources(
   { setup, files }: LoadedAccessSetup,
-  abilities: ServerFeatures,
+  abilities: SupportedVaultFeatures,
 ): readonly VaultResource[] {
   const { roles, 'check-and-set': checked } = setup;
   const refused = abilities.limitsLifetimes ? new Map<string, string>() : lifetimeParameters(setup);
   const policy = (name: string, rules: readonly PolicyRule[], begin = ''): VaultResource =>
-    createPlainResource(`sys/policies/acl/${name}`, {
+    createVaultResource(`sys/policies/acl/${name}`, {
       policy: begin + renderPolicyHcl(rules, refused),
       ...(abilities.checksPolicies ? { cas_required: checked.policies } : {}),
     });
-  const keyed = listRolesWithIssuedKeys(setup);
+  const keyed = listRolesWithAccessKeys(setup);
   const withSecrets = keyed.filter(({ method }) => method === 'approle');
   // Certificates come after the engines that sign them.
-  const late = new Set(listIssuedCertRoles(setup).map(getAuthRolePath));
+  const late = new Set(listPkiBackedCertAuthRoles(setup).map(getAuthRolePath));
   const logins = buildAuthResources(loginsOf(setup), files).filter(({ path }) => !late.has(path));
   return [
     ...checked.stores.flatMap((mount): readonly VaultResource[] => [
       { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
-      createPlainResource(`${mount}/config`, { cas_required: true }),
+      createVaultResource(`${mount}/config`, { cas_required: true }),
     ]),
     ...(withSecrets.length > 0 ? idempotencyStoreResources() : []),
     ...roles.map((one) => policy(rolePolicyName(setup, one.name), [...rulesOf(one), ...OWN_TOKEN_RULES])),
     ...(keyed.length > 0
-      ? [policy(keyAdminPolicyName(setup), [...buildKeyAdminRules(setup), ...OWN_TOKEN_RULES])]
+      ? [policy(accessKeyAdminPolicyName(setup), [...buildKeyAdminRules(setup), ...OWN_TOKEN_RULES])]
       : []),
     ...setup['encryption-keys'].flatMap((key) => [
       policy(
@@ -81,7 +82,7 @@ export function buildAccessResources(
         [...buildTransitKeyRules(key), ...OWN_TOKEN_RULES],
         policyOwnerComment(setup),
       ),
-      createPlainResource(
+      createVaultResource(
         `auth/token/roles/${transitTokenRoleName(key.mount, key.name)}`,
         buildTransitTokenRole(setup, key),
       ),
@@ -93,7 +94,7 @@ export function buildAccessResources(
       .flatMap((one) => rateLimit(setup, one)),
     ...(setup['audit-idempotency-key']
       ? [
-          createPlainResource(`sys/config/auditing/request-headers/${IDEMPOTENCY_HEADER.toLowerCase()}`, {
+          createVaultResource(`sys/config/auditing/request-headers/${IDEMPOTENCY_HEADER.toLowerCase()}`, {
             hmac: false,
           }),
         ]
@@ -114,7 +115,7 @@ export const CERTIFICATE_URN_PREFIX = 'urn:quorate:';
  */
 export function buildCertAuthResources(
   setup: AccessSetup,
-  role: IssuedCertAuthRole,
+  role: PkiBackedCertAuthRole,
   authority: string,
   flavour: ServerProduct,
 ): readonly VaultResource[] {
@@ -139,7 +140,7 @@ export function buildCertAuthResources(
   const names = { allowed_organizational_units: [role.authority], allowed_uri_sans: [mark] };
   const login = buildAuthResources(loginsOf(setup), new Map()).filter((one) => one.path === path);
   return [
-    createPlainResource(pkiSigningRolePath(setup, role), signing),
+    createVaultResource(pkiSigningRolePath(setup, role), signing),
     ...login.map((one) => ({ ...one, data: { ...one.data, ...names, certificate: authority } })),
   ];
 }
@@ -147,10 +148,10 @@ export function buildCertAuthResources(
 /** The same as for secret ids. */
 const DEFAULT_CERTIFICATE_TTL_SECONDS = 30 * 86_400;
 
-export const pkiSigningRolePath = (setup: AccessSetup, { authority, name }: IssuedCertAuthRole): string =>
+export const pkiSigningRolePath = (setup: AccessSetup, { authority, name }: PkiBackedCertAuthRole): string =>
   `${authority}/roles/${rolePolicyName(setup, name)}`;
 
-const signPath = (setup: AccessSetup, { authority, name }: IssuedCertAuthRole): string =>
+const signPath = (setup: AccessSetup, { authority, name }: PkiBackedCertAuthRole): string =>
   `${authority}/sign/${rolePolicyName(setup, name)}`;
 
 /**
@@ -158,7 +159,7 @@ const signPath = (setup: AccessSetup, { authority, name }: IssuedCertAuthRole): 
  * service that still has its old key would stop all others. Keys of 32 random bytes need no such protection.
  */
 const disableUserLockout = (mount: string): VaultResource =>
-  createPlainResource(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
+  createVaultResource(`sys/auth/${mount}/tune`, { user_lockout_config: { lockout_disable: true } });
 
 const rulesOf = ({ allow }: AccessRole): readonly PolicyRule[] =>
   Object.entries(allow).map(([path, can]) => [path, ...can] as const);
@@ -166,7 +167,7 @@ const rulesOf = ({ allow }: AccessRole): readonly PolicyRule[] =>
 /** On Vault (1.14.0 to 2.0.1) a request with `not_after` gets a certificate that outlives the role's TTL. */
 const lifetimeParameters = (setup: AccessSetup): ReadonlyMap<string, string> =>
   new Map([
-    ...listIssuedCertRoles(setup).map((role) => [signPath(setup, role), 'not_after'] as const),
+    ...listPkiBackedCertAuthRoles(setup).map((role) => [signPath(setup, role), 'not_after'] as const),
     ...setup.certificates.flatMap(({ mount, roles }) =>
       roles.flatMap(({ name }) => ['issue', 'sign'].map((how) => [`${mount}/${how}/${name}`, 'not_after'] as const)),
     ),
@@ -192,7 +193,7 @@ function buildKeyAdminRules(setup: AccessSetup): readonly PolicyRule[] {
 }
 
 const certificateRules = (setup: AccessSetup): readonly PolicyRule[] =>
-  listIssuedCertRoles(setup).flatMap((role): readonly PolicyRule[] => {
+  listPkiBackedCertAuthRoles(setup).flatMap((role): readonly PolicyRule[] => {
     const { authority, mount, name } = role;
     return [
       [getAuthRolePath(role), 'read'],
@@ -212,5 +213,5 @@ function rateLimit(setup: AccessSetup, one: AccessRole): readonly VaultResource[
   const rate = one['logins-per-minute'];
   if (rate === undefined) return [];
   const path = `sys/quotas/rate-limit/${rolePolicyName(setup, one.name)}`;
-  return [createPlainResource(path, { path: `auth/${one.mount}/`, role: one.name, rate, interval: 60 })];
+  return [createVaultResource(path, { path: `auth/${one.mount}/`, role: one.name, rate, interval: 60 })];
 }

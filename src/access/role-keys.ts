@@ -1,8 +1,8 @@
-import type { IdempotentAccessKey } from './idempotent-key.ts';
+import type { AccessKeyIssueResult } from './idempotent-key.ts';
 import type { AccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
 
 /** The keys of one role: secret ids of an AppRole, or client certificates. */
-export interface RoleKeyManager {
+export interface AccessKeyManager {
   readonly at: AuthRoleRef;
   readonly role: AuthRoleSettings;
   /** All that work, oldest first. @throws QuorateError `denied`, `server-error`. */
@@ -15,7 +15,7 @@ export interface RoleKeyManager {
   issue(
     ask: () => Promise<AccessKeyRequest>,
     options: { readonly wrap?: number | undefined; readonly once?: string | undefined },
-  ): Promise<IdempotentAccessKey>;
+  ): Promise<AccessKeyIssueResult>;
   /** Waits until a new key works at each peer. @returns those at which it does not, after a while. */
   waitForPeers(key: AccessKey, signal: AbortSignal): Promise<readonly string[]>;
   /**

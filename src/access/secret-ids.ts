@@ -182,7 +182,7 @@ export interface SecretIdIssueOptions {
  * meanwhile. One whose reply was lost is found by its metadata and revoked, and another is asked for.
  * @throws QuorateError `denied`, `server-error`; `outcome-unknown` when nobody can say whether one was made.
  */
-export async function issueSecretIdKey(
+export async function issueAppRoleSecretId(
   session: ClusterSession,
   at: AuthRoleRef,
   request: AccessKeyRequest,
@@ -301,12 +301,16 @@ export function getCappedTtlSeconds({ created, expires }: AccessKey, wanted: num
 }
 
 /** The keys that end within so many days: for warnings, here and by whoever watches. */
-export function filterExpiringKeys(keys: readonly AccessKey[], days: number, now = Date.now()): readonly AccessKey[] {
+export function filterExpiringAccessKeys(
+  keys: readonly AccessKey[],
+  days: number,
+  now = Date.now(),
+): readonly AccessKey[] {
   return keys.filter(({ expires }) => expires !== undefined && expires - now < days * 86_400_000);
 }
 
 /** The keys that were replaced, and whose time beside their successors is over. */
-export function filterKeysPastOverlap(keys: readonly AccessKey[], now = Date.now()): readonly AccessKey[] {
+export function filterRotatedKeysDueForRevocation(keys: readonly AccessKey[], now = Date.now()): readonly AccessKey[] {
   const over = new Set(
     keys.filter(({ overlapEnds }) => overlapEnds !== undefined && overlapEnds <= now).map(({ replaces }) => replaces),
   );

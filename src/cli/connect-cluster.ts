@@ -94,7 +94,8 @@ async function chosenCluster(
     surrounding === undefined;
   if (config !== undefined && isDescribed) {
     const { chooseCluster } = await import('../config/config.ts');
-    const matching = surrounding === undefined ? [] : findClustersAt(config.clusters, [surrounding.address]);
+    const matching =
+      surrounding === undefined ? [] : findClustersByPeerAddresses(config.clusters, [surrounding.address]);
     const { name, cluster } = chooseCluster(
       config,
       choice.cluster ?? (matching.length === 1 ? matching[0] : undefined),
@@ -127,7 +128,10 @@ async function chosenCluster(
 }
 
 /** Returns the names of the clusters that have a peer at each of these addresses. */
-export function findClustersAt(clusters: Config['clusters'], addresses: readonly string[]): readonly string[] {
+export function findClustersByPeerAddresses(
+  clusters: Config['clusters'],
+  addresses: readonly string[],
+): readonly string[] {
   return Object.entries(clusters)
     .filter(([, { peers }]) => addresses.every((address) => peers.some((peer) => isSameAddress(peer.address, address))))
     .map(([name]) => name);

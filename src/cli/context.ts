@@ -42,7 +42,7 @@ interface LoginOptions extends Pick<LoginEnvironment, 'refusals'> {
 }
 
 /** The administrator's login for as long as a command runs. */
-export interface CeremonyLogin {
+export interface CeremonyAdminSession {
   readonly login: (peer: Peer) => Promise<LoginResult>;
   /** Revokes it. @returns what names the tokens that may live on. */
   readonly end: () => Promise<readonly string[]>;
@@ -88,9 +88,9 @@ export interface CommandContext {
    * The cluster's peers, and logins on them, in the root or in a namespace with a seal of its own: see `scopePeersToNamespace`.
    * `logInToCluster` logs in on the servers themselves.
    */
-  enter(cluster: ConnectedCluster, logIn: CeremonyLogin['login'], namespace?: string): Promise<NamespacePeers>;
+  enter(cluster: ConnectedCluster, logIn: CeremonyAdminSession['login'], namespace?: string): Promise<NamespacePeers>;
   /** A login on the peers of a cluster that is made once, and revoked by `end` where quorate itself logged in for it. */
-  heldLogin(cluster: ConnectedCluster): CeremonyLogin;
+  heldLogin(cluster: ConnectedCluster): CeremonyAdminSession;
   /**
    * The environment of a program of the user's: this one's, without what quorate logs in with (unless `keepToken`): see
    * `buildProgramEnvironment`.

@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../core/errors.ts';
-import { recordSetup } from '../vault/setup/setup-record.ts';
+import { writeSetupChangeRecord } from '../vault/setup/setup-record.ts';
 import type { CommandContext } from './context.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 
@@ -23,7 +23,7 @@ export async function recordPlannedSetupChanges(
     );
   };
   try {
-    const missing = await recordSetup(config.records, session, { command, paths: [...paths] });
+    const missing = await writeSetupChangeRecord(config.records, session, { command, paths: [...paths] });
     // Who follows no log here needs no advice on it.
     if (missing === 'denied' && config.watch.logs.length > 0) {
       warn('the token has no access to sys/audit and sys/audit-hash/*');

@@ -8,7 +8,7 @@ import { requireConfirmation, renderChange, summariseChanges } from './setup-cha
 import type { CommandContext } from './context.ts';
 
 /** One server or namespace of a setup, and how it differs from the file. */
-export interface SetupTarget {
+export interface ServerSetupPlan {
   /** Labels the target's output in a setup with several targets. */
   readonly node?: string;
   readonly session: PeerSession;
@@ -20,7 +20,7 @@ export interface SetupTarget {
 }
 
 interface SetupRun {
-  readonly targets: readonly SetupTarget[];
+  readonly targets: readonly ServerSetupPlan[];
   /** Manual steps that are still needed, one per line. */
   readonly waiting?: readonly string[];
   /** Only compares. */
@@ -41,7 +41,7 @@ interface SetupRun {
  * Runs a search for leftovers. A token that may write everything in the file may still lack `list`, which is a warning.
  * @param what names the objects searched for, in the plural.
  */
-export async function findLeftoversIfPermitted<T>(
+export async function findStaleResourcesIfPermitted<T>(
   { output }: CommandContext,
   what: string,
   find: () => Promise<readonly T[]>,
@@ -100,11 +100,11 @@ export async function runSetup(context: CommandContext, run: SetupRun): Promise<
 
 const differs = ({ state }: ResourceChange): boolean => state !== 'same';
 
-function pendingPaths({ changes, leftovers }: SetupTarget): string[] {
+function pendingPaths({ changes, leftovers }: ServerSetupPlan): string[] {
   return [...changes.filter(differs).map(({ resource }) => resource.path), ...leftovers.map(({ path }) => path)];
 }
 
-function showDifferences(context: CommandContext, { node, changes, leftovers }: SetupTarget): void {
+function showDifferences(context: CommandContext, { node, changes, leftovers }: ServerSetupPlan): void {
   const { say, paint } = context.output;
   const differences = [
     ...changes.filter(differs).flatMap((one) => renderChange(context, one)),
@@ -117,8 +117,8 @@ function showDifferences(context: CommandContext, { node, changes, leftovers }: 
   for (const line of differences) say(node === undefined ? line : `  ${line}`);
 }
 
-async function changeTargets({ output, signal }: CommandContext, targets: readonly SetupTarget[]): Promise<void> {
-  const sayDone = (verb: string, { node }: SetupTarget, path: string): void => {
+async function changeTargets({ output, signal }: CommandContext, targets: readonly ServerSetupPlan[]): Promise<void> {
+  const sayDone = (verb: string, { node }: ServerSetupPlan, path: string): void => {
     output.say(`${verb}  ${node === undefined ? '' : `${node}: `}${path}`);
   };
   // Removals come first: revoking access must not wait for a database, and a renamed AppRole needs the old one's role id.

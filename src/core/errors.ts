@@ -223,7 +223,7 @@ export function rethrowUnexpected(error: unknown): asserts error is QuorateError
 }
 
 /** Narrows a caught error for code that reports it and continues, even after a cancellation. @throws `error` if it is a bug. */
-export function rethrowBug(error: unknown): asserts error is QuorateError {
+export function rethrowUnlessQuorateError(error: unknown): asserts error is QuorateError {
   if (!isQuorateError(error) || error.code === 'bug') throw error;
 }
 

@@ -27,7 +27,7 @@ export function createFinding(severity: Severity, check: CheckId, message: strin
 }
 
 /** Identifies a check of a named object, which is displayed as `token "a"`. */
-export const namedCheck = (code: string, name: string): CheckId => ({ code, subject: `${code} "${name}"` });
+export const createNamedCheckId = (code: string, name: string): CheckId => ({ code, subject: `${code} "${name}"` });
 
 export const okFinding = (check: CheckId, message: string): Finding => createFinding('ok', check, message);
 

@@ -80,7 +80,7 @@ export const isInlineCredential = (text: string): boolean => CONTENTS.some(([sha
  * What is given where the path of a file belongs, by name, when it is the content of one. A name that a file really has
  * may look so too: ask only about what is not there.
  */
-export function detectContentAsPath(path: string): string | undefined {
+export function detectFileContentGivenAsPath(path: string): string | undefined {
   const known = CONTENTS.find(([shape]) => shape.test(path));
   if (known !== undefined) return known[1];
   if (isSecretArgument(path) || pathContainsSecret(path)) return 'a value that looks like a share or a token';

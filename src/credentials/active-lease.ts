@@ -7,24 +7,24 @@ import {
   renewOwnToken,
   requestTokenLookupSelf,
 } from '../vault/auth/token-lifecycle.ts';
-import { discardToken, type LeaseToken } from './child-token.ts';
+import { revokeAndWipeLeaseToken, type LeaseOwnerToken } from './child-token.ts';
 import type { CredentialState, JobCredential, CredentialLifetime, RevocationResult } from './credential.ts';
 import type { IdempotencyKey } from './idempotency.ts';
 import { type RenewalErrorMapper, type Lease, lookUpLease, renewLease } from './lease.ts';
-import type { LeaseSource } from './leased-secret.ts';
+import type { LeasedSecretSource } from './leased-secret.ts';
 import type { AutoRenewedToken } from './login.ts';
-import type { ProviderContext } from './provider-context.ts';
+import type { CredentialProviderContext } from './provider-context.ts';
 import { AutoRenewer } from './renewer.ts';
 import {
   awaitLeaseRevoked,
   describeRevocation,
-  type LeaseRevoked,
+  type ConfirmedLeaseRevocation,
   revokeLease,
   type LeaseRevocationFailure,
 } from './revoke.ts';
 
 /** Describes an engine's secrets for `createLeaseIssuer`. */
-export interface LeaseEngine<T extends { readonly lease: Lease }> extends LeaseSource<T> {
+export interface LeasedSecretsEngine<T extends { readonly lease: Lease }> extends LeasedSecretSource<T> {
   /** The role or path, for messages. */
   readonly name: string;
   readonly key: IdempotencyKey | undefined;
@@ -45,18 +45,24 @@ const RECHECK_TIMEOUT_MS = 5_000;
 /** A leased secret that is renewed together with its token and its login. */
 export class ActiveLease<T extends { readonly lease: Lease }> implements CredentialLifetime {
   readonly secret: T;
-  readonly token: LeaseToken;
+  readonly token: LeaseOwnerToken;
   readonly ttlMs: number;
   /** RFC 3339. */
   readonly issued = new Date().toISOString();
-  readonly #engine: LeaseEngine<T>;
-  readonly #context: ProviderContext;
+  readonly #engine: LeasedSecretsEngine<T>;
+  readonly #context: CredentialProviderContext;
   readonly #login: AutoRenewedToken;
   readonly #leaseRenewer: AutoRenewer;
   readonly #tokenRenewer: AutoRenewer;
 
   /** Takes ownership of `token` and `login`. */
-  constructor(engine: LeaseEngine<T>, context: ProviderContext, secret: T, token: LeaseToken, login: AutoRenewedToken) {
+  constructor(
+    engine: LeasedSecretsEngine<T>,
+    context: CredentialProviderContext,
+    secret: T,
+    token: LeaseOwnerToken,
+    login: AutoRenewedToken,
+  ) {
     this.secret = secret;
     this.token = token;
     this.#engine = engine;
@@ -140,7 +146,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
   }
 
   /** Revokes the lease, by its token if the policies allow nothing else. Throws only bugs. */
-  async revokeLease(): Promise<LeaseRevoked | LeaseRevocationFailure> {
+  async revokeLease(): Promise<ConfirmedLeaseRevocation | LeaseRevocationFailure> {
     this.stopRenewing();
     const { login, revokeTimeoutMs: timeoutMs, warn } = this.#context;
     const { id } = this.secret.lease;
@@ -162,13 +168,19 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
    */
   async release(clearsKey: boolean): Promise<'gone' | 'kept' | 'unknown'> {
     this.stopRenewing();
-    const [isGone] = await Promise.all([discardToken(this.token), clearsKey ? this.#engine.key?.clear() : undefined]);
+    const [isGone] = await Promise.all([
+      revokeAndWipeLeaseToken(this.token),
+      clearsKey ? this.#engine.key?.clear() : undefined,
+    ]);
     await this.#login.release();
     return this.token.revoke === undefined ? 'kept' : isGone ? 'gone' : 'unknown';
   }
 
   /** Adds a second attempt at the end of the run to a failed revocation. @param revoked describes its success. */
-  withRecheck(revocation: RevocationResult, revoked: (outcome: LeaseRevoked) => RevocationResult): RevocationResult {
+  withRecheck(
+    revocation: RevocationResult,
+    revoked: (outcome: ConfirmedLeaseRevocation) => RevocationResult,
+  ): RevocationResult {
     const [{ session }, { id }] = [this.#context.login, this.secret.lease];
     const recheck = async (): Promise<RevocationResult> => {
       const outcome = await revokeLease([session], id, { timeoutMs: RECHECK_TIMEOUT_MS });

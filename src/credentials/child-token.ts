@@ -6,17 +6,17 @@ import { isInvalidTokenResponse, toResponseError } from '../vault/responses/erro
 import { getResponseSection, getResponseData } from '../vault/responses/parse.ts';
 import {
   isRootToken,
-  isTokenSubstituted,
+  isTokenReplacedByVaultAgent,
   lookUpOwnToken,
   requestTokenLookupSelf,
-  type TokenSession,
+  type VaultTokenSession,
   tryRevokeOwnToken,
 } from '../vault/auth/token-lifecycle.ts';
 import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
 
 /** The token that owns a lease. When the token ends, in any way, the server revokes the lease. */
-export interface LeaseToken {
-  readonly session: TokenSession;
+export interface LeaseOwnerToken {
+  readonly session: VaultTokenSession;
   /** Present for a child token, which an idempotency key stores. */
   readonly secret?: Secret;
   /** The TTL after creation and after each renewal; Infinity for a login, which has its own renewal. */
@@ -40,7 +40,12 @@ export interface ChildTokenRequest {
 }
 
 /** Wraps a child token, and takes ownership of `secret`. */
-export function openChildToken(parent: TokenSession, secret: Secret, ttlMs: number, accessor?: string): LeaseToken {
+export function createChildTokenHandle(
+  parent: VaultTokenSession,
+  secret: Secret,
+  ttlMs: number,
+  accessor?: string,
+): LeaseOwnerToken {
   const session = parent.withToken(secret);
   let isRevoked = false;
   return {
@@ -62,10 +67,10 @@ type NoChild = 'forbidden' | 'substituted';
 
 /** A token whose reply is lost owns nothing and expires, so the request may be repeated. */
 async function requestChild(
-  parent: TokenSession,
+  parent: VaultTokenSession,
   { tokenRole, ttlMs }: ChildTokenRequest,
   options: VaultRequestOptions,
-): Promise<LeaseToken | NoChild> {
+): Promise<LeaseOwnerToken | NoChild> {
   const [method, path] =
     tokenRole === undefined ? apiCall('tokenCreate') : apiCall('tokenCreateRole', { role_name: tokenRole });
   // Without a role the child inherits the parent's policies, including `default`, by which it renews itself.
@@ -77,11 +82,12 @@ async function requestChild(
   const { client_token: text, lease_duration: seconds = 0, accessor } = getResponseSection(reply, 'auth');
   if (typeof text !== 'string')
     throw new QuorateError('server-response', `the response from ${path} contains no token`);
-  const child = openChildToken(parent, Secret.fromText(text), Number(seconds) * 1000, String(accessor));
+  const child = createChildTokenHandle(parent, Secret.fromText(text), Number(seconds) * 1000, String(accessor));
   try {
-    if (!isTokenSubstituted(await requestTokenLookupSelf(child.session, options), String(accessor))) return child;
+    if (!isTokenReplacedByVaultAgent(await requestTokenLookupSelf(child.session, options), String(accessor)))
+      return child;
   } catch (error) {
-    await discardToken(child);
+    await revokeAndWipeLeaseToken(child);
     throw error;
   }
   await child.close();
@@ -101,18 +107,18 @@ const isForbidden = (reply: VaultResponse): boolean =>
     reply.errors.some((line) => /unknown role|batch tokens cannot create|restricted use token cannot/i.test(line)));
 
 /** Revokes a token if it belongs to one lease, and wipes it. @returns whether it is known to be gone. */
-export async function discardToken(token: LeaseToken): Promise<boolean> {
+export async function revokeAndWipeLeaseToken(token: LeaseOwnerToken): Promise<boolean> {
   const isGone = (await token.revoke?.()) ?? false;
   await token.close();
   return isGone;
 }
 
 /** Revokes the token of a reply that quorate does not use. @returns whether it is known to be gone. */
-export function discardIssuedToken(
-  parent: TokenSession,
+export function revokeUnusedIssuedToken(
+  parent: VaultTokenSession,
   { token, accessor }: { readonly token: string; readonly accessor: string },
 ): Promise<boolean> {
-  return discardToken(openChildToken(parent, Secret.fromText(token), 0, accessor));
+  return revokeAndWipeLeaseToken(createChildTokenHandle(parent, Secret.fromText(token), 0, accessor));
 }
 
 /**
@@ -120,10 +126,10 @@ export function discardIssuedToken(
  * @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a root token or behind a forcing agent.
  */
 export async function createChildToken(
-  parent: TokenSession,
+  parent: VaultTokenSession,
   request: ChildTokenRequest,
   options: VaultRequestOptions,
-): Promise<LeaseToken> {
+): Promise<LeaseOwnerToken> {
   let child = await requestChild(parent, request, options);
   if (child === 'forbidden') {
     if (isRootToken(await lookUpOwnToken(parent, options))) {
@@ -133,14 +139,14 @@ export async function createChildToken(
     }
     child = await requestChild(parent, { ...request, tokenRole: undefined }, options);
   }
-  if (child === 'substituted') throw tokenSubstitutedError('an idempotency key');
+  if (child === 'substituted') throw agentOverridesTokenError('an idempotency key');
   if (child !== 'forbidden') return child;
   throw new QuorateError('denied', 'this token may not create a child token', {
     hint: 'Use a service token without a use limit, with: path "auth/token/create" { capabilities = ["update"] }',
   });
 }
 
-export function tokenSubstitutedError(feature: string): QuorateError {
+export function agentOverridesTokenError(feature: string): QuorateError {
   return new QuorateError(
     'usage',
     `${feature} needs a separate token, but a Vault Agent or Proxy replaces every token with its own`,
@@ -163,10 +169,10 @@ const MIN_TOKEN_USES = 6;
  * else a second login.
  * @returns undefined if no token could revoke the lease. @throws QuorateError `denied`; as the requests.
  */
-export async function selectLeaseToken(
+export async function selectLeaseOwnerToken(
   request: SelectRequest,
   options: VaultRequestOptions,
-): Promise<LeaseToken | undefined> {
+): Promise<LeaseOwnerToken | undefined> {
   const { login, jobLogin, tokenRole, ttlMs } = request;
   const explainDenial = (error: unknown): never => {
     // A token that quorate has just created has neither expired nor been revoked.
@@ -190,7 +196,7 @@ export async function selectLeaseToken(
   }
   if (may('revokeLease')) {
     if (uses > 0 && uses < MIN_TOKEN_USES) throw tooFewUses(uses);
-    return { ...loginAsLeaseToken(login.session), renewalObstacle };
+    return { ...useLoginTokenAsLeaseOwner(login.session), renewalObstacle };
   }
   if (!login.own || isBatch || child === 'substituted') return undefined;
   const second = await jobLogin.logInAgain(options.signal).catch((error: unknown) => {
@@ -200,14 +206,14 @@ export async function selectLeaseToken(
   if (second === undefined) return undefined;
   if (finalExpiry !== undefined) second.renewer.stop(finalExpiry);
   return {
-    ...loginAsLeaseToken(second.session),
+    ...useLoginTokenAsLeaseOwner(second.session),
     renewalObstacle,
     revoke: () => tryRevokeOwnToken(second.session, second.accessor),
     close: () => second.release(),
   };
 }
 
-export const loginAsLeaseToken = (session: TokenSession): LeaseToken => ({
+export const useLoginTokenAsLeaseOwner = (session: VaultTokenSession): LeaseOwnerToken => ({
   session,
   ttlMs: Infinity,
   renewable: false,
@@ -227,7 +233,7 @@ interface TokenAbilities {
   readonly finalExpiry: number | undefined;
 }
 
-async function inspectToken(session: TokenSession, options: VaultRequestOptions): Promise<TokenAbilities> {
+async function inspectToken(session: VaultTokenSession, options: VaultRequestOptions): Promise<TokenAbilities> {
   const paths = CHECKED_ENDPOINTS.map((name) => endpointPath(name));
   const [token, reply] = await Promise.all([
     lookUpOwnToken(session, options),

@@ -1,5 +1,5 @@
 import { formatDuration } from '../core/duration.ts';
-import { EXIT, rethrowBug } from '../core/errors.ts';
+import { EXIT, rethrowUnlessQuorateError } from '../core/errors.ts';
 import type { ChildJobExit } from '../core/programs/child-job.ts';
 import { computeBackoffMs, type Clock } from '../core/retry.ts';
 import {
@@ -21,14 +21,14 @@ export interface CredentialReplacementPolicy {
 }
 
 /** The revocations of one provider's credentials, oldest first. */
-export interface CredentialSlotReport extends Pick<JobCredential, 'kind' | 'name' | 'delivery'> {
+export interface CredentialRevocationReport extends Pick<JobCredential, 'kind' | 'name' | 'delivery'> {
   readonly revocations: readonly RevocationResult[];
   readonly replaced: number;
   /** The number of old revocations that were dropped to keep memory constant. */
   readonly omitted: number;
 }
 
-export const listFailedRevocations = (reports: readonly CredentialSlotReport[]): readonly RevocationResult[] =>
+export const listFailedRevocations = (reports: readonly CredentialRevocationReport[]): readonly RevocationResult[] =>
   reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
 
 interface SlotOptions {
@@ -51,7 +51,7 @@ const SLOW_ATTEMPT_MS = 5_000;
 const EXPIRY_MARGIN_MS = 1_000;
 
 /** One provider's current credential, its schedule for replacement, and its predecessors. */
-export class CredentialSlot {
+export class ReplaceableCredential {
   credential: JobCredential;
   state: CredentialState = 'current';
 
@@ -163,7 +163,7 @@ export class CredentialSlot {
       // The limit is that of a CA or a role, which an immediate retry would not change.
       this.#notBefore = Math.max(this.#notBefore, (clock.now() + this.expiresAt) / 2);
     } catch (error) {
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       if (error instanceof OrphanedLeaseError) {
         this.#record({ state: 'expires', facts: { lease: 'unknown', revoked: 'unknown' }, left: [error.message] });
       }
@@ -229,7 +229,7 @@ export class CredentialSlot {
         wake();
         return;
       } catch (error) {
-        rethrowBug(error);
+        rethrowUnlessQuorateError(error);
         if (isOver()) return;
         if (error.message !== reported)
           warn(`could not check ${name}; the program keeps its current credential: ${error.message}`);
@@ -259,7 +259,7 @@ export class CredentialSlot {
   }
 
   /** Revokes the current credential and all earlier ones. Throws only bugs. */
-  async end(program: ChildJobExit | undefined): Promise<CredentialSlotReport> {
+  async end(program: ChildJobExit | undefined): Promise<CredentialRevocationReport> {
     this.#checking.abort();
     this.#ending.abort();
     const { kind, name, delivery } = this.credential;

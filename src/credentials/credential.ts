@@ -44,7 +44,10 @@ export interface CredentialLifetime {
 export const NO_EXPIRY: CredentialLifetime = { expiresAt: Infinity, ttlMs: Infinity };
 
 /** Returns the lifetime of a certificate. It counts from now, because servers backdate certificates. */
-export const lifetimeUntil = (expiresAt: number): CredentialLifetime => ({ expiresAt, ttlMs: expiresAt - Date.now() });
+export const computeLifetimeFromExpiry = (expiresAt: number): CredentialLifetime => ({
+  expiresAt,
+  ttlMs: expiresAt - Date.now(),
+});
 
 export interface CredentialRevokeOptions {
   /** False if the provider has another credential in use. */

@@ -1,5 +1,5 @@
 import type { JobCredential } from './credential.ts';
-import type { CredentialReplacementPolicy, CredentialSlot } from './credential-slot.ts';
+import type { CredentialReplacementPolicy, ReplaceableCredential } from './credential-slot.ts';
 
 /** The least time between SIGTERM and SIGKILL. */
 export const MIN_KILL_DELAY_MS = 1_000;
@@ -7,7 +7,7 @@ export const MIN_KILL_DELAY_MS = 1_000;
 const REVOKED_GRACE_MS = 5_000;
 
 /** Announces each credential that ends without a replacement, and decides whether the program has to stop. */
-export class ExpiryGuard {
+export class CredentialExpiryMonitor {
   readonly #onExpiry: CredentialReplacementPolicy['onExpiry'];
   readonly #warn: (text: string) => void;
   readonly #announced = new WeakMap<JobCredential, 'ending' | 'overdue' | 'ended'>();
@@ -18,7 +18,7 @@ export class ExpiryGuard {
   }
 
   /** @returns the time at which to kill the program, if it has to be terminated now. */
-  check(slot: CredentialSlot, now: number): number | undefined {
+  check(slot: ReplaceableCredential, now: number): number | undefined {
     const { credential, replacement, expiresAt } = slot;
     if (now < slot.drainsAt) {
       // A renewal may have succeeded after an announcement.

@@ -1,5 +1,5 @@
 import { fstatSync } from 'node:fs';
-import { isOutputCaptured } from '../core/platform/descriptors.ts';
+import { isStdoutCapturedByShell } from '../core/platform/descriptors.ts';
 
 /** Masking these would blank out ordinary log text, such as port numbers, and so reveal them anyway. */
 const TRIVIAL = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;
@@ -21,7 +21,7 @@ function mayLeadToRunner(descriptor: number): boolean {
   try {
     const stats = fstatSync(descriptor);
     // Where a capture cannot be detected, standard output is never used.
-    return (stats.isFIFO() || stats.isSocket()) && (descriptor !== 1 || isOutputCaptured() === false);
+    return (stats.isFIFO() || stats.isSocket()) && (descriptor !== 1 || isStdoutCapturedByShell() === false);
   } catch {
     return false;
   }
@@ -32,7 +32,7 @@ function mayLeadToRunner(descriptor: number): boolean {
  * The runner reads both streams through pipes. Standard error comes first, because users redirect and capture standard output.
  * @returns the descriptor, or the reason why there is none.
  */
-export function chooseMaskDescriptor(
+export function chooseGithubMaskFileDescriptor(
   env: Readonly<Record<string, string | undefined>>,
   isRunnerStream: (descriptor: number) => boolean = mayLeadToRunner,
 ): number | string {

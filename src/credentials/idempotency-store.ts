@@ -4,7 +4,7 @@ import { Secret } from '../core/secret.ts';
 import { apiCall } from '../vault/api/commands.ts';
 import { toResponseError } from '../vault/responses/errors.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { createPlainResource, type PolicyRule, type VaultResource } from '../vault/setup/resource.ts';
+import { createVaultResource, type PolicyRule, type VaultResource } from '../vault/setup/resource.ts';
 import {
   type VaultRequester,
   readKvV2Entry,
@@ -19,7 +19,7 @@ const STORE = { kv: 'quorate-db', transit: 'quorate-transit' } as const;
 export const idempotencyStoreResources = (): readonly VaultResource[] => [
   { path: `sys/mounts/${STORE.kv}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
   // What a record replaces is lost; a writer must know what it replaces.
-  createPlainResource(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
+  createVaultResource(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
   { path: `sys/mounts/${STORE.transit}`, data: { type: 'transit' }, kind: 'mount' },
 ];
 

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
 import { computeBackoffMs, systemClock } from '../core/retry.ts';
 import type { ResponseFields } from '../vault/responses/parse.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 import { type IdempotencyEntry, IdempotencyStore, type VersionedIdempotencyEntry } from './idempotency-store.ts';
-import type { EngineRoleRequest } from './role-request.ts';
+import type { SecretsEngineRoleRequest } from './role-request.ts';
 
 type Store = Pick<IdempotencyStore, 'read' | 'replace' | 'seal' | 'unseal'>;
 
@@ -28,7 +28,7 @@ export class IdempotencyKey {
   /** Returns the entry for a role with its settings, or undefined if the run has no key. */
   static forRole(
     session: VaultRequester,
-    { mount, role, settings }: EngineRoleRequest,
+    { mount, role, settings }: SecretsEngineRoleRequest,
     key?: string,
   ): IdempotencyKey | undefined {
     if (key === undefined) return undefined;
@@ -72,12 +72,12 @@ export class IdempotencyKey {
 
   /** Destroys the stored copy of a credential that is no longer valid. A failure does no harm, and is ignored. */
   async clear(): Promise<void> {
-    await this.write('ended').catch(rethrowBug);
+    await this.write('ended').catch(rethrowUnlessQuorateError);
   }
 }
 
 /** One attempt to issue a credential. */
-export interface IdempotencyClaim<T> {
+export interface IdempotentIssueAttempt<T> {
   /** Stored before `issue`, so that the next job can clean up after a crash. */
   readonly content?: object | undefined;
   /** @param id the ID under which `content` is stored; empty if it is not. */
@@ -87,12 +87,12 @@ export interface IdempotencyClaim<T> {
 }
 
 /** The steps by which one kind of credential is issued at most once for a key. */
-export interface IdempotentIssuance<T> {
+export interface IdempotentIssueSteps<T> {
   /** Returns the stored credential if it is still valid. */
   restore(content: ResponseFields): Promise<T | undefined>;
-  claim(): IdempotencyClaim<T> | Promise<IdempotencyClaim<T>>;
+  claim(): IdempotentIssueAttempt<T> | Promise<IdempotentIssueAttempt<T>>;
   /** Handles the claim of another job: either continues it, or revokes its remains and returns undefined. */
-  readonly takeOver?: (content: ResponseFields) => Promise<IdempotencyClaim<T> | undefined>;
+  readonly takeOver?: (content: ResponseFields) => Promise<IdempotentIssueAttempt<T> | undefined>;
   /** The time to wait for another job before taking over its claim. Default 0. */
   readonly claimWaitMs?: number;
   serialize(credential: T): object;
@@ -114,7 +114,7 @@ const LOST_REPLY_BACKOFF = { firstDelayMs: 500, maxDelayMs: 8_000 };
  */
 export async function issueIdempotently<T>(
   key: IdempotencyKey | undefined,
-  issuance: IdempotentIssuance<T>,
+  issuance: IdempotentIssueSteps<T>,
 ): Promise<T> {
   const { signal } = issuance;
   for (let [round, lostReplies] = [0, 0]; round < MAX_ROUNDS + lostReplies; round += 1) {

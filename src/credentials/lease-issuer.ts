@@ -1,25 +1,25 @@
-import { EXIT, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { EXIT, isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
 import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
-import { isTokenSubstituted, renewOwnToken, requestTokenLookupSelf } from '../vault/auth/token-lifecycle.ts';
-import { ActiveLease, type LeaseEngine, LEASE_TTL_ROUNDING_MS } from './active-lease.ts';
+import { isTokenReplacedByVaultAgent, renewOwnToken, requestTokenLookupSelf } from '../vault/auth/token-lifecycle.ts';
+import { ActiveLease, type LeasedSecretsEngine, LEASE_TTL_ROUNDING_MS } from './active-lease.ts';
 import {
   createChildToken,
-  type LeaseToken,
-  loginAsLeaseToken,
+  type LeaseOwnerToken,
+  useLoginTokenAsLeaseOwner,
   MAX_TOKEN_TTL_MS,
-  selectLeaseToken,
-  tokenSubstitutedError,
+  selectLeaseOwnerToken,
+  agentOverridesTokenError,
 } from './child-token.ts';
 import { type CredentialIssueOptions, OrphanedLeaseError } from './credential.ts';
 import { type Lease, renewLease } from './lease.ts';
 import { issueLeasedSecret } from './leased-secret.ts';
 import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
-import { DEFAULT_TOKEN_TTL_MS, type ProviderContext } from './provider-context.ts';
+import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from './provider-context.ts';
 
 /** Returns a function that issues the engine's next secret. It throws QuorateError as `issueLeasedSecret`. */
 export function createLeaseIssuer<T extends { readonly lease: Lease }>(
-  engine: LeaseEngine<T>,
-  context: ProviderContext,
+  engine: LeasedSecretsEngine<T>,
+  context: CredentialProviderContext,
 ): (options: CredentialIssueOptions) => Promise<ActiveLease<T>> {
   const { key, tokenRole } = engine;
   // A repeated job can only find a credential that has outlived the first one.
@@ -33,20 +33,20 @@ export function createLeaseIssuer<T extends { readonly lease: Lease }>(
         ? context.login.current.retain()
         : await logInForReplacement(context.login, lastLogin, previous.expiresAt, options);
     const seen = { hasOwnToken: login.own };
-    const createToken = async (): Promise<LeaseToken> => {
+    const createToken = async (): Promise<LeaseOwnerToken> => {
       if (key !== undefined && tokenRole !== undefined) {
         seen.hasOwnToken = true;
         return createChildToken(login.session, { tokenRole, ttlMs }, options);
       }
-      const token = await selectLeaseToken({ login, jobLogin: context.login, tokenRole, ttlMs }, options);
+      const token = await selectLeaseOwnerToken({ login, jobLogin: context.login, tokenRole, ttlMs }, options);
       if (token === undefined && engine.isLeaseOptional !== true) throw cannotRevoke(engine.name);
       seen.hasOwnToken ||= token?.revoke !== undefined;
-      return token ?? loginAsLeaseToken(login.session);
+      return token ?? useLoginTokenAsLeaseOwner(login.session);
     };
     try {
       const issuance = { session: context.login.session, key, createToken, replacing: lastLease, options };
       const issued = await issueLeasedSecret(engine, issuance);
-      let { secret, token = loginAsLeaseToken(login.session) } = issued;
+      let { secret, token = useLoginTokenAsLeaseOwner(login.session) } = issued;
       [lastLease, lastLogin] = [secret.lease.id, login];
       if (issued.isRestored) {
         context.say('Reusing the credential already issued for this idempotency key.');
@@ -68,11 +68,15 @@ export function createLeaseIssuer<T extends { readonly lease: Lease }>(
 }
 
 /** Renews a stored child token, which applies this run's `--token-ttl` to it. */
-async function resumeToken(token: LeaseToken, ttlMs: number, options: VaultRequestOptions): Promise<LeaseToken> {
+async function resumeToken(
+  token: LeaseOwnerToken,
+  ttlMs: number,
+  options: VaultRequestOptions,
+): Promise<LeaseOwnerToken> {
   if (token.secret === undefined) return token;
   try {
-    if (isTokenSubstituted(await requestTokenLookupSelf(token.session, options)))
-      throw tokenSubstitutedError('an idempotency key');
+    if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(token.session, options)))
+      throw agentOverridesTokenError('an idempotency key');
     const renewal = await renewOwnToken(token.session, ttlMs, options);
     return { ...token, ttlMs: renewal.ttlMs, renewable: !renewal.isFinal };
   } catch (error) {
@@ -82,13 +86,13 @@ async function resumeToken(token: LeaseToken, ttlMs: number, options: VaultReque
 }
 
 /** Renews a stored lease, whose remaining time may be far shorter than the role's TTL. */
-async function resumeLease({ session }: LeaseToken, lease: Lease, options: VaultRequestOptions): Promise<Lease> {
+async function resumeLease({ session }: LeaseOwnerToken, lease: Lease, options: VaultRequestOptions): Promise<Lease> {
   if (!lease.renewable) return lease;
   try {
     return (await renewLease(session, lease.id, 0, options)).lease;
   } catch (error) {
     // The renewer retries, and reports the cause.
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return lease;
   }
 }

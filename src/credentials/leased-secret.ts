@@ -2,16 +2,16 @@ import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
 import type { ResponseFields } from '../vault/responses/parse.ts';
-import type { TokenSession } from '../vault/auth/token-lifecycle.ts';
-import { discardToken, type LeaseToken, openChildToken } from './child-token.ts';
+import type { VaultTokenSession } from '../vault/auth/token-lifecycle.ts';
+import { revokeAndWipeLeaseToken, type LeaseOwnerToken, createChildTokenHandle } from './child-token.ts';
 import { type IdempotencyKey, issueIdempotently } from './idempotency.ts';
 import { type Lease, lookUpLease } from './lease.ts';
 import { revokeLease } from './revoke.ts';
 
 /** The engine-specific part of a secret that has a lease. */
-export interface LeaseSource<T extends { readonly lease: Lease }> {
+export interface LeasedSecretSource<T extends { readonly lease: Lease }> {
   /** Sends the request with `requestLease`. @throws QuorateError. */
-  request(session: TokenSession, options: VaultRequestOptions): Promise<T>;
+  request(session: VaultTokenSession, options: VaultRequestOptions): Promise<T>;
   /** Returns the members that an idempotency key stores besides `token` and `lease`. */
   serialize(secret: T): object;
   deserialize(content: ResponseFields, lease: Lease): T | undefined;
@@ -22,22 +22,22 @@ export interface LeaseSource<T extends { readonly lease: Lease }> {
 export interface LeasedSecret<T> {
   readonly secret: T;
   /** Undefined for a stored secret that the login itself owns. */
-  readonly token: LeaseToken | undefined;
+  readonly token: LeaseOwnerToken | undefined;
   /** Whether an earlier run issued it. */
   readonly isRestored: boolean;
 }
 
 interface LeaseIssuance {
-  readonly session: TokenSession;
+  readonly session: VaultTokenSession;
   readonly key: IdempotencyKey | undefined;
-  readonly createToken: () => Promise<LeaseToken>;
+  readonly createToken: () => Promise<LeaseOwnerToken>;
   /** The ID of a stored lease that is being replaced, and so must not be restored. */
   readonly replacing?: string | undefined;
   readonly options: VaultRequestOptions;
 }
 
 /** A job that holds a claim for longer counts as dead. */
-export const IDEMPOTENCY_CLAIM_WAIT_MS = 20_000;
+export const IDEMPOTENCY_LOCK_WAIT_MS = 20_000;
 const DISCARD_TIMEOUT_MS = 10_000;
 
 /**
@@ -46,29 +46,29 @@ const DISCARD_TIMEOUT_MS = 10_000;
  * @throws QuorateError as `issueIdempotently` and `source.request`.
  */
 export function issueLeasedSecret<T extends { readonly lease: Lease }>(
-  source: LeaseSource<T>,
+  source: LeasedSecretSource<T>,
   { session, key, createToken, replacing, options }: LeaseIssuance,
 ): Promise<LeasedSecret<T>> {
-  const serializeToken = (token: LeaseToken | undefined): object => ({ token: token?.secret?.exposeText() });
+  const serializeToken = (token: LeaseOwnerToken | undefined): object => ({ token: token?.secret?.exposeText() });
   return issueIdempotently<LeasedSecret<T>>(key, {
     signal: options.signal,
-    claimWaitMs: IDEMPOTENCY_CLAIM_WAIT_MS,
+    claimWaitMs: IDEMPOTENCY_LOCK_WAIT_MS,
     async restore(content) {
       const { lease: id } = content;
       if (typeof id !== 'string' || id === '' || id === replacing) return undefined;
       const sentAt = Date.now();
       const state = await lookUpLease(session, id, options);
-      const token = openStoredToken(session, content);
+      const token = loadStoredChildToken(session, content);
       if (state !== undefined && state.ttl > 0) {
         const { ttl, renewable } = state;
         const secret = source.deserialize(content, { id, ttl, renewable, expires: sentAt + ttl * 1000 });
         if (secret !== undefined) return { secret, token, isRestored: true };
       }
-      if (token !== undefined) await discardToken(token);
+      if (token !== undefined) await revokeAndWipeLeaseToken(token);
       return undefined;
     },
     async takeOver(content) {
-      await revokeAbandonedClaimToken(session, content);
+      await revokeCrashedJobToken(session, content);
       return undefined;
     },
     async claim() {
@@ -76,7 +76,7 @@ export function issueLeasedSecret<T extends { readonly lease: Lease }>(
       return {
         content: key === undefined ? undefined : serializeToken(token),
         issue: async () => ({ secret: await source.request(token.session, options), token, isRestored: false }),
-        abandon: async () => (await discardToken(token)) && source.isRepeatable !== false,
+        abandon: async () => (await revokeAndWipeLeaseToken(token)) && source.isRepeatable !== false,
       };
     },
     serialize: ({ secret, token }) => ({
@@ -87,23 +87,26 @@ export function issueLeasedSecret<T extends { readonly lease: Lease }>(
     async discard({ secret, token }) {
       const sessions = token === undefined ? [session] : [token.session, session];
       if (secret.lease.id !== '') await revokeLease(sessions, secret.lease.id, { timeoutMs: DISCARD_TIMEOUT_MS });
-      if (token !== undefined) await discardToken(token);
+      if (token !== undefined) await revokeAndWipeLeaseToken(token);
     },
   });
 }
 
 /** Opens the child token of a stored entry, if it has one. Its TTL is not known. */
-export function openStoredToken(session: TokenSession, { token }: ResponseFields): LeaseToken | undefined {
-  return typeof token === 'string' ? openChildToken(session, Secret.fromText(token), Infinity) : undefined;
+export function loadStoredChildToken(
+  session: VaultTokenSession,
+  { token }: ResponseFields,
+): LeaseOwnerToken | undefined {
+  return typeof token === 'string' ? createChildTokenHandle(session, Secret.fromText(token), Infinity) : undefined;
 }
 
 /**
  * Revokes the token of a dead job's claim, and with it any secret that the job requested.
  * @throws QuorateError `idempotency-busy` if the token is not known to be revoked.
  */
-export async function revokeAbandonedClaimToken(session: TokenSession, content: ResponseFields): Promise<void> {
-  const token = openStoredToken(session, content);
-  if (token === undefined || (await discardToken(token))) return;
+export async function revokeCrashedJobToken(session: VaultTokenSession, content: ResponseFields): Promise<void> {
+  const token = loadStoredChildToken(session, content);
+  if (token === undefined || (await revokeAndWipeLeaseToken(token))) return;
   throw new QuorateError(
     'idempotency-busy',
     'another job left a credential for this idempotency key, and revoking it failed',

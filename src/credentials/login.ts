@@ -5,7 +5,7 @@ import type { VaultRequestOptions, ClusterSession } from '../vault/cluster/peer.
 import {
   type RenewalResult,
   renewOwnToken,
-  type TokenSession,
+  type VaultTokenSession,
   tryRevokeOwnToken,
 } from '../vault/auth/token-lifecycle.ts';
 import { AutoRenewer } from './renewer.ts';
@@ -76,7 +76,7 @@ export class AutoRenewedToken {
 /** The authentication of one run, which lasts as long as the program. */
 export class JobAuthenticator {
   /** Logs in again when the server rejects the token. */
-  readonly session: TokenSession;
+  readonly session: VaultTokenSession;
   readonly #logins: Reauthenticator<AutoRenewedToken>;
   readonly #logIn: LogIn;
   readonly #warn: (text: string) => void;

@@ -2,7 +2,7 @@ import type { JobAuthenticator } from './login.ts';
 import type { PrivateFolder } from './private-folder.ts';
 
 /** The services and settings that all providers of a run share. */
-export interface ProviderContext {
+export interface CredentialProviderContext {
   readonly login: JobAuthenticator;
   /** Creates the run's private folder at the first call. */
   readonly folder: () => Promise<PrivateFolder>;

@@ -1,9 +1,9 @@
 import type { RevocationResult } from './credential.ts';
 import type { CredentialRunResult } from './runner.ts';
-import type { CredentialSlotReport } from './credential-slot.ts';
+import type { CredentialRevocationReport } from './credential-slot.ts';
 
 /** The report of one `quorate exec` run. It contains no secrets. */
-export interface ExecReceipt {
+export interface ExecRunReport {
   readonly program: { readonly status: number | null; readonly signal: string | null };
   /** RFC 3339, by the local clock. */
   readonly ended: string;
@@ -14,7 +14,7 @@ export interface ExecReceipt {
   readonly proved: boolean;
 }
 
-export function buildExecReceipt({ program, ended, reports }: CredentialRunResult): ExecReceipt {
+export function buildExecRunReport({ program, ended, reports }: CredentialRunResult): ExecRunReport {
   const omitted = reports.reduce((sum, report) => sum + report.omitted, 0);
   return {
     program: { status: program.status, signal: program.signal },
@@ -28,7 +28,7 @@ export function buildExecReceipt({ program, ended, reports }: CredentialRunResul
 const isProved = ({ state }: RevocationResult): boolean => state === 'proved';
 
 /** Certificates that replace each other in the same files or agent share one entry. */
-function buildEntries({ kind, name, delivery, revocations }: CredentialSlotReport): ExecReceipt['credentials'] {
+function buildEntries({ kind, name, delivery, revocations }: CredentialRevocationReport): ExecRunReport['credentials'] {
   const groups = delivery === 'refreshed' ? [revocations] : revocations.map((revocation) => [revocation]);
   return groups.map((group) => {
     const left = group.flatMap((revocation) => revocation.left);

@@ -1,4 +1,4 @@
-import { rethrowBug } from '../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../core/errors.ts';
 import { computeBackoffMs, type Clock, systemClock } from '../core/retry.ts';
 import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
 import type { RenewalResult } from '../vault/auth/token-lifecycle.ts';
@@ -92,7 +92,7 @@ export class AutoRenewer {
       if (ttlMs > 0) this.renewals += 1;
       [this.#failures, this.#reported] = [0, ''];
     } catch (error) {
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       if (!this.#isActive()) return;
       if (error.message !== this.#reported) warn(`${subject} could not be renewed: ${error.message}`);
       this.#reported = error.message;

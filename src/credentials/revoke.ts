@@ -1,4 +1,4 @@
-import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import { apiCall } from '../vault/api/commands.ts';
 import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
@@ -36,7 +36,7 @@ export async function revokeAndVerify<T>(
     );
     return { result, tries };
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return { error };
   }
 }
@@ -51,12 +51,12 @@ interface Expiring {
 }
 
 /** The values of `revoked` in a receipt, except `unknown`. */
-export type ReceiptRevocationStatus = true | 'expired' | 'expires' | 'not-allowed';
+export type ReportedRevocationStatus = true | 'expired' | 'expires' | 'not-allowed';
 
 /** Describes the outcome of `revokeAndVerify` for the receipt. */
 export function describeRevocation(
   credential: Expiring,
-  outcome: { readonly result: ReceiptRevocationStatus } | { readonly error: QuorateError },
+  outcome: { readonly result: ReportedRevocationStatus } | { readonly error: QuorateError },
 ): RevocationResult {
   const { subject, facts, expiresAt } = credential;
   const expires = new Date(expiresAt).toISOString();
@@ -72,7 +72,7 @@ export function describeRevocation(
   return { state: 'expires', facts: described, left: [`${subject} cannot be revoked, and is valid until ${expires}`] };
 }
 
-export interface LeaseRevoked {
+export interface ConfirmedLeaseRevocation {
   /** RFC 3339, by the local clock. */
   readonly at: string;
   readonly tries: number;
@@ -100,7 +100,7 @@ export async function revokeLease(
   sessions: readonly VaultRequester[],
   id: string,
   { timeoutMs, onError, isRefusal = () => false }: LeaseRevokeOptions,
-): Promise<LeaseRevoked | LeaseRevocationFailure> {
+): Promise<ConfirmedLeaseRevocation | LeaseRevocationFailure> {
   let refusals = 0;
   let permitted: VaultRequester | undefined;
   const attempt = async (options: VaultRequestOptions): Promise<void> => {
@@ -127,7 +127,9 @@ export async function revokeLease(
   if (error.code === 'server-error') {
     // The server then retries by itself for some minutes, and lists the lease as overdue.
     const options = { timeout: QUEUE_TIMEOUT_MS, repeatable: true };
-    await permitted?.request(...apiCall('revokeLease'), { lease_id: id, sync: false }, options).catch(rethrowBug);
+    await permitted
+      ?.request(...apiCall('revokeLease'), { lease_id: id, sync: false }, options)
+      .catch(rethrowUnlessQuorateError);
   }
   return { why: error.code === 'denied' ? 'denied' : refusals > 0 ? 'refused' : 'late', error };
 }
@@ -148,7 +150,7 @@ export async function awaitLeaseRevoked(
   session: VaultRequester,
   id: string,
   timeoutMs: number,
-): Promise<LeaseRevoked | LeaseRevocationFailure> {
+): Promise<ConfirmedLeaseRevocation | LeaseRevocationFailure> {
   const outcome = await revokeAndVerify(
     async (options) => {
       if ((await lookUpLease(session, id, options)) === undefined) return;

@@ -2,7 +2,7 @@ import { QuorateError } from '../core/errors.ts';
 import { VARIABLE_NAME_PATTERN } from './secret-selector.ts';
 
 /** A role of a secrets engine, and what is asked of it. */
-export interface EngineRoleRequest {
+export interface SecretsEngineRoleRequest {
   readonly mount: string;
   readonly role: string;
   /** Each may be given several times. */
@@ -25,7 +25,7 @@ export function parseRoleOption(
   text: string,
   { option, mount: usual, settings: known, lists = [], example }: RoleOptionSyntax,
   warn?: (text: string) => void,
-): EngineRoleRequest {
+): SecretsEngineRoleRequest {
   const [place = '', ...parts] = splitAtCommas(text);
   const [, mount = usual, role = ''] = /^(?:(.+)\/)?([A-Za-z0-9_][A-Za-z0-9_.-]*)$/.exec(place) ?? [];
   const hint = `For example ${option} ${example}${known.length === 0 ? '' : `. Settings: ${known.join(', ')}`}`;
@@ -54,11 +54,11 @@ function splitAtCommas(text: string): readonly string[] {
   return text.split(/,(?=[a-z-]+=)/).flatMap((part) => (part.startsWith('target=') ? [part] : part.split(',')));
 }
 
-export const readRoleSetting = ({ settings }: EngineRoleRequest, name: string): string | undefined =>
+export const readRoleSetting = ({ settings }: SecretsEngineRoleRequest, name: string): string | undefined =>
   settings.get(name)?.at(-1);
 
 /** Reads a setting that names a variable. @throws QuorateError `usage`. */
-export function readVariableNameSetting(spec: EngineRoleRequest, name: string): string | undefined {
+export function readVariableNameSetting(spec: SecretsEngineRoleRequest, name: string): string | undefined {
   const value = readRoleSetting(spec, name);
   if (value === undefined || VARIABLE_NAME_PATTERN.test(value)) return value;
   throw new QuorateError('usage', `the setting ${name} of ${spec.role} is not a valid variable name`, {

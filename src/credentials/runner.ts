@@ -1,16 +1,16 @@
 import { setMaxListeners } from 'node:events';
-import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
 import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
 import { type OrphanGuard, startOrphanGuard } from '../core/programs/orphan-guard.ts';
 import { systemClock } from '../core/retry.ts';
 import type { JobCredential, CredentialProvider } from './credential.ts';
-import { ExpiryGuard, MIN_KILL_DELAY_MS } from './expiry-guard.ts';
+import { CredentialExpiryMonitor, MIN_KILL_DELAY_MS } from './expiry-guard.ts';
 import { SupervisedProgram, STOP_GRACE_MS, STOP_SIGNALS } from './supervised-program.ts';
 import {
   listFailedRevocations,
   type CredentialReplacementPolicy,
-  CredentialSlot,
-  type CredentialSlotReport,
+  ReplaceableCredential,
+  type CredentialRevocationReport,
 } from './credential-slot.ts';
 
 type StartJob = (guard: OrphanGuard) => Promise<ChildJob>;
@@ -38,7 +38,7 @@ export interface CredentialRunResult {
   /** RFC 3339. */
   readonly ended: string;
   /** In the order of the providers. */
-  readonly reports: readonly CredentialSlotReport[];
+  readonly reports: readonly CredentialRevocationReport[];
 }
 
 /** Renewals move expiry times without notice, so the schedule is read again at this interval. */
@@ -54,13 +54,13 @@ export function runWithCredentials(request: CredentialRunRequest): Promise<Crede
 }
 
 interface Replacement {
-  readonly slot: CredentialSlot;
+  readonly slot: ReplaceableCredential;
   readonly next: JobCredential;
 }
 
 class Runner {
   readonly #request: CredentialRunRequest;
-  readonly #slots: CredentialSlot[] = [];
+  readonly #slots: ReplaceableCredential[] = [];
   /** Aborted when the program has exited for good, or is being terminated. */
   readonly #ending = new AbortController();
   readonly #earlySignals: NodeJS.Signals[] = [];
@@ -140,7 +140,7 @@ class Runner {
     for (const [index, provider] of providers.entries()) {
       const credential = credentials[index];
       if (credential !== undefined)
-        this.#slots.push(new CredentialSlot(provider, credential, { policy, clock: systemClock, warn, wake }));
+        this.#slots.push(new ReplaceableCredential(provider, credential, { policy, clock: systemClock, warn, wake }));
     }
     if (errors.length > 0) throw errors[0];
   }
@@ -216,7 +216,7 @@ class Runner {
     return program;
   }
 
-  async #issueNext(slots: readonly CredentialSlot[]): Promise<readonly Replacement[]> {
+  async #issueNext(slots: readonly ReplaceableCredential[]): Promise<readonly Replacement[]> {
     const issued = await Promise.all(
       slots.map(async (slot) => ({ slot, next: await slot.issueNext(this.#ending.signal) })),
     );
@@ -232,7 +232,7 @@ class Runner {
   }
 
   /** @returns the program's latest start. */
-  async #replace(program: SupervisedProgram, due: readonly CredentialSlot[]): Promise<SupervisedProgram> {
+  async #replace(program: SupervisedProgram, due: readonly ReplaceableCredential[]): Promise<SupervisedProgram> {
     const issued = await this.#issueNext(due);
     if (!issued.some((one) => this.#needsRestart(one))) {
       await this.#reload(program, issued);
@@ -252,7 +252,7 @@ class Runner {
       const result = this.#isEnding() ? undefined : await step();
       if (!this.#isEnding()) return result;
     } catch (error) {
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       cause = error.message;
     }
     for (const { slot, next } of replacements) slot.reject(next, cause);
@@ -304,7 +304,7 @@ class Runner {
   }
 
   async #guardExpiries(): Promise<void> {
-    const guard = new ExpiryGuard(this.#request.policy, this.#request.warn);
+    const guard = new CredentialExpiryMonitor(this.#request.policy, this.#request.warn);
     const { signal } = this.#ending;
     while (!signal.aborted) {
       const now = Date.now();

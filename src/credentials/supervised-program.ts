@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
 import type { OrphanGuard } from '../core/programs/orphan-guard.ts';
-import { isForeground } from '../core/programs/process-group.ts';
+import { isForegroundProcess } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
 
 /** The time that a program gets to exit, unless its credential expires sooner. */
@@ -50,7 +50,7 @@ export class SupervisedProgram {
     this.#isStopping = true;
     this.#isTerminated ||= signal === 'SIGTERM';
     // The search also records the members, before their parents exit.
-    if (TERMINAL_SIGNALS.has(signal) && isForeground()) this.job.group.isRunning();
+    if (TERMINAL_SIGNALS.has(signal) && isForegroundProcess()) this.job.group.isRunning();
     else this.job.group.signal(signal);
   }
 

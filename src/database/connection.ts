@@ -1,4 +1,4 @@
-import type { DatabaseTarget } from './drivers/database.ts';
+import type { DatabaseAddress } from './drivers/database.ts';
 import { QuorateError } from '../core/errors.ts';
 import type { VaultRequestOptions } from '../vault/cluster/peer.ts';
 import { isDatabaseAuthFailure } from './classify-errors.ts';
@@ -6,7 +6,7 @@ import { type VaultSession, databaseEngineError } from './vault-session.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
 import { getVaultCliName } from '../vault/cluster/cli-name.ts';
 import { isEngineNotMounted, engineNotMountedError } from './diagnose-issue-failure.ts';
-import { readConnectionCa, type DiscoveredDatabaseTarget, parseConnectionSettings } from './target.ts';
+import { readConnectionCa, type DiscoveredDatabaseAddress, parseConnectionSettings } from './target.ts';
 
 /** A connection of the database engine, `MOUNT/config/NAME`, as far as the server tells. */
 export interface DatabaseConnectionConfig {
@@ -15,7 +15,7 @@ export interface DatabaseConnectionConfig {
   /** The account that the server logs in with. */
   readonly username: string;
   /** Where the server reaches the database; undefined where `parseConnectionSettings` refuses it. */
-  readonly target: DatabaseTarget | undefined;
+  readonly target: DatabaseAddress | undefined;
   /** In PEM: by whom the server verifies the database, where it tells. */
   readonly authority: string | undefined;
   readonly allowedRoles: readonly string[];
@@ -65,7 +65,7 @@ export async function readDatabaseConnection(
 
 function parseTargetOrUndefined(
   settings: ResponseFields,
-): DiscoveredDatabaseTarget | { readonly target: undefined; readonly authority: undefined } {
+): DiscoveredDatabaseAddress | { readonly target: undefined; readonly authority: undefined } {
   try {
     return { target: parseConnectionSettings(settings), authority: readConnectionCa(settings) };
   } catch {

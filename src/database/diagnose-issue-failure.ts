@@ -12,7 +12,7 @@ import { getVaultCliName } from '../vault/cluster/cli-name.ts';
  * what somebody may not see (OpenBao 2.7.2, Vault 1.14.0).
  * @returns `server-error`, `denied`.
  */
-export async function diagnoseIssueFailure(
+export async function diagnoseCredentialRequestFailure(
   caller: VaultSession,
   at: { readonly mount: string; readonly role: string },
   reply: VaultResponse,
@@ -47,7 +47,7 @@ async function policiesOf(caller: VaultSession, options: VaultRequestOptions): P
 }
 
 /** `denied` where `quorate db setup` made the login, and for other roles only. Never throws. */
-export async function detectTokenForOtherRoles(
+export async function diagnoseTokenRoleMismatch(
   caller: VaultSession,
   role: string,
   options: VaultRequestOptions,

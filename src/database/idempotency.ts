@@ -1,16 +1,16 @@
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
-import { createChildToken, discardToken, MAX_TOKEN_TTL_MS } from '../credentials/child-token.ts';
+import { createChildToken, revokeAndWipeLeaseToken, MAX_TOKEN_TTL_MS } from '../credentials/child-token.ts';
 import { IdempotencyKey } from '../credentials/idempotency.ts';
 import { unknownLeaseError } from '../credentials/lease.ts';
 import {
-  IDEMPOTENCY_CLAIM_WAIT_MS,
+  IDEMPOTENCY_LOCK_WAIT_MS,
   issueLeasedSecret,
-  type LeaseSource,
-  openStoredToken,
-  revokeAbandonedClaimToken,
+  type LeasedSecretSource,
+  loadStoredChildToken,
+  revokeCrashedJobToken,
 } from '../credentials/leased-secret.ts';
-import type { LeaseRevoked, RevokeRetryOptions } from '../credentials/revoke.ts';
+import type { ConfirmedLeaseRevocation, RevokeRetryOptions } from '../credentials/revoke.ts';
 import type { VaultSession } from './vault-session.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from './lease.ts';
 import { databaseTokenRoleName } from './token-role.ts';
@@ -25,7 +25,7 @@ interface KeyedRole {
 export const databaseIdempotencyKey = (caller: VaultSession, { mount, role, key }: KeyedRole): IdempotencyKey =>
   IdempotencyKey.at(caller, [mount, role, key]);
 
-export const createDatabaseLeaseSource = (mount: string, role: string): LeaseSource<DatabaseCredential> => ({
+export const createDatabaseLeaseSource = (mount: string, role: string): LeasedSecretSource<DatabaseCredential> => ({
   request: (session, options) => issueDatabaseCredential(session, mount, role, options),
   serialize: ({ username, password }) => ({ username, password: password.exposeText() }),
   deserialize: ({ username, password }, lease) =>
@@ -35,7 +35,7 @@ export const createDatabaseLeaseSource = (mount: string, role: string): LeaseSou
 });
 
 /** Returns the key's credential while it is valid, or else a new one. @throws QuorateError as `issueLeasedSecret`. */
-export async function issueForIdempotencyKey(
+export async function issueDatabaseCredentialIdempotently(
   caller: VaultSession,
   request: KeyedRole & { readonly signal: AbortSignal; readonly say: (text: string) => void },
 ): Promise<DatabaseCredential> {
@@ -59,7 +59,7 @@ interface EndRequest extends KeyedRole, RevokeRetryOptions {
 }
 
 /** The lease is null if a job died before storing it. Its token is revoked then, and the server revokes the lease. */
-export interface IdempotencyKeyRevocation extends LeaseRevoked {
+export interface IdempotencyKeyRevocation extends ConfirmedLeaseRevocation {
   readonly lease: string | null;
 }
 
@@ -72,16 +72,16 @@ export async function revokeByIdempotencyKey(
   request: EndRequest,
 ): Promise<IdempotencyKeyRevocation> {
   const key = databaseIdempotencyKey(caller, request);
-  const stored = await key.read(request.claimWaitMs ?? IDEMPOTENCY_CLAIM_WAIT_MS, request.signal);
+  const stored = await key.read(request.claimWaitMs ?? IDEMPOTENCY_LOCK_WAIT_MS, request.signal);
   const lease = stored?.content['lease'];
   let ended: IdempotencyKeyRevocation;
   if (stored?.state === 'claimed') {
-    await revokeAbandonedClaimToken(caller, stored.content);
+    await revokeCrashedJobToken(caller, stored.content);
     ended = { lease: null, at: new Date().toISOString(), tries: 1 };
   } else if (stored !== undefined && typeof lease === 'string') {
     ended = { lease, ...(await revokeDatabaseLease(caller, lease, request)) };
-    const token = openStoredToken(caller, stored.content);
-    if (token !== undefined) await discardToken(token);
+    const token = loadStoredChildToken(caller, stored.content);
+    if (token !== undefined) await revokeAndWipeLeaseToken(token);
   } else {
     throw unknownLeaseError('for this idempotency key');
   }

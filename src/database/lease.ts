@@ -9,7 +9,7 @@ import {
   requestLease,
 } from '../credentials/lease.ts';
 import {
-  type LeaseRevoked,
+  type ConfirmedLeaseRevocation,
   revokeLease,
   type RevokeRetryOptions,
   type LeaseRevocationFailure,
@@ -45,8 +45,10 @@ export async function issueDatabaseCredential(
   const path = `${mount}/creds/${role}`;
   const { reply, lease } = await requestLease(caller, { method: 'GET', path, role, lostHint: LOST_HINT }, options);
   if (reply.status !== 200) {
-    const { diagnoseIssueFailure } = await import('./diagnose-issue-failure.ts');
-    throw (await diagnoseIssueFailure(caller, { mount, role }, reply, options)) ?? issueError(role, path, reply);
+    const { diagnoseCredentialRequestFailure } = await import('./diagnose-issue-failure.ts');
+    throw (
+      (await diagnoseCredentialRequestFailure(caller, { mount, role }, reply, options)) ?? issueError(role, path, reply)
+    );
   }
   const { username, password } = getResponseData(reply);
   if (typeof username !== 'string' || typeof password !== 'string' || lease.id === '') {
@@ -166,7 +168,7 @@ export async function revokeDatabaseLease(
   caller: VaultSession,
   id: string,
   limits: RevokeRetryOptions,
-): Promise<LeaseRevoked> {
+): Promise<ConfirmedLeaseRevocation> {
   const outcome = await revokeLease([caller], id, { ...limits, isRefusal: isPermanentDatabaseError });
   if ('at' in outcome) return outcome;
   throw new QuorateError(

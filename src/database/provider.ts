@@ -8,11 +8,11 @@ import type {
   CredentialRevokeOptions,
 } from '../credentials/credential.ts';
 import { createLeaseIssuer } from '../credentials/lease-issuer.ts';
-import type { ProviderContext } from '../credentials/provider-context.ts';
-import type { DatabaseTarget } from './drivers/database.ts';
+import type { CredentialProviderContext } from '../credentials/provider-context.ts';
+import type { DatabaseAddress } from './drivers/database.ts';
 import { databaseIdempotencyKey, createDatabaseLeaseSource } from './idempotency.ts';
 import { type DatabaseCredential, explainDatabaseRenewalError, issueDatabaseCredential } from './lease.ts';
-import { listOverridingVariables } from './output/environment.ts';
+import { listConflictingDatabaseVariables } from './output/environment.ts';
 import {
   type CredentialFields,
   toCredentialFields,
@@ -21,18 +21,23 @@ import {
   buildCredentialVariables,
 } from './output/fields.ts';
 import type { CredentialFileKind, CredentialFolder } from './output/credential-files.ts';
-import { buildDatabaseReceipt, describeLateRevocation, type DatabaseReceipt, receiptToRevocation } from './receipt.ts';
+import {
+  buildDatabaseLeaseReport,
+  describeLateRevocation,
+  type DatabaseLeaseReport,
+  leaseReportToRevocationResult,
+} from './receipt.ts';
 import { isPermanentDatabaseError } from './classify-errors.ts';
 import { type ReachableDatabase, revokeDatabaseUser } from './revoke.ts';
 import { databaseTokenRoleName } from './token-role.ts';
 
 /** A role of the database engine, and the form in which the program gets its credentials. */
-export interface DatabaseProviderSpec {
+export interface DatabaseCredentialSpec {
   readonly mount: string;
   readonly role: string;
   /** Undefined if nothing needs the database's address. No credential is requested before it settles. */
-  readonly target: Promise<DatabaseTarget | undefined>;
-  readonly mapping: (target: DatabaseTarget | undefined) => Promise<VariableMapping>;
+  readonly target: Promise<DatabaseAddress | undefined>;
+  readonly mapping: (target: DatabaseAddress | undefined) => Promise<VariableMapping>;
   /** Put in front of every variable's name. */
   readonly prefix: string;
   readonly file: { readonly kind: CredentialFileKind; readonly folder: () => Promise<CredentialFolder> } | undefined;
@@ -43,11 +48,14 @@ export interface DatabaseProviderSpec {
   /** The address at which quorate logs in itself, if it is known. */
   readonly place: () => Promise<ReachableDatabase | undefined>;
   /** Receives the full report of the program's last credential. */
-  readonly onReceipt?: ((receipt: DatabaseReceipt) => void) | undefined;
+  readonly onReceipt?: ((receipt: DatabaseLeaseReport) => void) | undefined;
 }
 
 /** Provides a dynamic database user. */
-export function createDatabaseProvider(spec: DatabaseProviderSpec, context: ProviderContext): CredentialProvider {
+export function createDatabaseCredentialProvider(
+  spec: DatabaseCredentialSpec,
+  context: CredentialProviderContext,
+): CredentialProvider {
   const { mount, role, prove, place } = spec;
   const { login, idempotencyKey: key, revokeTimeoutMs, warn } = context;
   const name = `${mount}/${role}`;
@@ -84,9 +92,9 @@ export function createDatabaseProvider(spec: DatabaseProviderSpec, context: Prov
       warn,
     });
     active.secret.password.wipe();
-    const receipt = buildDatabaseReceipt({ role, active, program, ended, outcome });
+    const receipt = buildDatabaseLeaseReport({ role, active, program, ended, outcome });
     if (isLast) spec.onReceipt?.(receipt);
-    const revocation = receiptToRevocation(receipt);
+    const revocation = leaseReportToRevocationResult(receipt);
     if (receipt.revoked !== null) return revocation;
     return active.withRecheck(revocation, (later) => describeLateRevocation(receipt, later));
   };
@@ -109,7 +117,7 @@ export function createDatabaseProvider(spec: DatabaseProviderSpec, context: Prov
           name,
           delivery: spec.file === undefined ? 'variables' : 'files',
           variables: new Map([...variables].map(([variable, value]) => [spec.prefix + variable, value])),
-          overriddenBy: spec.prefix === '' ? listOverridingVariables(variables) : [],
+          overriddenBy: spec.prefix === '' ? listConflictingDatabaseVariables(variables) : [],
           ...(input === undefined ? {} : { input }),
           secrets: listValuesToMask(fields),
           async install() {
@@ -130,7 +138,7 @@ export function createDatabaseProvider(spec: DatabaseProviderSpec, context: Prov
 }
 
 async function prepareDelivery(
-  { file, mapping }: DatabaseProviderSpec,
+  { file, mapping }: DatabaseCredentialSpec,
   fields: CredentialFields,
 ): Promise<{ readonly variables: ReadonlyMap<string, string>; readonly write?: () => Promise<unknown> }> {
   if (file === undefined) return { variables: buildCredentialVariables(fields, await mapping(fields.target)) };
@@ -142,9 +150,9 @@ async function prepareDelivery(
 async function assertProvable(place: ReachableDatabase | undefined, credential: DatabaseCredential): Promise<void> {
   if (place === undefined)
     throw new QuorateError('bug', "--prove needs the database's address to verify the revocation");
-  const { openVerifiedSession } = await import('./verify-revoked.ts');
+  const { openAndTestDatabaseSession } = await import('./verify-revoked.ts');
   try {
-    await (await openVerifiedSession(await place.databases(), place.target, credential)).close();
+    await (await openAndTestDatabaseSession(await place.databases(), place.target, credential)).close();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     throw new QuorateError(

@@ -2,15 +2,15 @@ import { omitUndefined } from '../core/omit-undefined.ts';
 import type { ChildJobExit } from '../core/programs/child-job.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
 import type { RevocationResult } from '../credentials/credential.ts';
-import type { LeaseRevoked } from '../credentials/revoke.ts';
-import type { CredentialSlotReport } from '../credentials/credential-slot.ts';
+import type { ConfirmedLeaseRevocation } from '../credentials/revoke.ts';
+import type { CredentialRevocationReport } from '../credentials/credential-slot.ts';
 import { createIdentifierQuoter } from './drivers/database.ts';
 import type { DatabaseCredential } from './lease.ts';
 import type { UnrevokedUser, DatabaseUserRevocation } from './revoke.ts';
 import type { DatabaseRevocationCheck } from './verify-revoked.ts';
 
 /** What happened to one job's credential. Nothing in it is secret. */
-export interface DatabaseReceipt {
+export interface DatabaseLeaseReport {
   readonly role: string;
   readonly lease: string;
   readonly username: string;
@@ -53,7 +53,7 @@ interface ReceiptParts {
   readonly outcome: DatabaseUserRevocation;
 }
 
-export function buildDatabaseReceipt({ role, active, program, ended, outcome }: ReceiptParts): DatabaseReceipt {
+export function buildDatabaseLeaseReport({ role, active, program, ended, outcome }: ReceiptParts): DatabaseLeaseReport {
   const { secret, issued, renewals, expiresAt } = active;
   const { revoked, token, database, left } = outcome;
   return {
@@ -73,7 +73,7 @@ export function buildDatabaseReceipt({ role, active, program, ended, outcome }: 
 }
 
 /** Converts a receipt to the outcome that the runner reports for every provider. */
-export function receiptToRevocation(receipt: DatabaseReceipt): RevocationResult {
+export function leaseReportToRevocationResult(receipt: DatabaseLeaseReport): RevocationResult {
   const { lease, username, issued, renewals, revoked, expires, proof } = receipt;
   const facts = { lease, username, issued, renewals, revoked, expires, proof };
   return receipt.proved
@@ -85,8 +85,11 @@ export function receiptToRevocation(receipt: DatabaseReceipt): RevocationResult 
  * Describes an earlier credential whose lease was revoked only at the end of the run. Its password is wiped by then,
  * so the database's answer after the first attempt decides.
  */
-export function describeLateRevocation(receipt: DatabaseReceipt, revoked: LeaseRevoked): RevocationResult {
-  const { facts } = receiptToRevocation({ ...receipt, revoked, proof: { ...receipt.proof, lease: 'gone' } });
+export function describeLateRevocation(
+  receipt: DatabaseLeaseReport,
+  revoked: ConfirmedLeaseRevocation,
+): RevocationResult {
+  const { facts } = leaseReportToRevocationResult({ ...receipt, revoked, proof: { ...receipt.proof, lease: 'gone' } });
   const { database } = receipt.proof;
   if (database === undefined || isProof(database)) return { state: 'proved', facts, left: [] };
   const left = [
@@ -97,10 +100,10 @@ export function describeLateRevocation(receipt: DatabaseReceipt, revoked: LeaseR
 }
 
 /** Completes the receipt of a program's last credential with the outcome of the earlier ones. */
-export function addEarlierLeases(
-  { proved, ...receipt }: DatabaseReceipt,
-  { revocations, replaced }: CredentialSlotReport,
-): DatabaseReceipt {
+export function addEarlierLeasesToReport(
+  { proved, ...receipt }: DatabaseLeaseReport,
+  { revocations, replaced }: CredentialRevocationReport,
+): DatabaseLeaseReport {
   const unproved = revocations
     .slice(0, -1)
     .flatMap(({ state, facts }) => (state === 'proved' ? [] : [String(facts['lease'])]));
@@ -109,7 +112,7 @@ export function addEarlierLeases(
 }
 
 /** Describes a credential that is not proved to be gone: the cause, its expiry and the fix, a line each. */
-function describeUnrevokedUser(receipt: DatabaseReceipt): readonly string[] {
+function describeUnrevokedUser(receipt: DatabaseLeaseReport): readonly string[] {
   const { username, lease, program, proof, left } = receipt;
   const ended = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
   const lines = [
@@ -121,8 +124,8 @@ function describeUnrevokedUser(receipt: DatabaseReceipt): readonly string[] {
 }
 
 function whyLeft(
-  { username, expires }: DatabaseReceipt,
-  { why, said, closed, owns }: NonNullable<DatabaseReceipt['left']>,
+  { username, expires }: DatabaseLeaseReport,
+  { why, said, closed, owns }: NonNullable<DatabaseLeaseReport['left']>,
 ): string[] {
   const [, words = said] = /\bERROR: (.*)$/.exec(said) ?? [];
   const lines = [why === 'refused' ? `the database refused to remove the user: ${words}` : said];
@@ -155,7 +158,7 @@ function whyLeft(
   return lines;
 }
 
-function unproved({ login, session, cause }: NonNullable<DatabaseReceipt['proof']['database']>): string {
+function unproved({ login, session, cause }: NonNullable<DatabaseLeaseReport['proof']['database']>): string {
   if (login === 'accepted') return 'the server revoked the lease, but the user can still log in to the database';
   if (session === 'open') return 'the server revoked the lease, but the user still has open database sessions';
   return `the server revoked the lease, but the database did not confirm it: ${cause ?? 'no response'}. Use --prove-at to check at another address`;

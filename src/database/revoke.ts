@@ -1,16 +1,16 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
-import { rethrowBug } from '../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
-import { type LeaseRevoked, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
-import type { DatabaseConnector, DatabaseTarget } from './drivers/database.ts';
+import { type ConfirmedLeaseRevocation, revokeLease, type LeaseRevocationFailure } from '../credentials/revoke.ts';
+import type { DatabaseConnector, DatabaseAddress } from './drivers/database.ts';
 import type { DatabaseCredential } from './lease.ts';
-import type { DatabaseRevocationCheck, OwnedDatabaseObjects, SelfDisablingSession } from './verify-revoked.ts';
+import type { DatabaseRevocationCheck, OwnedDatabaseObjects, UserLockoutSession } from './verify-revoked.ts';
 
 /** A database that quorate can log in to. */
 export interface ReachableDatabase {
   readonly databases: () => Promise<DatabaseConnector>;
-  readonly target: DatabaseTarget;
+  readonly target: DatabaseAddress;
 }
 
 interface RevokeRequest {
@@ -24,7 +24,7 @@ interface RevokeRequest {
 }
 
 export interface DatabaseUserRevocation {
-  readonly revoked: LeaseRevoked | undefined;
+  readonly revoked: ConfirmedLeaseRevocation | undefined;
   readonly token: 'gone' | 'kept' | 'unknown';
   readonly database: DatabaseRevocationCheck | undefined;
   /** Present if the user is not known to be revoked. */
@@ -72,7 +72,7 @@ export async function revokeDatabaseUser(
 }
 
 interface DisabledUser {
-  readonly session?: SelfDisablingSession;
+  readonly session?: UserLockoutSession;
   readonly closed: boolean;
   readonly owns: readonly OwnedDatabaseObjects[];
   /** The reason why there is no session. */
@@ -86,9 +86,9 @@ async function disableUser(
 ): Promise<DisabledUser> {
   const at = await place();
   if (at === undefined) return { closed: false, owns: [] };
-  const [{ openSelfDisablingSession }, databases] = await Promise.all([import('./verify-revoked.ts'), at.databases()]);
+  const [{ openUserLockoutSession }, databases] = await Promise.all([import('./verify-revoked.ts'), at.databases()]);
   try {
-    const session = await retry(() => openSelfDisablingSession(databases, at.target, credential), {
+    const session = await retry(() => openUserLockoutSession(databases, at.target, credential), {
       // While the database restarts, the server cannot revoke anything there either.
       timeoutMs: prove ? Math.min(timeoutMs, DATABASE_WAIT_MS) : 0,
       firstDelayMs: 200,
@@ -100,7 +100,7 @@ async function disableUser(
     });
     return { session, owns: await session.owned(), closed: await session.closeLogin() };
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return { closed: error.code === 'database-denied', owns: [], cause: error.message };
   }
 }
@@ -123,9 +123,9 @@ async function findObjects(
   try {
     const as = await issueAnother();
     try {
-      const { openVerifiedSession, findOwnedObjects } = await import('./verify-revoked.ts');
+      const { openAndTestDatabaseSession, findOwnedObjects } = await import('./verify-revoked.ts');
       const databases = await at.databases();
-      const session = await openVerifiedSession(databases, at.target, as);
+      const session = await openAndTestDatabaseSession(databases, at.target, as);
       try {
         return await findOwnedObjects({ databases, target: at.target, session, as }, active.secret.username);
       } finally {
@@ -136,7 +136,7 @@ async function findObjects(
       await revokeLease([active.token.session], as.lease.id, { timeoutMs: DATABASE_WAIT_MS });
     }
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return [];
   }
 }

@@ -1,14 +1,14 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { QuorateError } from '../core/errors.ts';
 import {
-  type DatabaseTarget,
+  type DatabaseAddress,
   type DatabaseEngine,
   DEFAULT_DATABASE_PORTS,
   type DatabaseTlsMode,
 } from './drivers/database.ts';
 import { type VaultSession, databaseEngineError } from './vault-session.ts';
 import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
-import { detectTokenForOtherRoles, diagnoseMissingRole } from './diagnose-issue-failure.ts';
+import { diagnoseTokenRoleMismatch, diagnoseMissingRole } from './diagnose-issue-failure.ts';
 
 const SCHEMES: Readonly<Record<string, DatabaseEngine>> = {
   'postgresql:': 'postgresql',
@@ -91,7 +91,7 @@ function unsupportedDatabaseError(): QuorateError {
  * Where the database is, from an address without a login, as people give it.
  * @throws QuorateError `database-target-unknown`. The text is not quoted: somebody may put a password in it.
  */
-export function parseDatabaseTarget(text: string): DatabaseTarget {
+export function parseDatabaseAddress(text: string): DatabaseAddress {
   assertSingleHostUrl(text, '--target');
   const url = toUrl(text);
   const engine = url === null ? undefined : SCHEMES[url.protocol];
@@ -109,7 +109,7 @@ export function parseDatabaseTarget(text: string): DatabaseTarget {
 }
 
 /** From the server's own connection, `connection_url` of `MOUNT/config/NAME`. */
-export function parseConnectionUrl(text: string): DatabaseTarget {
+export function parseConnectionUrl(text: string): DatabaseAddress {
   const mysql = /@(?:tcp|unix)\((?<at>[^)]*)\)\/(?<database>[^?]*)(?:\?(?<query>.*))?$/.exec(text)?.groups;
   if (mysql !== undefined) return fromGo(mysql['at'] ?? '', mysql['database'] ?? '', mysql['query'] ?? '');
   const plain = text.replaceAll(/\{\{[^}]*\}\}/g, 'x');
@@ -135,7 +135,7 @@ function toUrl(text: string): URL | null {
   return url;
 }
 
-function fromUrl(url: URL, engine: DatabaseEngine): DatabaseTarget {
+function fromUrl(url: URL, engine: DatabaseEngine): DatabaseAddress {
   if (engine === 'mongodb') return parseMongodb(url);
   // A socket's folder is an encoded host, or stands in the query as libpq has it.
   const host = url.searchParams.get('host') ?? decoded(url.hostname.replace(/^\[(.*)\]$/, '$1'));
@@ -165,7 +165,7 @@ function fromUrl(url: URL, engine: DatabaseEngine): DatabaseTarget {
 }
 
 /** Libpq's one port is for all hosts; one that is left out is the usual one. */
-function portsOf(url: URL, engine: DatabaseEngine): Pick<DatabaseTarget, 'port' | 'ports'> {
+function portsOf(url: URL, engine: DatabaseEngine): Pick<DatabaseAddress, 'port' | 'ports'> {
   const text = (engine === 'postgresql' ? url.searchParams.get('port') : null) ?? url.port;
   const ports = text.split(',').map((one) => (one === '' ? DEFAULT_DATABASE_PORTS[engine] : Number(one)));
   const [port = DEFAULT_DATABASE_PORTS[engine]] = ports;
@@ -177,7 +177,7 @@ function portsOf(url: URL, engine: DatabaseEngine): Pick<DatabaseTarget, 'port' 
 const redisMode = ({ protocol }: URL): DatabaseTlsMode =>
   protocol === 'rediss:' || protocol === 'valkeys:' ? 'verify-full' : 'disable';
 
-function checkRedis(url: URL, { host, tls, database }: Pick<DatabaseTarget, 'host' | 'tls' | 'database'>): void {
+function checkRedis(url: URL, { host, tls, database }: Pick<DatabaseAddress, 'host' | 'tls' | 'database'>): void {
   if (host.startsWith('/')) throw unknown('quorate connects to Redis by TCP, not through a socket');
   if (!/^[0-9]*$/.test(database)) throw unknown('a Redis database must be a number, not a name');
   if (tls === 'prefer' || (tls === 'disable' && redisMode(url) !== 'disable'))
@@ -192,7 +192,7 @@ function decoded(text: string): string {
   }
 }
 
-function fromGo(at: string, path: string, query: string): DatabaseTarget {
+function fromGo(at: string, path: string, query: string): DatabaseAddress {
   // Go's driver decodes it from 1.8 on; before, names with a % stood as they are.
   const database = /%(?![0-9A-Fa-f]{2})/.test(path) ? path : decoded(path);
   const mode = new URLSearchParams(query).get('tls') ?? 'verify-full';
@@ -212,7 +212,7 @@ const isTrue = (value: unknown): boolean => /^(?:true|t|1)$/i.test(String(value)
  * nothing on this one, and is left out.
  * @throws QuorateError `database-target-unknown`.
  */
-export function parseConnectionSettings(settings: ResponseFields): DatabaseTarget {
+export function parseConnectionSettings(settings: ResponseFields): DatabaseAddress {
   const details = (settings['connection_details'] ?? {}) as ResponseFields;
   const { connection_url: url, host, port } = details;
   // These plugins take the parts of an address, and so do others, of databases that quorate cannot log in to.
@@ -241,8 +241,8 @@ export function readConnectionCa(settings: ResponseFields): string | undefined {
 }
 
 /** Where a database is, and by whom the server verifies it, in PEM, where it tells: a file of its own machine is none. */
-export interface DiscoveredDatabaseTarget {
-  readonly target: DatabaseTarget;
+export interface DiscoveredDatabaseAddress {
+  readonly target: DatabaseAddress;
   readonly authority: string | undefined;
   /** Whether the role's users have to show a client certificate that quorate has none of. */
   readonly demandsCertificate?: boolean;
@@ -253,18 +253,18 @@ export interface DiscoveredDatabaseTarget {
  * @throws QuorateError `database-target-unknown` when it does not say, or may not; `denied` when the login is for other
  *   roles; `server-error` when there is no such role; `server-unreachable` and the like.
  */
-export async function discoverDatabaseTarget(
+export async function discoverDatabaseAddress(
   caller: VaultSession,
   mount: string,
   role: string,
   signal: AbortSignal,
-): Promise<DiscoveredDatabaseTarget> {
+): Promise<DiscoveredDatabaseAddress> {
   const read = async (path: string): Promise<ResponseFields> => {
     const reply = await caller.request('GET', path, undefined, { signal });
     if (reply.status === 404 && path.startsWith(`${mount}/roles/`))
       throw await diagnoseMissingRole(caller, { mount, role }, reply, signal);
     if (reply.status === 403 || reply.status === 404) {
-      const other = reply.status === 403 ? await detectTokenForOtherRoles(caller, role, { signal }) : undefined;
+      const other = reply.status === 403 ? await diagnoseTokenRoleMismatch(caller, role, { signal }) : undefined;
       throw (
         other ??
         unknown(`cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`)
@@ -277,29 +277,29 @@ export async function discoverDatabaseTarget(
   const settings = await read(`${mount}/config/${String(name)}`);
   const statements = Array.isArray(creation) ? creation.map(String) : [];
   return {
-    target: withMongodbUserDatabase(parseConnectionSettings(settings), statements),
+    target: withMongodbAuthSource(parseConnectionSettings(settings), statements),
     authority: readConnectionCa(settings),
     demandsCertificate: requiresClientCertificate(statements),
   };
 }
 
 /** The hosts of a target, each with its port. Only those of PostgreSQL can be several. */
-export function listTargetHosts({
+export function listDatabaseHosts({
   engine,
   host,
   port,
   ports = [],
-}: DatabaseTarget): readonly { host: string; port: number }[] {
+}: DatabaseAddress): readonly { host: string; port: number }[] {
   const hosts = engine === 'postgresql' ? host.split(',') : [host];
   return hosts.map((one, index) => ({ host: one, port: ports[index] ?? port }));
 }
 
 /** As libpq takes it, beside `host`. */
-export const formatPortList = ({ port, ports = [port] }: DatabaseTarget): string => ports.join(',');
+export const formatPortList = ({ port, ports = [port] }: DatabaseAddress): string => ports.join(',');
 
 /** Where quorate itself logs in. @throws QuorateError `database-target-unknown` for several hosts. */
-export function requireSingleHost(target: DatabaseTarget): DatabaseTarget {
-  if (listTargetHosts(target).length === 1) return target;
+export function requireSingleHost(target: DatabaseAddress): DatabaseAddress {
+  if (listDatabaseHosts(target).length === 1) return target;
   throw new QuorateError(
     'database-target-unknown',
     "the database's address has several hosts, but quorate itself can log in to only one",
@@ -313,7 +313,7 @@ export function requireSingleHost(target: DatabaseTarget): DatabaseTarget {
  * An address of MongoDB, in the words of its drivers.
  * @throws QuorateError `database-target-unknown` for what quorate would not pass on.
  */
-function parseMongodb(url: URL): DatabaseTarget {
+function parseMongodb(url: URL): DatabaseAddress {
   const { searchParams: options } = url;
   const isTrue = (...names: readonly string[]): boolean => names.some((name) => options.get(name) === 'true');
   if (url.protocol === 'mongodb+srv:') {
@@ -368,7 +368,7 @@ interface Creation {
  * database they are made, is in the statement that makes them.
  * @param creation the role's statements.
  */
-export function withMongodbUserDatabase(target: DatabaseTarget, creation: readonly string[]): DatabaseTarget {
+export function withMongodbAuthSource(target: DatabaseAddress, creation: readonly string[]): DatabaseAddress {
   if (target.engine !== 'mongodb') return target;
   const { db, roles } = parseCreation(creation[0]);
   const users = typeof db === 'string' && db !== '' ? db : 'admin';

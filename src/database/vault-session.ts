@@ -1,10 +1,10 @@
 import type { QuorateError } from '../core/errors.ts';
 import { toResponseError as serverRefusal } from '../vault/responses/errors.ts';
 import type { VaultResponse } from '../vault/cluster/peer.ts';
-import type { TokenSession } from '../vault/auth/token-lifecycle.ts';
+import type { VaultTokenSession } from '../vault/auth/token-lifecycle.ts';
 
 /** A login on a cluster, as far as databases need one. */
-export type VaultSession = TokenSession;
+export type VaultSession = VaultTokenSession;
 
 const NO_POLICY = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
 

@@ -2,7 +2,7 @@ import { omitUndefined } from '../core/omit-undefined.ts';
 import { setTimeout as pause } from 'node:timers/promises';
 import { randomBytes } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { DatabaseConnector, DatabaseSession, DatabaseTarget, DatabaseEngine } from './drivers/database.ts';
+import type { DatabaseConnector, DatabaseSession, DatabaseAddress, DatabaseEngine } from './drivers/database.ts';
 import type { DatabaseCredential } from './lease.ts';
 
 /** What the database itself says after the revocation. */
@@ -30,7 +30,7 @@ const POLL_INTERVAL_MS = 200;
 /** Never throws: where the login fails already, that is for `ask` to tell. */
 export async function openSessionMonitor(
   databases: DatabaseConnector,
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   credential: DatabaseCredential,
 ): Promise<SessionMonitor> {
   const { username } = credential;
@@ -97,7 +97,7 @@ const SESSION_TRIES = 10;
 const SESSION_POLL_INTERVAL_MS = 100;
 
 /** A session of the credential's own, by which it is closed from inside, and which sees what is left of it. */
-export interface SelfDisablingSession {
+export interface UserLockoutSession {
   /**
    * Has the database refuse the login, and ends its other sessions; then a program that logs in again and again gets no
    * further session while the server revokes the credential. @returns whether both are so; never throws.
@@ -111,9 +111,9 @@ export interface SelfDisablingSession {
 }
 
 /** A login that is used at once: poolers accept one before they have asked the database. @throws as `Databases.open`. */
-export async function openVerifiedSession(
+export async function openAndTestDatabaseSession(
   databases: DatabaseConnector,
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   { username, password }: DatabaseCredential,
 ): Promise<DatabaseSession> {
   const session = await databases.open(target, username, password, {
@@ -130,13 +130,13 @@ export async function openVerifiedSession(
 }
 
 /** @throws QuorateError as `Databases.open`. */
-export async function openSelfDisablingSession(
+export async function openUserLockoutSession(
   databases: DatabaseConnector,
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   credential: DatabaseCredential,
-): Promise<SelfDisablingSession> {
+): Promise<UserLockoutSession> {
   const { engine } = target;
-  const session = await openVerifiedSession(databases, target, credential);
+  const session = await openAndTestDatabaseSession(databases, target, credential);
   const password = credential.password.clone();
   const close = async (): Promise<void> => {
     password.wipe();
@@ -171,7 +171,7 @@ export async function openSelfDisablingSession(
         const { session: left, cause } = await sessionsLeft(others);
         await endSelf(session, engine).catch(() => undefined);
         const login = await testDatabaseLogin(() =>
-          openVerifiedSession(databases, target, { ...credential, password }),
+          openAndTestDatabaseSession(databases, target, { ...credential, password }),
         );
         // A pooler that has lost its connection keeps us waiting for another one, and there was none beside it.
         if (left === 'unknown' && isLoginClosed && login.login === 'refused')
@@ -271,7 +271,7 @@ const ITS = "refclassid = 'pg_authid'::regclass AND refobjid = (SELECT oid FROM 
 /** Somebody who is logged in to a database. */
 interface Asking {
   readonly databases: DatabaseConnector;
-  readonly target: DatabaseTarget;
+  readonly target: DatabaseAddress;
   readonly session: DatabaseSession;
   readonly as: Pick<DatabaseCredential, 'username' | 'password'>;
 }

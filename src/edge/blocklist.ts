@@ -1,4 +1,4 @@
-import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../core/finding.ts';
 import { formatDuration } from '../core/duration.ts';
 import { formatCount } from '../core/text-layout.ts';
 import type { ParsedBlocklist } from './blocklist-parser.ts';
@@ -33,7 +33,7 @@ export async function refreshBlocklists(
   const refused = new Map<string, readonly string[]>([[BLOCKLIST_TEST_NAME, [BLOCKLIST_TEST_ADDRESS]]]);
   const findings: Finding[] = [];
   for (const { name, oldest, read } of sources) {
-    const about = namedCheck('list', name);
+    const about = createNamedCheckId('list', name);
     const last = before.get(name) ?? [];
     const keep = (why: string): void => {
       refused.set(name, last);

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
-import { STICK_TABLE_CLIENT_KEY, renderClientsFrontend } from './mtls-frontend.ts';
-import { type EdgeTopology, formatHostPort, type PeerFrontend, INIT_STATE_DOWN_LINES } from './topology.ts';
+import { STICK_TABLE_CLIENT_KEY, renderMtlsFrontend } from './mtls-frontend.ts';
+import { type EdgeTopology, formatHostPort, type PeerFrontend, HAPROXY_INIT_STATE_DOWN_LINES } from './topology.ts';
 import { BLOCKLIST_MAP_FILE } from './blocklist.ts';
 
 /** Connections that an address has beside those of its nodes: people, and tools that look after them. */
@@ -63,7 +63,7 @@ export function renderHaproxyConfig(edge: EdgeTopology): string {
     ...frontends.flatMap((frontend) => [`backend peer-${frontend.peer}`, server(frontend), '']),
   ];
   const from = source === undefined ? '' : ` source ${source}`;
-  return [...lines, ...renderClientsFrontend(edge, renderConnectionRules(edge), from)].join('\n');
+  return [...lines, ...renderMtlsFrontend(edge, renderConnectionRules(edge), from)].join('\n');
 }
 
 function renderConnectionRules({ networks, otherNodes, connections, refuses }: EdgeTopology): string[] {
@@ -101,7 +101,7 @@ function leaderLines(servers: readonly string[]): string[] {
     '  http-check expect status 200',
     '  option redispatch',
     '  default-server check check-ssl verify none check-send-proxy inter 1s fastinter 200ms fall 2 rise 1',
-    ...INIT_STATE_DOWN_LINES,
+    ...HAPROXY_INIT_STATE_DOWN_LINES,
     ...servers,
     '',
   ];

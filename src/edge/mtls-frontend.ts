@@ -1,6 +1,6 @@
 import { EDGE_ERROR_TEXTS } from '../vault/responses/edge-errors.ts';
 import { addNamespaceRelativePaths, buildAllowlist, trimTrailingWildcard } from './allowlist.ts';
-import { type EdgeTopology, formatHostPort, INIT_STATE_DOWN_LINES } from './topology.ts';
+import { type EdgeTopology, formatHostPort, HAPROXY_INIT_STATE_DOWN_LINES } from './topology.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, REQUESTS_PER_NODE_MINUTE } from './quotas.ts';
 
 /*
@@ -15,11 +15,7 @@ const AMBIGUOUS_PATH_PATTERN = String.raw`(//|/\.\.?(/|$)|%2[ef]|%5c|\\)`;
 export const STICK_TABLE_CLIENT_KEY = 'src,ipmask(32,64)';
 
 /** Returns the lines of `haproxy.cfg` for the frontend. `guards` are its connection rules. */
-export function renderClientsFrontend(
-  edge: EdgeTopology,
-  guards: readonly string[],
-  source: string,
-): readonly string[] {
+export function renderMtlsFrontend(edge: EdgeTopology, guards: readonly string[], source: string): readonly string[] {
   const { listen, clients, frontends } = edge;
   if (clients === undefined) return [];
   const { anyMethod, getOnly } = buildAllowlist(edge);
@@ -53,7 +49,7 @@ export function renderClientsFrontend(
     '  http-check expect status 200',
     '  option redispatch',
     `  default-server check inter 1s fastinter 200ms fall 2 rise 1 ssl verify required ca-file ${clients['servers-authority']} crt ${clients['proxy-certificate']}`,
-    ...INIT_STATE_DOWN_LINES,
+    ...HAPROXY_INIT_STATE_DOWN_LINES,
     // Else HAProxy would check the servers' certificates against the name by which a client calls the edge.
     '  .if version_atleast(3.3)',
     '  default-server no-sni-auto no-check-sni-auto',

@@ -185,7 +185,7 @@ function checkPorts(frontends: readonly PeerFrontend[], hasClients: boolean): vo
 }
 
 /** What keeps HAProxy from taking every server for the leader until its first check, up to a second after each reload. */
-export const INIT_STATE_DOWN_LINES: readonly string[] = [
+export const HAPROXY_INIT_STATE_DOWN_LINES: readonly string[] = [
   '  .if version_atleast(3.1)',
   '  default-server init-state down',
   '  .endif',

@@ -18,7 +18,7 @@ import {
   type SealEnvironmentSetting,
   parseSealSettings,
   type SealSettings,
-  inspectConfiguration,
+  validateSealSettings,
   type SettingProblem,
 } from './kms/configuration.ts';
 
@@ -221,7 +221,7 @@ function settingFindings(found: ConfiguredHsmSeal, server: ServerVariant, known:
     if (findings.length > 0) return findings;
   }
   const source = findSettingsSource(found, server, known);
-  const problems = source === undefined ? [] : inspectConfiguration(...source).problems;
+  const problems = source === undefined ? [] : validateSealSettings(...source).problems;
   return problems.map(({ message, ...rest }) => ({ ...errorFinding('seal', `${message} (${place})`), ...rest }));
 }
 

@@ -2,7 +2,7 @@ import { omitUndefined } from '../core/omit-undefined.ts';
 import { createHash, randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { readFile, realpath } from 'node:fs/promises';
-import { rethrowBug } from '../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../core/errors.ts';
 import { errorFinding, type Finding, hasErrorFinding, okFinding, warningFinding } from '../core/finding.ts';
 import { listCommandLines } from '../core/platform/processes.ts';
 import { KmsPluginClient } from './kms/client.ts';
@@ -10,7 +10,7 @@ import { readFilePermissions, hasFilePermission, type ServerUser } from './file-
 import { PLUGIN_FILE_NAME } from './kms/install.ts';
 import type { ConfiguredHsmSeal } from './check-config.ts';
 import { type SealHealth, parseProcessTitle } from './kms/process-title.ts';
-import type { StoredSeal } from './stored-seal.ts';
+import type { StoredSealData } from './stored-seal.ts';
 
 const ROUND_TRIP_CHECK = { code: 'round-trip', subject: 'round trip' };
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
@@ -97,7 +97,7 @@ export interface PluginTestOptions {
   /** Whether all tokens are there, which an encryption may need. */
   readonly encrypts: boolean;
   /** What the server has to decrypt at its next start, where that is known. */
-  readonly stored: StoredSeal | undefined;
+  readonly stored: StoredSealData | undefined;
 }
 
 /**
@@ -137,7 +137,7 @@ export async function testKmsPlugin(
         : [warningFinding(ROUND_TRIP_CHECK, 'the plugin did not terminate when asked to, and was killed')]),
     ];
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return [
       errorFinding(ROUND_TRIP_CHECK, error.message, error.hint),
       ...(process === undefined ? [] : logged(process)),
@@ -159,20 +159,20 @@ async function testRoundTrip(plugin: KmsPluginClient, type: string): Promise<Fin
 }
 
 /** What a finding is about that says that the server needs a migration before this seal opens it. */
-export const MIGRATION_FINDING = 'migration';
+export const SEAL_MIGRATION_FINDING_CODE = 'migration';
 
 /** A good token with a good key may still be another one than what the server has stored was encrypted with. */
 async function testStoredKeys(
   plugin: KmsPluginClient,
   type: string,
-  stored: StoredSeal | undefined,
+  stored: StoredSealData | undefined,
 ): Promise<readonly Finding[]> {
   if (stored === undefined) return [];
   if (stored.type !== type) {
     const under = stored.type === 'shamir' ? 'a Shamir seal' : `a seal of type ${stored.type}`;
     return [
       warningFinding(
-        MIGRATION_FINDING,
+        SEAL_MIGRATION_FINDING_CODE,
         `this server still uses ${under}: after a restart with this configuration, it stays sealed until it is migrated`,
         'quorate ceremony new migrate-seal',
       ),
@@ -183,7 +183,7 @@ async function testStoredKeys(
     for (const blob of stored.blobs) (await plugin.decrypt(blob)).fill(0);
     return [okFinding(STORED_KEYS_CHECK, "the plugin decrypts the server's stored keys")];
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return [
       errorFinding(
         STORED_KEYS_CHECK,

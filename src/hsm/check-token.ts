@@ -6,15 +6,27 @@ import type { HsmToken } from './pkcs11/token.ts';
 import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
 import { readFilePermissions, hasFilePermission, type ServerUser } from './file-permissions.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, namedCheck, type CheckId } from '../core/finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createNamedCheckId,
+  type CheckId,
+} from '../core/finding.ts';
 import { checkPinLockout } from './login.ts';
-import { findSealKey, findSealToken, readSealPin, type SealTokenAccess } from './seal-token.ts';
+import {
+  logInAndFindHsmSealKey,
+  findConfiguredHsmToken,
+  readConfiguredHsmPin,
+  type HsmTokenAccess,
+} from './seal-token.ts';
 import type { BuiltInSealFeatures } from './server-config.ts';
 import { testSealKey } from './key-self-test.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
-export interface TokenCheckContext extends SealTokenAccess {
+export interface HsmTokenCheckOptions extends HsmTokenAccess {
   /** The user that the server runs as, where it was told. */
   readonly user: ServerUser | undefined;
 }
@@ -27,12 +39,12 @@ const ROUNDS = 3;
  * @param own what there is to it where the seal is one that the server brings.
  * @returns what was found, in the order of the look.
  */
-export async function checkSealToken(
+export async function checkHsmTokenForSeal(
   settings: HsmTokenSettings,
-  tools: TokenCheckContext,
+  tools: HsmTokenCheckOptions,
   own?: BuiltInSealFeatures,
 ): Promise<readonly Finding[]> {
-  const about = namedCheck('token', settings.name);
+  const about = createNamedCheckId('token', settings.name);
   const findings: Finding[] = [];
   try {
     findings.push(...(await checkFileReadable('library', settings.lib, tools)));
@@ -41,7 +53,7 @@ export async function checkSealToken(
       const { manufacturer, version } = await library.info();
       findings.push(okFinding('library', `${settings.lib} (${manufacturer} ${version})`));
       const { label, serial } = settings;
-      const token = await findSealToken(library, settings);
+      const token = await findConfiguredHsmToken(library, settings);
       findings.push(okFinding(about, `serial ${token.serial}, ${token.model}, firmware ${token.firmware}`));
       if (serial === undefined && label === undefined) {
         findings.push(
@@ -82,7 +94,7 @@ export async function checkSealToken(
   return findings;
 }
 
-async function checkFileReadable(about: CheckId, path: string, { user }: TokenCheckContext): Promise<Finding[]> {
+async function checkFileReadable(about: CheckId, path: string, { user }: HsmTokenCheckOptions): Promise<Finding[]> {
   const file = await readFilePermissions(path);
   if (file === undefined || user === undefined || hasFilePermission('read', file, user)) return [];
   return [
@@ -96,7 +108,7 @@ async function checkFileReadable(about: CheckId, path: string, { user }: TokenCh
 
 async function checkPinSource(
   source: PinSource,
-  { user, env }: TokenCheckContext,
+  { user, env }: HsmTokenCheckOptions,
   own: BuiltInSealFeatures | undefined,
 ): Promise<Finding[]> {
   if (source.kind !== 'file') {
@@ -137,15 +149,15 @@ async function checkSealKey(
   library: IsolatedPkcs11Library,
   token: HsmToken,
   settings: HsmTokenSettings,
-  tools: TokenCheckContext,
+  tools: HsmTokenCheckOptions,
   own: BuiltInSealFeatures | undefined,
 ): Promise<Finding[]> {
   const { oaepHash, mechanism, allowExtractable, encryptOnToken } = settings;
-  const pin = readSealPin(settings, tools);
+  const pin = readConfiguredHsmPin(settings, tools);
   try {
     return await library.withSession(token, {}, async (session) => {
-      const key = await findSealKey(library, session, token, pin, settings);
-      const about = namedCheck('key', key.label);
+      const key = await logInAndFindHsmSealKey(library, session, token, pin, settings);
+      const about = createNamedCheckId('key', key.label);
       const findings = key.faults
         .filter(({ severity }) => severity === 'warning' || allowExtractable)
         .map(({ text }) => warningFinding(about, text));
@@ -179,11 +191,11 @@ async function checkUntestableKey(
   key: EvaluatedHsmKey,
   { untried, hmacKey }: BuiltInSealFeatures,
 ): Promise<Finding[]> {
-  const about = namedCheck('key', key.label);
+  const about = createNamedCheckId('key', key.label);
   const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => errorFinding(about, text));
   const there = okFinding(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
   const findings = unfit.length > 0 ? unfit : [there];
   if (hmacKey === undefined) return findings;
   const { label, type, id } = await findHsmKey(session, hmacKey);
-  return [...findings, okFinding(namedCheck('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
+  return [...findings, okFinding(createNamedCheckId('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
 }

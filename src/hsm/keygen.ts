@@ -12,7 +12,7 @@ import {
   evaluateHsmKeys,
   findMatchingHsmKeys,
   MECHANISM_NAMES,
-  dropKeyHistoryWarnings,
+  dropPastExposureWarnings,
 } from './seal-keys.ts';
 import { testSealKey } from './key-self-test.ts';
 
@@ -100,7 +100,7 @@ export async function generateSealKey(session: IsolatedPkcs11Session, request: K
   const made = evaluateHsmKeys(halves, new Set(halves))[0];
   if (made === undefined) throw new QuorateError('bug', 'the generated HSM key could not be checked for use in a seal');
   const unfit = made.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
-  if (unfit.length === 0) return dropKeyHistoryWarnings(made);
+  if (unfit.length === 0) return dropPastExposureWarnings(made);
   const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
   throw await destroyRejectedKey(session, halves, error);
 }

@@ -1,10 +1,15 @@
-import { rethrowUnexpected, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { rethrowUnexpected, isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
 import type { SnapshotFileChunk } from '../vault/raft/snapshot-archive.ts';
 import type { SealSettings, HsmTokenSettings } from './kms/configuration.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 import { generateAndTestSealKey } from './keygen.ts';
-import { findSealKey, findSealToken, readSealPin, type SealTokenAccess } from './seal-token.ts';
+import {
+  logInAndFindHsmSealKey,
+  findConfiguredHsmToken,
+  readConfiguredHsmPin,
+  type HsmTokenAccess,
+} from './seal-token.ts';
 import { testSealKey } from './key-self-test.ts';
 
 /** A token with the key that its seal uses, and the one that it will use. */
@@ -27,15 +32,15 @@ const ROUNDS = 3;
 export async function prepareNextSealKey(
   settings: HsmTokenSettings,
   label: string,
-  tools: SealTokenAccess,
+  tools: HsmTokenAccess,
 ): Promise<PreparedKeyRotation> {
   const { oaepHash, encryptOnToken } = settings;
   const library = await tools.open(settings.lib);
-  const pin = readSealPin(settings, tools);
+  const pin = readConfiguredHsmPin(settings, tools);
   try {
-    const token = await findSealToken(library, settings);
+    const token = await findConfiguredHsmToken(library, settings);
     return await library.withSession(token, { write: true }, async (session) => {
-      const old = await findSealKey(library, session, token, pin, settings);
+      const old = await logInAndFindHsmSealKey(library, session, token, pin, settings);
       if (old.label === label) throw new QuorateError('usage', "the seal's current HSM key already has this label");
       const there = await findHsmKey(session, { label }).catch((error: unknown) => {
         if (isQuorateError(error, 'hsm-key-missing')) return undefined;
@@ -76,14 +81,14 @@ export interface CurrentSealKey {
  */
 export async function readCurrentSealKeys(
   { tokens, timeout }: Pick<SealSettings, 'tokens' | 'timeout'>,
-  tools: SealTokenAccess,
+  tools: HsmTokenAccess,
 ): Promise<ReadonlyMap<string, CurrentSealKey>> {
   const present = new Map<string, CurrentSealKey>();
   for (const settings of tokens) {
     const library = await ignoreUnavailable(tools.open(settings.lib, { timeout: timeout * 1000 }));
     if (library === undefined) continue;
     try {
-      const token = await ignoreUnavailable(findSealToken(library, settings));
+      const token = await ignoreUnavailable(findConfiguredHsmToken(library, settings));
       if (token === undefined) continue;
       const pin = tryReadSealPin(settings, tools);
       try {
@@ -93,7 +98,7 @@ export async function readCurrentSealKeys(
             : await library.withSession(
                 token,
                 {},
-                async (session) => (await findSealKey(library, session, token, pin, settings)).id,
+                async (session) => (await logInAndFindHsmSealKey(library, session, token, pin, settings)).id,
               );
         present.set(settings.name, { serial: token.serial, id });
       } finally {
@@ -115,11 +120,11 @@ async function ignoreUnavailable<T>(work: Promise<T>): Promise<T | undefined> {
   }
 }
 
-function tryReadSealPin(settings: HsmTokenSettings, tools: SealTokenAccess): Secret | undefined {
+function tryReadSealPin(settings: HsmTokenSettings, tools: HsmTokenAccess): Secret | undefined {
   try {
-    return readSealPin(settings, tools);
+    return readConfiguredHsmPin(settings, tools);
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return undefined;
   }
 }

@@ -152,7 +152,7 @@ export function restrictToSupportedMechanisms(key: EvaluatedHsmKey, offered: Rea
 }
 
 /** A key that was made this moment: what the token says of its past, which some never tell right, means nothing. */
-export function dropKeyHistoryWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
+export function dropPastExposureWarnings(key: EvaluatedHsmKey): EvaluatedHsmKey {
   return { ...key, faults: key.faults.filter(({ isAboutHistory }) => isAboutHistory !== true) };
 }
 

@@ -6,14 +6,14 @@ export const SERVER_VARIANTS = ['openbao', 'openbao-2.6', 'vault'] as const;
 export type ServerVariant = (typeof SERVER_VARIANTS)[number];
 
 /** Where the server finds a PIN; `environment` is what remains for servers that know no files. */
-export type PinLocation =
+export type HsmPinLocation =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'credential'; readonly name: string }
   | { readonly kind: 'environment' }
   /** In the configuration itself, in clear. */
   | { readonly kind: 'stanza'; readonly pin: string };
 
-export interface SealTokenSpec {
+export interface SealStanzaHsmToken {
   readonly lib: string;
   readonly label: string;
   readonly serial?: string;
@@ -24,13 +24,13 @@ export interface SealTokenSpec {
   readonly keyId?: string;
   readonly mechanism: SealMechanism;
   readonly oaepHash?: string;
-  readonly pin: PinLocation;
+  readonly pin: HsmPinLocation;
 }
 
 export interface SealStanzaSpec {
   readonly server: ServerVariant;
   /** One, or with quorate-kms several, of which `threshold` decrypt. */
-  readonly tokens: readonly SealTokenSpec[];
+  readonly tokens: readonly SealStanzaHsmToken[];
   readonly threshold: number;
 }
 
@@ -61,7 +61,7 @@ export function renderSealStanza({ server, tokens, threshold }: SealStanzaSpec):
 
 type Setting = readonly [key: string, value: string];
 
-function pluginSettings(token: SealTokenSpec, prefix: string): Setting[] {
+function pluginSettings(token: SealStanzaHsmToken, prefix: string): Setting[] {
   const settings: Setting[] = [...tokenSettings(token), ...keySettings(token, token.mechanism)];
   const pin: Setting[] =
     token.pin.kind === 'file'
@@ -74,7 +74,7 @@ function pluginSettings(token: SealTokenSpec, prefix: string): Setting[] {
   return [...settings, ...pin].map(([key, value]) => [`${prefix}${key}`, value]);
 }
 
-function ownSettings(token: SealTokenSpec, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
+function ownSettings(token: SealStanzaHsmToken, server: Exclude<ServerVariant, 'openbao'>): Setting[] {
   if (token.pin.kind === 'file' || token.pin.kind === 'credential') {
     throw new QuorateError('usage', 'this type of server cannot read an HSM PIN from a file', {
       hint: `Use --pin-env: the server reads ${server === 'vault' ? 'VAULT_HSM_PIN' : 'BAO_HSM_PIN'} from its environment, which systemd can take from a file of mode 0600 (EnvironmentFile=).`,
@@ -85,7 +85,7 @@ function ownSettings(token: SealTokenSpec, server: Exclude<ServerVariant, 'openb
   return [...tokenSettings(rest), ...keySettings(token, MECHANISMS[token.mechanism]), ...pin];
 }
 
-function tokenSettings({ lib, label, serial, slot }: Omit<SealTokenSpec, 'pin'>): Setting[] {
+function tokenSettings({ lib, label, serial, slot }: Omit<SealStanzaHsmToken, 'pin'>): Setting[] {
   return [
     ['lib', lib],
     ...(label === '' ? [] : [['token_label', label] as const]),
@@ -94,7 +94,7 @@ function tokenSettings({ lib, label, serial, slot }: Omit<SealTokenSpec, 'pin'>)
   ];
 }
 
-function keySettings({ keyLabel, keyId, oaepHash }: SealTokenSpec, mechanism: string): Setting[] {
+function keySettings({ keyLabel, keyId, oaepHash }: SealStanzaHsmToken, mechanism: string): Setting[] {
   return [
     ['key_label', keyLabel],
     ...(keyId === undefined ? [] : [['key_id', `0x${keyId}`] as const]),

@@ -11,19 +11,19 @@ import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
 import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
 
 /** How the tokens of a server's seal are reached: as the server, or its plugin, reaches them. */
-export interface SealTokenAccess {
+export interface HsmTokenAccess {
   readonly open: OpenPkcs11;
   /** What the library and the PIN's source meet there. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-export const findSealToken = (
+export const findConfiguredHsmToken = (
   library: IsolatedPkcs11Library,
   { label, slot, serial }: HsmTokenSettings,
 ): Promise<HsmToken> => library.findToken(omitUndefined({ label, slot, serial }));
 
 /** The PIN as the server reads it; the caller wipes it. @throws QuorateError as `readPinFromOptions`. */
-export function readSealPin({ pin: source }: HsmTokenSettings, { env }: SealTokenAccess): Secret {
+export function readConfiguredHsmPin({ pin: source }: HsmTokenSettings, { env }: HsmTokenAccess): Secret {
   try {
     return readPin(source, env);
   } catch (error) {
@@ -36,7 +36,7 @@ export function readSealPin({ pin: source }: HsmTokenSettings, { env }: SealToke
 }
 
 /** Logs in, and finds the key that the seal uses. @throws QuorateError as `logInToHsmOnce` and `findHsmKey`. */
-export async function findSealKey(
+export async function logInAndFindHsmSealKey(
   library: IsolatedPkcs11Library,
   session: IsolatedPkcs11Session,
   token: HsmToken,

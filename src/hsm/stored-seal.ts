@@ -3,7 +3,7 @@ import { readRaftStorage } from '../vault/raft/bolt-storage.ts';
 import { type BlobInfo, decodeBlobInfo } from './kms/messages.ts';
 
 /** What a server has on its disk that only its seal opens. */
-export interface StoredSeal {
+export interface StoredSealData {
   /** The type of the seal that it was put under: `shamir`, `quorate-kms`, `pkcs11`. */
   readonly type: string;
   /** The root key and the recovery key, encrypted. */
@@ -18,7 +18,7 @@ const KEYS = ['core/hsm/barrier-unseal-keys', 'core/recovery-key'];
  * @returns undefined where nothing is stored yet.
  * @throws QuorateError as `readRaftStorage`, and `file-invalid` when what is there is not understood.
  */
-export async function readStoredSeal(folder: string): Promise<StoredSeal | undefined> {
+export async function readSealDataFromStorage(folder: string): Promise<StoredSealData | undefined> {
   const stored = await readRaftStorage(folder, [CONFIG, ...KEYS]);
   const config = stored.get(CONFIG);
   if (config === undefined) return undefined;

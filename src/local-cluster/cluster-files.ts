@@ -2,7 +2,7 @@ import { mkdir, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
 import { toFileError } from '../core/files/file-errors.ts';
-import { readTextFile, replaceFile, writeExclusive } from '../core/files/files.ts';
+import { readTextFile, replaceFile, writeNewFile } from '../core/files/files.ts';
 import { ensurePrivateFolder } from '../core/files/make-folder.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { generateClusterCertificates, type PeerCertificate } from './certificates.ts';
@@ -38,7 +38,7 @@ export async function ensureEmptyFolder(path: string): Promise<string> {
 export async function createPeerFolders(folder: string, names: readonly string[]): Promise<void> {
   const certificates = await generateClusterCertificates(names);
   try {
-    await writeExclusive(join(folder, CA_FILE), certificates.ca);
+    await writeNewFile(join(folder, CA_FILE), certificates.ca);
     await Promise.all(
       names.map(async (name, index) => {
         const own = join(folder, name);
@@ -52,8 +52,8 @@ export async function createPeerFolders(folder: string, names: readonly string[]
 }
 
 async function writeCertificate(folder: string, { certificate, key }: PeerCertificate): Promise<void> {
-  await writeExclusive(join(folder, PEER_FILES.certificate), certificate);
-  await key.expose((bytes) => writeExclusive(join(folder, PEER_FILES.key), bytes));
+  await writeNewFile(join(folder, PEER_FILES.certificate), certificate);
+  await key.expose((bytes) => writeNewFile(join(folder, PEER_FILES.key), bytes));
 }
 
 /** Ports for the peers; those of `ports` are taken as they are. Throws as `reserveFreePorts`. */

@@ -77,7 +77,7 @@ export class ServerProcess {
         },
       );
       this.#child = child;
-      await startGuardedProcess(child, this.place.name, guarded);
+      await startProcessUnderWatchdog(child, this.place.name, guarded);
     } finally {
       await log.close();
     }
@@ -132,7 +132,7 @@ export function isChildProcessRunning(child: ChildProcess): boolean {
  * Lets a process that waits in `DELAYED_START_SCRIPT` run its program, once `guard` has passed its id to a watchdog.
  * @throws QuorateError `program-failed` if the process could not be created.
  */
-export async function startGuardedProcess(
+export async function startProcessUnderWatchdog(
   child: ChildProcess,
   name: string,
   guard: (pid: number) => Promise<void>,

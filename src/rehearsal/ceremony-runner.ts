@@ -14,7 +14,7 @@ import type { Peer, PeerSession } from '../vault/cluster/peer.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import type { SimulatedCustodian } from '../local-cluster/custodians.ts';
 import { type SealMigrationStanzas, withSimulatedOperator } from './simulated-operator.ts';
-import { type ShareHolder, createSimulatedParticipants } from './simulated-participants.ts';
+import { type CustodianWithShareFile, createSimulatedParticipants } from './simulated-participants.ts';
 import { REHEARSAL_CLUSTER } from './script.ts';
 import { createTemporaryServers } from '../ceremony/snapshot/start-temporary-server.ts';
 
@@ -46,7 +46,7 @@ interface ScriptRunOptions {
 /** Runs ceremonies one after the other on a temporary cluster, and remembers who holds which share. */
 export class RehearsalRunner {
   /** The custodians of the shares that are valid, and their roster; empty before the init. */
-  holders: readonly ShareHolder[] = [];
+  holders: readonly CustodianWithShareFile[] = [];
   roster = '';
   /** The folders of the records so far, the init's first. */
   readonly records: string[] = [];
@@ -83,7 +83,7 @@ export class RehearsalRunner {
     const scriptFile = `${loaded.kind.name}.yaml`;
     await writeFile(join(directory, scriptFile), text, { flag: 'wx', mode: 0o600 });
     const everybody = this.#everybody;
-    const issued: ShareHolder[] = [];
+    const issued: CustodianWithShareFile[] = [];
     const people =
       (isPreparation ? undefined : play?.(new Map(everybody.map(({ name, gnupgHome }) => [name, gnupgHome])))) ??
       createSimulatedParticipants({

@@ -10,10 +10,10 @@ import {
 } from '../local-cluster/cluster.ts';
 import { initialiseAndUnsealPeer } from '../local-cluster/single-peer.ts';
 import { connectPeer } from '../vault/cluster/connect-peer.ts';
-import { writeExclusive } from '../core/files/files.ts';
+import { writeNewFile } from '../core/files/files.ts';
 
 /** A further temporary server, whose transit engine stands in for the HSM or key service of a script. */
-export interface TransitKeyService {
+export interface TransitSealServer {
   readonly cluster: ThrowawayCluster;
   /** The stanza of a transit seal, with its token. `disabled` marks the old seal of a migration. */
   stanza(key: 'old' | 'new', disabled?: boolean): string;
@@ -24,9 +24,9 @@ export interface TransitKeyService {
 const POLICY = 'path "transit/+/+" { capabilities = ["update"] }';
 
 /** @throws QuorateError as `startThrowawayCluster`; then nothing runs. */
-export async function startTransitKeyService(
+export async function startTransitSealServer(
   options: Pick<ThrowawayClusterOptions, 'folder' | 'binary' | 'flavour'> & { readonly signal: AbortSignal },
-): Promise<TransitKeyService> {
+): Promise<TransitSealServer> {
   const cluster = await startThrowawayCluster({ ...options, peers: 1, audit: false });
   const address = cluster.peers[0]?.address ?? '';
   const peer = connectPeer({ name: 'the key service', address, ca: cluster.caFile });
@@ -41,7 +41,7 @@ export async function startTransitKeyService(
     if (typeof token !== 'string')
       throw new QuorateError('server-response', 'the server for the transit seal issued no token');
     const tokenFile = join(cluster.folder, 'seal.token');
-    await writeExclusive(tokenFile, token);
+    await writeNewFile(tokenFile, token);
     const stanzaOf = (key: string, more: object = {}): string => {
       const settings = { address, tls_ca_cert: cluster.caFile, mount_path: 'transit/', key_name: key, ...more };
       const lines = Object.entries(settings).map(([name, value]) => `  ${name} = ${JSON.stringify(value)}`);

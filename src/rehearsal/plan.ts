@@ -1,11 +1,11 @@
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
 import { listScriptCustodians, loadCeremonyScript } from '../ceremony/engine/load-script.ts';
-import type { CommonScript } from '../ceremony/engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
 import { QuorateError } from '../core/errors.ts';
 import { readCeremonyTemplate } from '../core/files/ceremony-templates.ts';
 
-export interface ScriptFile {
+export interface CeremonyScriptFile {
   readonly text: string;
   readonly file: string;
 }
@@ -16,7 +16,7 @@ export interface RehearsalPlan {
   /** Whether `init` is the user's own script, to which nothing may be added. */
   readonly isOwnInit: boolean;
   /** The user's script of another kind, which runs on the cluster that `init` sets up. */
-  readonly ceremony?: CommonScript;
+  readonly ceremony?: BaseCeremonyScript;
   /** The namespace that the user's script names. The rehearsal works in the root namespace. */
   readonly namespace?: string | undefined;
 }
@@ -28,7 +28,7 @@ export const DEFAULT_ADMINISTRATOR_NAME = 'Administrator';
  * Reads the script to rehearse; without one, the init template.
  * @throws QuorateError as `loadCeremonyScript`.
  */
-export async function loadRehearsalPlan(given: ScriptFile | undefined): Promise<RehearsalPlan> {
+export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): Promise<RehearsalPlan> {
   const template = await readCeremonyTemplate('init');
   const init = (await loadCeremonyScript(template.text, template.file)).script as InitScript;
   if (given === undefined) return { init, isOwnInit: false };

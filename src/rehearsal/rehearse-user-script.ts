@@ -6,14 +6,19 @@ import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replicatio
 import { checkRaftVoters } from '../ceremony/rotation/raft-voters.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
 import { saveSnapshot } from '../ceremony/snapshot/save.ts';
-import type { CommonScript } from '../ceremony/engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import type { SimulatedCustodian } from '../local-cluster/custodians.ts';
-import type { TransitKeyService } from './key-service.ts';
+import type { TransitSealServer } from './key-service.ts';
 import type { SealMigrationStanzas } from './simulated-operator.ts';
-import { renderAuxiliaryScript, renderRehearsalCeremonyScript, REHEARSAL_CLUSTER, restoresInPlace } from './script.ts';
+import {
+  renderRehearsalExtraCeremonyScript,
+  renderRehearsalCeremonyScript,
+  REHEARSAL_CLUSTER,
+  isInPlaceRestoreScript,
+} from './script.ts';
 import { restartAllPeers } from './seal.ts';
 import type { RehearsalRunner } from './ceremony-runner.ts';
 
@@ -27,7 +32,7 @@ export interface InitialisedRehearsalCluster {
   readonly peers: readonly Peer[];
   readonly everybody: readonly SimulatedCustodian[];
   readonly hasAutoUnseal: boolean;
-  readonly keyService: TransitKeyService | undefined;
+  readonly keyService: TransitSealServer | undefined;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -37,7 +42,7 @@ export interface InitialisedRehearsalCluster {
  * @returns the folder of its record. @throws QuorateError as ceremonies do.
  */
 export async function rehearseCeremony(
-  script: CommonScript,
+  script: BaseCeremonyScript,
   initialised: InitialisedRehearsalCluster,
 ): Promise<string> {
   const { stage, cluster, peers, everybody, keyService, say, signal } = initialised;
@@ -72,20 +77,20 @@ export async function rehearseCeremony(
 
 /** Saves a snapshot in place of the script's. A restore into an empty peer then finds all servers stopped. */
 async function saveRehearsalSnapshot(
-  script: CommonScript,
+  script: BaseCeremonyScript,
   { stage, cluster, peers, say, signal }: InitialisedRehearsalCluster,
 ): Promise<string> {
   say("Using a snapshot of the temporary cluster in place of the script's file");
   const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
-  if (script.ceremony === 'restore-snapshot' && !restoresInPlace(script)) {
+  if (script.ceremony === 'restore-snapshot' && !isInPlaceRestoreScript(script)) {
     say('Stopping every peer');
     await cluster.stop('SIGTERM');
   }
   return path;
 }
 
-function migrationStanzas({ from, to }: MigrateSealScript, keyService: TransitKeyService): SealMigrationStanzas {
+function migrationStanzas({ from, to }: MigrateSealScript, keyService: TransitSealServer): SealMigrationStanzas {
   return (seals) =>
     [
       to === SHAMIR_SEAL_TYPE ? '' : keyService.stanza('new'),
@@ -105,7 +110,7 @@ async function simulateFailedRotation({
   const { shares, threshold, custodians } = init;
   const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
   say('Simulating a rotation that fails after its snapshot, to recover from');
-  const text = renderAuxiliaryScript(init, everybody, {
+  const text = renderRehearsalExtraCeremonyScript(init, everybody, {
     ceremony,
     title: 'A rotation that fails',
     shares,

@@ -10,7 +10,7 @@ import { slugifyPersonName } from '../ceremony/engine/script-schema.ts';
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { renderYaml } from '../core/documents/yaml.ts';
 import { toFileError } from '../core/files/file-errors.ts';
-import { readFileWithLimit, readTextFile, replaceFile, writeExclusive } from '../core/files/files.ts';
+import { readFileWithLimit, readTextFile, replaceFile, writeNewFile } from '../core/files/files.ts';
 import { ensurePrivateFolder } from '../core/files/make-folder.ts';
 import { type ServerProduct, SERVER_PRODUCT_NAMES } from '../vault/cluster/server-product.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
@@ -22,10 +22,10 @@ import {
   type SimulatedCustodians,
   getSimulatedCustodian,
 } from '../local-cluster/custodians.ts';
-import { type TransitKeyService, startTransitKeyService } from './key-service.ts';
+import { type TransitSealServer, startTransitSealServer } from './key-service.ts';
 import { CLUSTER_CONFIG_FILE } from '../local-cluster/cluster-files.ts';
 import { rehearseCeremony } from './rehearse-user-script.ts';
-import { renderAuxiliaryScript, renderRehearsalInitScript } from './script.ts';
+import { renderRehearsalExtraCeremonyScript, renderRehearsalInitScript } from './script.ts';
 import { type SoftHsmSeal, rehearseAutoUnseal, restartAllPeers } from './seal.ts';
 import type { ServerBinary } from './server-binary.ts';
 import { signAndVerifyRecords } from './signing.ts';
@@ -65,7 +65,7 @@ export interface RehearsalResult {
 /** The stand-ins for an HSM or a key service that a rehearsal has. */
 interface Seals {
   hsm?: SoftHsmSeal;
-  keyService?: TransitKeyService;
+  keyService?: TransitSealServer;
 }
 
 /**
@@ -80,7 +80,7 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalResu
   const prepare = async (folder: string): Promise<{ readonly seal?: string }> => {
     if (typeof seal === 'function') return (seals.hsm = await seal(join(folder, 'hsm')));
     if (seal === 'shamir' && agenda.ceremony?.ceremony !== 'migrate-seal') return {};
-    seals.keyService = await startTransitKeyService({ ...server, folder: join(folder, 'key-service'), signal });
+    seals.keyService = await startTransitSealServer({ ...server, folder: join(folder, 'key-service'), signal });
     return seal === 'transit' ? { seal: seals.keyService.stanza('old') } : {};
   };
   let cluster: ThrowawayCluster | undefined;
@@ -138,7 +138,7 @@ async function runOnCluster(
       await restartAllPeers(cluster);
       say('Unseal');
       const unseal = { ceremony: 'unseal', title: 'Unseal after the restart of every peer' };
-      unsealRecord = await stage.perform(renderAuxiliaryScript(init, everybody, unseal));
+      unsealRecord = await stage.perform(renderRehearsalExtraCeremonyScript(init, everybody, unseal));
     }
     // The next command on a kept cluster needs an active node, and the election follows the unseal.
     if (options.keep) await waitForActivePeer({ cluster: { name: 'rehearsal', peers }, signal }, hasUnsealedStandby);
@@ -193,6 +193,6 @@ async function copyPublicKeys(directory: string, people: readonly SimulatedCusto
   const folder = join(directory, 'keys');
   await ensurePrivateFolder(folder);
   for (const { name, pgpFile } of people) {
-    await writeExclusive(join(folder, `${slugifyPersonName(name)}.asc`), await readFileWithLimit(pgpFile));
+    await writeNewFile(join(folder, `${slugifyPersonName(name)}.asc`), await readFileWithLimit(pgpFile));
   }
 }

@@ -4,7 +4,7 @@ import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migr
 import type { RestartScript } from '../ceremony/kinds/restart/script.ts';
 import { listScriptCustodians } from '../ceremony/engine/load-script.ts';
 import type { RootTokenPlan } from '../ceremony/plan/schema.ts';
-import type { CommonScript } from '../ceremony/engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
 import { renderYaml } from '../core/documents/yaml.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { DEFAULT_ADMINISTRATOR_NAME, type RehearsalPlan, isAuditDevice } from './plan.ts';
@@ -25,7 +25,7 @@ const pgpOf = ({ pgpFile, fingerprint }: SimulatedCustodian): Fields => ({ file:
 
 /** The text of `script` with made-up keys, and with `changes`; a field that is undefined there is left out. */
 function renderRehearsalScript(
-  script: CommonScript,
+  script: BaseCeremonyScript,
   people: readonly SimulatedCustodian[],
   changes: Fields = {},
 ): string {
@@ -68,7 +68,7 @@ const EARLY_VOTERS: ApiWrite = {
   data: { server_stabilization_time: '1s' },
 };
 
-export const restoresInPlace = (script: CommonScript | undefined): boolean =>
+export const isInPlaceRestoreScript = (script: BaseCeremonyScript | undefined): boolean =>
   (script as { 'in-place'?: boolean } | undefined)?.['in-place'] === true;
 
 /** The ceremony policy of a real cluster allows no restore, until a quorum adds this rule. */
@@ -87,7 +87,7 @@ export function renderRehearsalInitScript(
   const writes = [
     ...(flavour === 'vault' && !isOwnInit ? [AUDIT_DEVICE] : []),
     ...(ceremony === undefined ? [] : [EARLY_VOTERS]),
-    ...init['first-writes'].map((one) => (restoresInPlace(ceremony) ? withRestoreRule(one) : one)),
+    ...init['first-writes'].map((one) => (isInPlaceRestoreScript(ceremony) ? withRestoreRule(one) : one)),
   ];
   return renderRehearsalScript(init, people, {
     'first-writes': withLocalAudit(writes, PEER_FILES.audit),
@@ -108,7 +108,7 @@ interface StandIns {
 
 /** The user's script of another kind than init. */
 export function renderRehearsalCeremonyScript(
-  script: CommonScript,
+  script: BaseCeremonyScript,
   people: readonly SimulatedCustodian[],
   { failedRotation, savedSnapshot, trial }: StandIns = {},
 ): string {
@@ -156,7 +156,11 @@ export function renderRehearsalCeremonyScript(
 }
 
 /** A ceremony that the rehearsal adds by itself, with the people of the init. */
-export function renderAuxiliaryScript(init: InitScript, people: readonly SimulatedCustodian[], fields: Fields): string {
+export function renderRehearsalExtraCeremonyScript(
+  init: InitScript,
+  people: readonly SimulatedCustodian[],
+  fields: Fields,
+): string {
   const { ceremony, title, cluster, administrator } = init;
   return renderRehearsalScript(
     { ceremony, title, cluster, administrator, witnesses: [], people: [], ...fields },

@@ -3,7 +3,7 @@ import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../core/errors.ts';
-import { writeExclusive } from '../core/files/files.ts';
+import { writeNewFile } from '../core/files/files.ts';
 import type { OpenPkcs11, IsolatedPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
 import { Secret } from '../core/secret.ts';
 import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
@@ -120,7 +120,7 @@ async function makeToken(library: IsolatedPkcs11Library, label: string, file: st
     pins.so.wipe();
     pins.user.wipe();
   }
-  await writeExclusive(file, pin);
+  await writeNewFile(file, pin);
 }
 
 const pinFile = (folder: string, label: string): string => join(folder, `${label}.pin`);

@@ -2,13 +2,18 @@ import { readFileWithLimit } from '../core/files/files.ts';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { GpgCli } from '../core/programs/gpg.ts';
-import { isObjectionField } from '../ceremony/engine/manual-steps.ts';
-import type { IssuedShare, ParticipantInteraction, ShareProof, ShareRequest } from '../ceremony/people/interaction.ts';
+import { isObjectionPromptField } from '../ceremony/engine/manual-steps.ts';
+import type {
+  IssuedShare,
+  ParticipantInteraction,
+  ShareDecryptionConfirmation,
+  SharePromptDetails,
+} from '../ceremony/people/interaction.ts';
 import { fingerprintShare, parseShare } from '../ceremony/shares/share.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/custodians.ts';
 
 /** A custodian, and the file with their encrypted share. */
-export interface ShareHolder {
+export interface CustodianWithShareFile {
   readonly name: string;
   readonly shareFile: string;
 }
@@ -17,7 +22,7 @@ interface MadeUpPeopleOptions {
   /** Everybody with a key: custodians, and whoever the root token is encrypted to. */
   readonly everybody: readonly SimulatedCustodian[];
   /** The custodians who answer this request, in their order. */
-  readonly givers: (request: ShareRequest) => readonly ShareHolder[];
+  readonly givers: (request: SharePromptDetails) => readonly CustodianWithShareFile[];
   readonly gpg: GpgCli;
   readonly say: (line: string) => void;
   readonly progress: ParticipantInteraction['progress'];
@@ -40,7 +45,7 @@ export function createSimulatedParticipants(options: MadeUpPeopleOptions): Parti
       return { text: await decrypt(giver.name, await readFileWithLimit(giver.shareFile)), who: giver.name };
     },
     refused: (error) => Promise.reject(error),
-    async prove({ holder, ciphertext, single }: IssuedShare): Promise<ShareProof> {
+    async prove({ holder, ciphertext, single }: IssuedShare): Promise<ShareDecryptionConfirmation> {
       const text = await decrypt(holder, ciphertext);
       try {
         const share = parseShare(text, { single });
@@ -62,7 +67,7 @@ export function createSimulatedParticipants(options: MadeUpPeopleOptions): Parti
     password: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),
     act: ({ fields }) =>
       Promise.resolve(
-        Object.fromEntries(fields.map((field) => [field, isObjectionField(field) ? 'none' : 'rehearsed'])),
+        Object.fromEntries(fields.map((field) => [field, isObjectionPromptField(field) ? 'none' : 'rehearsed'])),
       ),
     acceptException: () => Promise.resolve(false),
     foreignProgress: () => Promise.resolve('reset'),

@@ -35,7 +35,7 @@ export const secretHasFields = (data: unknown, fields: Fields): boolean =>
  * Checks that a hook's output changes at least one existing field. Other output, such as an API's error, would reset the
  * secret's age and leave the old value in use. @throws QuorateError `program-failed`.
  */
-export function assertReplacesSecret(path: string, data: unknown, fields: Fields): void {
+export function assertRotationChangesSecret(path: string, data: unknown, fields: Fields): void {
   const existing = isRecord(data) ? data : {};
   const matching = Object.keys(fields).filter((name) => Object.hasOwn(existing, name));
   if (matching.some((name) => !isDeepStrictEqual(existing[name], fields[name]))) return;

@@ -15,10 +15,10 @@ import {
   renderPolicyRules,
 } from './prove/policy-evaluator.ts';
 import {
-  type ModelledCredential,
+  type SimulatedVaultToken,
   getPolicyName,
   getPolicyNamespace,
-  type PolicyKey,
+  type NamespacedPolicyName,
   type ClusterAccessModel,
 } from './prove/cluster-model.ts';
 import type { WalletTopology } from './topology.ts';
@@ -26,7 +26,7 @@ import type { WalletTopology } from './topology.ts';
 /** Questions that were put to one set of policies. */
 export interface CapabilityQuery {
   readonly world: ClusterAccessModel;
-  readonly credential: ModelledCredential;
+  readonly credential: SimulatedVaultToken;
   readonly paths: ReadonlySet<string>;
 }
 
@@ -146,7 +146,7 @@ async function postOrThrow(session: PeerSession, path: string, body: object): Pr
 /** Capabilities that free editions refuse: they are not asked about. */
 const ENTERPRISE_CAPABILITY_BITS = CAPABILITY_BITS.recover | CAPABILITY_BITS.subscribe;
 
-function usesEnterpriseCapabilities(world: ClusterAccessModel, key: PolicyKey): boolean {
+function usesEnterpriseCapabilities(world: ClusterAccessModel, key: NamespacedPolicyName): boolean {
   return world.policies.get(key)?.rules.some(({ bits }) => (bits & ENTERPRISE_CAPABILITY_BITS) !== 0) === true;
 }
 
@@ -155,11 +155,11 @@ function withoutEnterprise(words: readonly string[]): readonly string[] {
   return left.length === 0 ? ['deny'] : left;
 }
 
-function isTemplate(world: ClusterAccessModel, key: PolicyKey): boolean {
+function isTemplate(world: ClusterAccessModel, key: NamespacedPolicyName): boolean {
   return world.policies.get(key)?.rules.some(({ path }) => isTemplatedPath(path)) === true;
 }
 
-function rawText(world: ClusterAccessModel, key: PolicyKey): string {
+function rawText(world: ClusterAccessModel, key: NamespacedPolicyName): string {
   const own = world.namespace(getPolicyNamespace(key));
   return own?.policies.find(({ name }) => name.toLowerCase() === getPolicyName(key))?.text ?? '';
 }
@@ -167,8 +167,8 @@ function rawText(world: ClusterAccessModel, key: PolicyKey): string {
 /** The rules as this program understands them, for one holder, seen from `place`. */
 function renderedText(
   world: ClusterAccessModel,
-  key: PolicyKey,
-  credential: ModelledCredential,
+  key: NamespacedPolicyName,
+  credential: SimulatedVaultToken,
   place: string,
 ): string {
   const policy = world.policies.get(key);
@@ -187,7 +187,7 @@ export function createCapabilityQueryCollector({ wallets }: WalletTopology): {
   readonly take: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
   readonly all: () => readonly CapabilityQuery[];
 } {
-  const questions = new Map<ModelledCredential, { readonly world: ClusterAccessModel; readonly paths: Set<string> }>();
+  const questions = new Map<SimulatedVaultToken, { readonly world: ClusterAccessModel; readonly paths: Set<string> }>();
   const sharesOn = (world: ClusterAccessModel): readonly string[] =>
     wallets.flatMap(({ name, nodes }) =>
       nodes

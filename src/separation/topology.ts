@@ -1,6 +1,6 @@
 /** Where the shares of wallets are, and who opens the seals before them: what a proof is about. */
 export interface WalletTopology {
-  readonly wallets: readonly TopologyWallet[];
+  readonly wallets: readonly WalletShareLayout[];
   readonly custodians: readonly SealCustodians[];
   /** The names of each of those who have several. */
   readonly people?: readonly (readonly string[])[];
@@ -8,15 +8,15 @@ export interface WalletTopology {
   readonly clusterIds?: Readonly<Record<string, string>>;
 }
 
-export interface TopologyWallet {
+export interface WalletShareLayout {
   readonly name: string;
   readonly threshold: number;
   /** Two nodes may keep their shares on one cluster: shown, and no breach. */
   readonly acceptSharedRoot: boolean;
-  readonly nodes: readonly TopologyNode[];
+  readonly nodes: readonly NodeShareLocation[];
 }
 
-export interface TopologyNode {
+export interface NodeShareLocation {
   readonly name: string;
   /** As `quorate.yaml` calls it, and exports with it. */
   readonly cluster: string;
@@ -26,7 +26,7 @@ export interface TopologyNode {
   /** The node's own login, where it is described: it is nobody else's, whatever it is called. */
   readonly login?: { readonly mount: string; readonly role: string };
   /** The custodians who can together decrypt a backup of the node's share. */
-  readonly backup?: { readonly threshold: number; readonly holders: readonly TopologyCustodian[] };
+  readonly backup?: { readonly threshold: number; readonly holders: readonly ConfiguredCustodianIdentity[] };
 }
 
 /** Who holds the shares of one seal. */
@@ -36,10 +36,10 @@ export interface SealCustodians {
   readonly namespace: string;
   readonly clusterId?: string;
   readonly threshold: number;
-  readonly holders: readonly TopologyCustodian[];
+  readonly holders: readonly ConfiguredCustodianIdentity[];
 }
 
-export interface TopologyCustodian {
+export interface ConfiguredCustodianIdentity {
   readonly name: string;
   /** Fingerprints of OpenPGP and SSH keys. */
   readonly keys: readonly string[];

@@ -1,5 +1,5 @@
 import { RecordedCeremonies } from '../ceremony/record/audit/recorded-ceremonies.ts';
-import { RecordedSetups } from '../vault/setup/setup-record.ts';
+import { SetupChangeRecords } from '../vault/setup/setup-record.ts';
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
 import type { WatchFinding } from './finding.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
@@ -21,14 +21,14 @@ interface DeferredFinding {
 /** Says which findings the record of a ceremony explains, or what a setup has left word of. */
 export class CeremonyRecordMatcher {
   readonly #records: RecordedCeremonies;
-  readonly #setups: RecordedSetups;
+  readonly #setups: SetupChangeRecords;
   readonly #folder: string;
 
   /** @param folder of the records. */
   constructor(folder: string) {
     this.#folder = folder;
     this.#records = new RecordedCeremonies(folder);
-    this.#setups = new RecordedSetups(folder);
+    this.#setups = new SetupChangeRecords(folder);
   }
 
   /** Reads what was recorded since. What cannot be read explains nothing. @returns the first such thing, if any. */
@@ -74,7 +74,7 @@ export async function loadCeremonyRecordMatcher(
 }
 
 /** While logs are followed: keeps back what a ceremony may explain until its record had the time to. */
-export class DeferredCeremonyFindings implements WatchRule {
+export class FindingsAwaitingCeremonyRecord implements WatchRule {
   readonly #ceremonies: CeremonyRecordMatcher;
   #held: readonly DeferredFinding[] = [];
 

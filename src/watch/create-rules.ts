@@ -2,7 +2,7 @@ import type { WatchConfig } from '../config/watch.ts';
 import { SpikeRule } from './baseline/spikes.ts';
 import type { WatchRule } from './rule.ts';
 import { createConfigurationChangeRule } from './rules/configuration.ts';
-import { createForeignShareAccessRule } from './rules/foreign-share.ts';
+import { createNonOwnerShareAccessRule } from './rules/foreign-share.ts';
 import { createBruteForceRule } from './rules/brute-force.ts';
 import { createKeyMaterialRule } from './rules/key-material.ts';
 import { createNewNetworkRule } from './rules/new-network.ts';
@@ -46,7 +46,7 @@ export function createWatchRules(
     'privileged-path': createPrivilegedPathRule(),
     'key-material': createKeyMaterialRule(),
     'configuration': createConfigurationChangeRule(writerOf),
-    'foreign-share': createForeignShareAccessRule(shares, nodeRoles),
+    'foreign-share': createNonOwnerShareAccessRule(shares, nodeRoles),
     'several-shares': createMultipleShareAccessRule(shares),
     'share paths': shares,
     'outside-network': createBoundCidrViolationRule(),

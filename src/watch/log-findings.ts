@@ -1,16 +1,16 @@
 import { UNREADABLE_LOG_HINT } from '../vault/audit/read.ts';
 import type { WatchFinding } from './finding.ts';
-import type { RuleAdvice } from './rule.ts';
+import type { WatchRuleAlertTemplate } from './rule.ts';
 
 /* Findings about a log itself. */
 
-export const MISSING_LOG_ADVICE: RuleAdvice = {
+export const MISSING_LOG_ADVICE: WatchRuleAlertTemplate = {
   rule: 'audit-log-missing',
   severity: 'critical',
   why: "The server's requests are not being written to a readable audit log.",
   next: 'Send SIGHUP to the server, so that it reopens the file, and find out who removed it. For a Vault standby that was never active, create the file empty.',
 };
-const GAP: RuleAdvice = {
+const GAP: WatchRuleAlertTemplate = {
   rule: 'audit-gap',
   severity: 'critical',
   why: 'The requests in these lines were not evaluated. An attacker may have altered the log to hide them.',

@@ -1,5 +1,5 @@
 import { type AuditEntry, isAuditEntry, redactAuditEntry } from '../vault/audit/entry.ts';
-import type { TimedAuditEntry } from '../vault/audit/parser.ts';
+import type { AuditEntryWithTimestamp } from '../vault/audit/parser.ts';
 import { isRecord } from '../vault/responses/field-reader.ts';
 import type { AuditLogSource } from './rule.ts';
 
@@ -9,7 +9,7 @@ const RESPONSE_TIMEOUT_MS = 120_000;
 const AUDIT_DEVICE_TIMEOUT_MS = 3000;
 const MAX_PENDING_REQUESTS = 5000;
 
-interface PendingRequest extends TimedAuditEntry {
+interface PendingRequest extends AuditEntryWithTimestamp {
   readonly source: AuditLogSource;
   readonly deadline: number;
 }
@@ -20,15 +20,15 @@ interface PendingRequest extends TimedAuditEntry {
  */
 export class PendingRequestBuffer {
   readonly #pending = new Map<string, PendingRequest>();
-  readonly #evaluate: (timed: TimedAuditEntry, source: AuditLogSource) => void;
+  readonly #evaluate: (timed: AuditEntryWithTimestamp, source: AuditLogSource) => void;
   #nextDeadline = Infinity;
 
-  constructor(evaluate: (timed: TimedAuditEntry, source: AuditLogSource) => void) {
+  constructor(evaluate: (timed: AuditEntryWithTimestamp, source: AuditLogSource) => void) {
     this.#evaluate = evaluate;
   }
 
   /** @param now in milliseconds, by the same clock as in `expire`. */
-  add(timed: TimedAuditEntry, source: AuditLogSource, now: number): void {
+  add(timed: AuditEntryWithTimestamp, source: AuditLogSource, now: number): void {
     const { entry, at } = timed;
     const { id = '', path } = entry.request;
     if (entry.type === 'response') this.#pending.delete(id);

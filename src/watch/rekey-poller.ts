@@ -1,4 +1,4 @@
-import { rethrowBug } from '../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../core/errors.ts';
 import type { PeerStatus } from '../ceremony/cluster/peer-status.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
 import { apiCall } from '../vault/api/commands.ts';
@@ -59,7 +59,7 @@ export class RekeyPoller {
       return started === true && typeof nonce === 'string' ? nonce : undefined;
     } catch (error) {
       // Sealed or away: others tell of that.
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       return undefined;
     } finally {
       session.close();

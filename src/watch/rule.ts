@@ -33,11 +33,14 @@ export interface WatchRule {
 }
 
 /** What all findings of one rule have in common; docs/watch.md explains each under its name. */
-export type RuleAdvice = Pick<WatchFinding, 'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'>;
+export type WatchRuleAlertTemplate = Pick<
+  WatchFinding,
+  'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'
+>;
 
 /** What a call shows: who made it, from where, and when. */
 export function createRequestFinding(
-  advice: RuleAdvice,
+  advice: WatchRuleAlertTemplate,
   entry: AuditEntry,
   at: number,
   seen: Pick<WatchFinding, 'subject' | 'what'> & Partial<Pick<WatchFinding, 'labels' | 'severity' | 'releasedWhat'>>,
@@ -61,7 +64,7 @@ export function createRequestFinding(
  * The subject of calls that are one alert: about the same, by the same, and refused or not. Otherwise an attempt that
  * failed, which anybody can make, would hide the one that did not.
  */
-export const buildAlertSubject = (entry: AuditEntry, about: string): string =>
+export const buildAlertDeduplicationKey = (entry: AuditEntry, about: string): string =>
   [about, getClientIdentity(entry) ?? '', ...(isRefusedRequest(entry) ? ['refused'] : [])].join(' ');
 
 /** A path as people know it, from the root namespace on. */

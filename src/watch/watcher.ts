@@ -1,8 +1,8 @@
 import { parseAuditedRequest } from '../ceremony/record/audit/audited-requests.ts';
-import { AuditOperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
+import { AuditedKeyOperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
 import { endpointPath } from '../vault/api/commands.ts';
 import { type AuditEntry, isForwardedToActiveNode } from '../vault/audit/entry.ts';
-import type { TimedAuditEntry } from '../vault/audit/parser.ts';
+import type { AuditEntryWithTimestamp } from '../vault/audit/parser.ts';
 import { AlertTracker } from './alerts.ts';
 import type { Alert, WatchFinding } from './finding.ts';
 import type { WatchRule, AuditLogSource } from './rule.ts';
@@ -43,7 +43,7 @@ export class AuditLogWatcher {
   readonly #all: readonly WatchRule[];
   readonly #ofCanaries: readonly WatchRule[];
   readonly #alerts: AlertTracker;
-  readonly #operations = new AuditOperationTracker();
+  readonly #operations = new AuditedKeyOperationTracker();
   readonly #unanswered = new PendingRequestBuffer((timed, source) => {
     this.#evaluate(timed, source);
   });
@@ -70,7 +70,7 @@ export class AuditLogWatcher {
   }
 
   /** @param now the clock by which responses become overdue: that of `pass` while logs are followed. */
-  see(timed: TimedAuditEntry, source: AuditLogSource, now = timed.at): void {
+  see(timed: AuditEntryWithTimestamp, source: AuditLogSource, now = timed.at): void {
     this.#unanswered.expire(now);
     this.#unanswered.add(timed, source, now);
   }
@@ -80,7 +80,7 @@ export class AuditLogWatcher {
     this.#unanswered.expire(Infinity);
   }
 
-  #evaluate({ entry: logged, at }: TimedAuditEntry, source: AuditLogSource): void {
+  #evaluate({ entry: logged, at }: AuditEntryWithTimestamp, source: AuditLogSource): void {
     if (isForwardedToActiveNode(logged)) return;
     const entry = this.#withOperationStart(logged, source);
     // Quorate's own requests are nobody's refused calls.

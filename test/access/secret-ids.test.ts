@@ -1,7 +1,11 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { type AccessKey, filterExpiringKeys, filterKeysPastOverlap } from '../../src/access/secret-ids.ts';
-import { isKeyAbsentFromLogs, type AccessKeyUsage, readAccessKeyUsage } from '../../src/access/key-usage.ts';
+import {
+  type AccessKey,
+  filterExpiringAccessKeys,
+  filterRotatedKeysDueForRevocation,
+} from '../../src/access/secret-ids.ts';
+import { isAccessKeyAbsentFromAuditLogs, type AccessKeyUsage, readAccessKeyUsage } from '../../src/access/key-usage.ts';
 
 const DAY = 86_400_000;
 const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({
@@ -12,14 +16,14 @@ const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({
 describe('keys', () => {
   it('expire soon by their time, and never without one', () => {
     const keys = [key('never'), key('soon', { expires: 3 * DAY }), key('late', { expires: 30 * DAY })];
-    expect(filterExpiringKeys(keys, 7, 0).map(({ accessor }) => accessor)).toEqual(['soon']);
-    expect(filterExpiringKeys(keys, 2, 0)).toEqual([]);
+    expect(filterExpiringAccessKeys(keys, 7, 0).map(({ accessor }) => accessor)).toEqual(['soon']);
+    expect(filterExpiringAccessKeys(keys, 2, 0)).toEqual([]);
   });
 
   it('have to go once their overlap is over, and not before', () => {
     const keys = [key('old'), key('new', { replaces: 'old', overlapEnds: DAY })];
-    expect(filterKeysPastOverlap(keys, DAY - 1)).toEqual([]);
-    expect(filterKeysPastOverlap(keys, DAY).map(({ accessor }) => accessor)).toEqual(['old']);
+    expect(filterRotatedKeysDueForRevocation(keys, DAY - 1)).toEqual([]);
+    expect(filterRotatedKeysDueForRevocation(keys, DAY).map(({ accessor }) => accessor)).toEqual(['old']);
   });
 });
 
@@ -43,12 +47,12 @@ describe('the last use of a key', () => {
   });
 
   it('is known to be absent only if the logs were understood and would show the key', async () => {
-    expect(isKeyAbsentFromLogs(key('b2'), await read([first]))).toBe(true);
-    expect(isKeyAbsentFromLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
+    expect(isAccessKeyAbsentFromAuditLogs(key('b2'), await read([first]))).toBe(true);
+    expect(isAccessKeyAbsentFromAuditLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
     const request = { id: '2', operation: 'update', path: 'auth/approle/login', mount_type: 'approle' };
     const unanswered = login('2026-12-02T00:00:00Z', '', { type: 'request', request });
     for (const logs of [[], [[]], [[first, first.slice(0, 90)]], [[first], ['garbage']], [[first, unanswered]]]) {
-      expect(isKeyAbsentFromLogs(key('b2'), await read(...logs))).toBe(false);
+      expect(isAccessKeyAbsentFromAuditLogs(key('b2'), await read(...logs))).toBe(false);
     }
   });
 });

@@ -4,7 +4,7 @@ import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseReceipt } from '../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../src/database/receipt.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
 import { setupOf, sharedBroker } from '../support/broker.ts';
@@ -102,7 +102,7 @@ describe('the action with a script', () => {
     const { status, log, raw, outputs, env } = await run({ role: 'read', prove: 'true', run: script });
     // As in a step of one's own: -eo pipefail.
     expect(status, log).toBe(1);
-    const receipt = JSON.parse(await readFile(outputs['receipt'] ?? '', 'utf8')) as DatabaseReceipt;
+    const receipt = JSON.parse(await readFile(outputs['receipt'] ?? '', 'utf8')) as DatabaseLeaseReport;
     expect(receipt).toMatchObject({ proved: true, proof: { lease: 'gone', database: { login: 'refused' } } });
     expect((await readFile(join(folder, 'who'), 'utf8')).trim()).toBe(receipt.username);
     const [, password = 'none'] = /^PGPASSWORD=(.*)$/m.exec(await readFile(join(folder, 'env'), 'utf8')) ?? [];

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import type { ExecReceipt } from '../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../src/credentials/receipt.ts';
 import { sharedBroker } from '../support/broker.ts';
 import { callPeer } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait.ts';
@@ -49,8 +49,8 @@ function startJob(): Job {
   return new Job({ cwd: folder, path, env: { ...root, XDG_RUNTIME_DIR: join(folder, 'memory') } });
 }
 
-const readReceipt = ({ outputs }: StepResult): ExecReceipt =>
-  JSON.parse(readFileSync(outputs['receipt'] ?? '', 'utf8')) as ExecReceipt;
+const readReceipt = ({ outputs }: StepResult): ExecRunReport =>
+  JSON.parse(readFileSync(outputs['receipt'] ?? '', 'utf8')) as ExecRunReport;
 
 async function expectNothingLeft(job: Job): Promise<void> {
   expect(await shared().left()).toBe(0);

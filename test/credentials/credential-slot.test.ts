@@ -7,8 +7,8 @@ import {
   OrphanedLeaseError,
   type CredentialProvider,
 } from '../../src/credentials/credential.ts';
-import { ExpiryGuard } from '../../src/credentials/expiry-guard.ts';
-import { type CredentialReplacementPolicy, CredentialSlot } from '../../src/credentials/credential-slot.ts';
+import { CredentialExpiryMonitor } from '../../src/credentials/expiry-guard.ts';
+import { type CredentialReplacementPolicy, ReplaceableCredential } from '../../src/credentials/credential-slot.ts';
 import { TestClock } from '../support/clock.ts';
 
 const TTL_MS = 60_000;
@@ -41,8 +41,8 @@ function createSlot(
   };
   const policy = { onExpiry, checkIntervalMs: 30_000 };
   const warn = (text: string): void => void warnings.push(text);
-  const slot = new CredentialSlot(provider, create(), { policy, clock, warn, wake: () => undefined });
-  const guard = new ExpiryGuard(policy, warn);
+  const slot = new ReplaceableCredential(provider, create(), { policy, clock, warn, wake: () => undefined });
+  const guard = new CredentialExpiryMonitor(policy, warn);
   let isBusy = false;
   /** @returns the elapsed time at which the guard terminated the program, if it did. */
   const run = async (durationMs: number, stepMs = 500): Promise<number | undefined> => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { chooseMaskDescriptor, renderGithubMaskCommands } from '../../src/credentials/github-mask.ts';
+import { chooseGithubMaskFileDescriptor, renderGithubMaskCommands } from '../../src/credentials/github-mask.ts';
 
 describe('mask commands', () => {
   it('cover a secret and each of its lines', () => {
@@ -35,7 +35,7 @@ describe('the output for mask commands', () => {
     [{}, [1, 2], 1],
     [{}, [2], undefined],
   ])('with %j and pipes at %j is %s', (env, pipes: readonly number[], expected) => {
-    const chosen = chooseMaskDescriptor(env, (descriptor) => pipes.includes(descriptor));
+    const chosen = chooseGithubMaskFileDescriptor(env, (descriptor) => pipes.includes(descriptor));
     expect(typeof chosen === 'string' ? undefined : chosen).toBe(expected);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { IdempotencyEntry } from '../../src/credentials/idempotency-store.ts';
-import { IdempotencyKey, type IdempotentIssuance, issueIdempotently } from '../../src/credentials/idempotency.ts';
+import { IdempotencyKey, type IdempotentIssueSteps, issueIdempotently } from '../../src/credentials/idempotency.ts';
 import type { ResponseFields } from '../../src/vault/responses/parse.ts';
 import { codeOf } from '../support/errors.ts';
 
@@ -21,7 +21,7 @@ function createStore(entry?: IdempotencyEntry, isContested = false) {
   return { stored, open: () => new IdempotencyKey(() => Promise.resolve(store)) };
 }
 
-const issuance = (name: string, discarded: string[]): IdempotentIssuance<string> => ({
+const issuance = (name: string, discarded: string[]): IdempotentIssueSteps<string> => ({
   restore: ({ id }) => Promise.resolve(String(id)),
   claim: () => ({ issue: () => Promise.resolve(name) }),
   serialize: (id) => ({ id }),

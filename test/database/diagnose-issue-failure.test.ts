@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { VaultSession } from '../../src/database/vault-session.ts';
 import { issueDatabaseCredential } from '../../src/database/lease.ts';
-import { discoverDatabaseTarget } from '../../src/database/target.ts';
+import { discoverDatabaseAddress } from '../../src/database/target.ts';
 import { codeOf } from '../support/errors.ts';
 
 /** A login with these policies, which may read nothing but itself. */
@@ -23,7 +23,7 @@ it.each([
   ['its role', 'app-read', [FOR_READ], 'database-target-unknown'],
   ['a role that another policy may be for', 'reports', [FOR_READ, 'reporting'], 'database-target-unknown'],
 ])('a login of quorate db setup asks where the database of %s is', async (_, role, policies, code) => {
-  expect(await codeOf(() => discoverDatabaseTarget(loginWith(...policies), 'database', role, signal))).toBe(code);
+  expect(await codeOf(() => discoverDatabaseAddress(loginWith(...policies), 'database', role, signal))).toBe(code);
 });
 
 it('a login of quorate db setup is told which roles it is for', async () => {

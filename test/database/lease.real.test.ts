@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { DatabaseReceipt } from '../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../src/database/receipt.ts';
 import { readTextFile } from '../../src/core/files/files.ts';
 import { sharedBroker } from '../support/broker.ts';
 import { callPeer } from '../support/cluster.ts';
@@ -46,7 +46,7 @@ describe('a database that is away when a credential is renewed', () => {
     await writeFile(join(folder, 'go'), '');
     const ended = await running.ended;
     expect([ended.status, ended.stdout], ended.stderr).toEqual([0, '1\n2\n']);
-    expect(JSON.parse(await readTextFile(join(folder, 'renewed.json'))) as DatabaseReceipt).toMatchObject({
+    expect(JSON.parse(await readTextFile(join(folder, 'renewed.json'))) as DatabaseLeaseReport).toMatchObject({
       proved: true,
     });
   });

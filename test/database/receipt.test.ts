@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { describeLateRevocation, type DatabaseReceipt } from '../../src/database/receipt.ts';
+import { describeLateRevocation, type DatabaseLeaseReport } from '../../src/database/receipt.ts';
 import type { DatabaseRevocationCheck } from '../../src/database/verify-revoked.ts';
 
 const TIME = '2026-01-01T00:00:00.000Z';
 const REVOKED = { at: TIME, tries: 1 };
 
-function unrevokedReceipt(database?: DatabaseRevocationCheck): DatabaseReceipt {
+function unrevokedReceipt(database?: DatabaseRevocationCheck): DatabaseLeaseReport {
   return {
     role: 'read',
     lease: 'database/creds/read/a',

@@ -3,36 +3,36 @@ import {
   requireSingleHost,
   parseConnectionSettings,
   parseConnectionUrl,
-  parseDatabaseTarget,
-  withMongodbUserDatabase,
+  parseDatabaseAddress,
+  withMongodbAuthSource,
   formatPortList,
 } from '../../src/database/target.ts';
-import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
 import { codeOf } from '../support/errors.ts';
 
 describe('an address of a database', () => {
   it('is taken apart as it was encoded', () => {
-    expect(parseDatabaseTarget('postgresql://db.example/100%25?sslmode=verify-full&sslrootcert=/etc/a%23.pem')).toEqual(
-      {
-        engine: 'postgresql',
-        host: 'db.example',
-        port: 5432,
-        database: '100%',
-        tls: 'verify-full',
-        caFile: '/etc/a#.pem',
-      },
-    );
-    expect(parseDatabaseTarget('postgresql://%2Frun%2Fpg/app')).toMatchObject({ host: '/run/pg', database: 'app' });
-    expect(parseDatabaseTarget('rediss://cache.example/2')).toEqual({
+    expect(
+      parseDatabaseAddress('postgresql://db.example/100%25?sslmode=verify-full&sslrootcert=/etc/a%23.pem'),
+    ).toEqual({
+      engine: 'postgresql',
+      host: 'db.example',
+      port: 5432,
+      database: '100%',
+      tls: 'verify-full',
+      caFile: '/etc/a#.pem',
+    });
+    expect(parseDatabaseAddress('postgresql://%2Frun%2Fpg/app')).toMatchObject({ host: '/run/pg', database: 'app' });
+    expect(parseDatabaseAddress('rediss://cache.example/2')).toEqual({
       ...{ engine: 'redis', host: 'cache.example', port: 6379, database: '2', tls: 'verify-full' },
     });
     expect(
-      parseDatabaseTarget('mongodb://db/app?tls=true&tlsCAFile=%2Fca.pem&authSource=other&replicaSet=rs0'),
+      parseDatabaseAddress('mongodb://db/app?tls=true&tlsCAFile=%2Fca.pem&authSource=other&replicaSet=rs0'),
     ).toEqual({
       ...{ engine: 'mongodb', host: 'db', port: 27017, database: 'app', tls: 'verify-full', caFile: '/ca.pem' },
       ...{ userDatabase: 'other', replicaSet: 'rs0' },
     });
-    expect(parseDatabaseTarget('mysql://[::1]:3307/app?ssl-mode=verify_ca')).toMatchObject({
+    expect(parseDatabaseAddress('mysql://[::1]:3307/app?ssl-mode=verify_ca')).toMatchObject({
       host: '::1',
       tls: 'verify-ca',
     });
@@ -56,7 +56,7 @@ describe('an address of a database', () => {
     'mongodb+srv://db/app',
     'mongodb://db/app?authMechanism=MONGODB-X509',
   ])('is refused when it is none: %s', async (text) => {
-    expect(await codeOf(() => parseDatabaseTarget(text))).toBe('database-target-unknown');
+    expect(await codeOf(() => parseDatabaseAddress(text))).toBe('database-target-unknown');
   });
 
   it.each([
@@ -75,13 +75,13 @@ describe('an address of a database', () => {
     ['rediss://db?sslmode=require', 'require'],
     ['postgresql://db/app?channel_binding=prefer&application_name=x', 'prefer'],
   ])('keeps the encryption that it asks for: %s', (text, tls) => {
-    expect(parseDatabaseTarget(text)).toMatchObject({ tls });
+    expect(parseDatabaseAddress(text)).toMatchObject({ tls });
   });
 
   it.each(['channel_binding=require', 'sslcert=job.pem', 'gssencmode=require'])(
     'is refused when it asks for protection that is not passed on: %s',
     async (asked) => {
-      expect(await codeOf(() => parseDatabaseTarget(`postgresql://db/app?${asked}`))).toBe('database-target-unknown');
+      expect(await codeOf(() => parseDatabaseAddress(`postgresql://db/app?${asked}`))).toBe('database-target-unknown');
     },
   );
 
@@ -112,7 +112,7 @@ describe('an address of a database', () => {
     ['nowhere/app?host=db1.example,db2.example&port=6000', '6000'],
   ])('has several hosts as libpq has them: %s', (text, port) => {
     for (const target of [
-      parseDatabaseTarget(`postgresql://${text}`),
+      parseDatabaseAddress(`postgresql://${text}`),
       parseConnectionUrl(`postgresql://{{username}}:{{password}}@${text}`),
     ]) {
       expect([target.host, formatPortList(target), target.database]).toEqual(['db1.example,db2.example', port, 'app']);
@@ -122,8 +122,8 @@ describe('an address of a database', () => {
 
   it('says which of several hosts a program wants', () => {
     const [one, two] = ['postgresql://db1,[::1]:1/app?target_session_attrs=read-write', 'postgresql://db1/app'];
-    expect(parseDatabaseTarget(one)).toMatchObject({ host: 'db1,::1', ports: [5432, 1], sessions: 'read-write' });
-    expect(requireSingleHost(parseDatabaseTarget(two))).not.toHaveProperty('sessions');
+    expect(parseDatabaseAddress(one)).toMatchObject({ host: 'db1,::1', ports: [5432, 1], sessions: 'read-write' });
+    expect(requireSingleHost(parseDatabaseAddress(two))).not.toHaveProperty('sessions');
   });
 
   it.each([
@@ -134,15 +134,15 @@ describe('an address of a database', () => {
     'jdbc:mysql:replication://db1.example,db2.example/app',
     'jdbc:mariadb:sequential://db1.example/app',
   ])('with several hosts that only other programs know is refused by name: %s', async (text) => {
-    for (const parse of [parseDatabaseTarget, parseConnectionUrl]) {
+    for (const parse of [parseDatabaseAddress, parseConnectionUrl]) {
       expect(await codeOf(() => parse(text))).toBe('database-target-unknown');
       expect(() => parse(text)).toThrow('several hosts');
     }
   });
 
   it('that chooses among the hosts of one name is refused by that', () => {
-    expect(() => parseDatabaseTarget('postgresql://db/app?targetServerType=primary')).toThrow('targetServerType');
-    expect(parseDatabaseTarget('postgresql://db/app?targetServerType=any')).toMatchObject({ host: 'db' });
+    expect(() => parseDatabaseAddress('postgresql://db/app?targetServerType=primary')).toThrow('targetServerType');
+    expect(parseDatabaseAddress('postgresql://db/app?targetServerType=any')).toMatchObject({ host: 'db' });
   });
 
   it('is refused in the same way when it is the connection of the server', async () => {
@@ -186,12 +186,12 @@ it.each<[string, string, string]>([
   ['{"db":"shop","roles":["readWrite"]}', 'shop', 'shop'],
   ['not JSON', 'admin', 'admin'],
 ])('%s makes users in %s for %s', (statement, userDatabase, database) => {
-  expect(withMongodbUserDatabase(target, [statement])).toEqual({ ...target, userDatabase, database });
+  expect(withMongodbAuthSource(target, [statement])).toEqual({ ...target, userDatabase, database });
 });
 
 it('goes by what somebody said, and is for MongoDB alone', () => {
   const said = { ...target, database: 'other', userDatabase: 'own' };
-  expect(withMongodbUserDatabase(said, ['{"db":"admin","roles":[{"role":"read","db":"shop"}]}'])).toEqual(said);
-  const pg: DatabaseTarget = { ...target, engine: 'postgresql' };
-  expect(withMongodbUserDatabase(pg, ['CREATE ROLE x'])).toBe(pg);
+  expect(withMongodbAuthSource(said, ['{"db":"admin","roles":[{"role":"read","db":"shop"}]}'])).toEqual(said);
+  const pg: DatabaseAddress = { ...target, engine: 'postgresql' };
+  expect(withMongodbAuthSource(pg, ['CREATE ROLE x'])).toBe(pg);
 });

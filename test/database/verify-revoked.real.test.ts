@@ -1,8 +1,8 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import { countOtherSessions, openSelfDisablingSession } from '../../src/database/verify-revoked.ts';
+import { countOtherSessions, openUserLockoutSession } from '../../src/database/verify-revoked.ts';
 import type { DatabaseCredential } from '../../src/database/lease.ts';
-import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
 import { databaseConnector } from '../../src/database/drivers/open.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { sharedMariadb } from '../support/mariadb.ts';
@@ -20,12 +20,12 @@ describe.each([
         ? `CREATE ROLE "a@b" LOGIN PASSWORD 'pw'`
         : `CREATE USER 'a@b'@'%' IDENTIFIED BY 'pw'; GRANT SELECT ON app.* TO 'a@b'@'%'`,
     );
-    const target: DatabaseTarget = { engine, host: '127.0.0.1', port, database: 'app', tls: 'disable' };
+    const target: DatabaseAddress = { engine, host: '127.0.0.1', port, database: 'app', tls: 'disable' };
     const lease = { id: 'database/creds/r/x', ttl: 60, expires: 0, renewable: true };
     const credential: DatabaseCredential = { username: 'a@b', password: Secret.fromText('pw'), lease };
     const program = await databaseConnector.open(target, 'a@b', credential.password);
     await program.query('SELECT 1');
-    const ownSession = await openSelfDisablingSession(databaseConnector, target, credential);
+    const ownSession = await openUserLockoutSession(databaseConnector, target, credential);
     expect(await countOtherSessions(program, engine)).toBe(1);
     expect(await ownSession.closeLogin()).toBe(true);
     await expect(program.query('SELECT 1')).rejects.toThrow();

@@ -7,7 +7,7 @@ import { type CredentialFileKind, createCredentialFolder } from '../../src/datab
 import { jobEnvironment } from '../support/job-environment.ts';
 import { type CredentialFields, buildCredentialVariables } from '../../src/database/output/fields.ts';
 import { getDefaultVariableMapping, parseVariableMapping } from '../../src/database/cli/options.ts';
-import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import type { Program } from './programs.ts';
 import { ASK, LOGIN } from './servers.ts';
@@ -34,7 +34,7 @@ type Environment = Readonly<Record<string, string>>;
 export async function connect(
   programs: readonly Program[],
   option: string,
-  targets: readonly DatabaseTarget[],
+  targets: readonly DatabaseAddress[],
 ): Promise<readonly (readonly Seen[])[]> {
   const folders = await Promise.all(targets.map(() => createCredentialFolder({})));
   try {
@@ -74,7 +74,7 @@ function seenIn(outcome: Outcome): Seen {
 
 async function variablesFor(
   option: string,
-  fields: CredentialFields & { readonly target: DatabaseTarget },
+  fields: CredentialFields & { readonly target: DatabaseAddress },
   folder: Awaited<ReturnType<typeof createCredentialFolder>>,
 ): Promise<ReadonlyMap<string, string>> {
   const [name, value = ''] = option.split(' ');

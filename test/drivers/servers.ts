@@ -1,7 +1,7 @@
 import { chownSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
 import { type CertificateChain, makeChain } from '../support/certificate-chain.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { startDatabaseProxy } from '../support/database-proxy.ts';
@@ -41,7 +41,7 @@ export function placeOf(
   engine: SqlEngine,
   { port, elsewhere }: Listening,
   option: string,
-): Pick<DatabaseTarget, 'engine' | 'host' | 'port' | 'database'> {
+): Pick<DatabaseAddress, 'engine' | 'host' | 'port' | 'database'> {
   const isFar = engine === 'mysql' && option.startsWith('--file');
   return { engine, database: 'app', ...(isFar ? { host: '127.0.0.2', port: elsewhere } : { host: 'localhost', port }) };
 }

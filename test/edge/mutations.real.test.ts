@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { UntestedAspect } from '../../src/edge/check/report.ts';
+import type { UntestedEdgeBehaviour } from '../../src/edge/check/report.ts';
 import type { FindingJson } from '../../src/core/finding.ts';
 import { type EdgeTopology, formatHostPort, type PeerFrontend } from '../../src/edge/topology.ts';
 import { renderListenerStanza } from '../../src/edge/listener-stanzas.ts';
@@ -93,7 +93,10 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     const ended = await run(config, [...args, '--format', 'json'], variables);
     const error = errorCode(ended);
     if (error !== undefined) return { status: ended.status, outcomes: [{ error }] };
-    const { findings, untested } = JSON.parse(ended.stdout) as { findings: FindingJson[]; untested: UntestedAspect[] };
+    const { findings, untested } = JSON.parse(ended.stdout) as {
+      findings: FindingJson[];
+      untested: UntestedEdgeBehaviour[];
+    };
     const faults = findings.filter(({ level }) => level === 'fault').map(({ code }) => ({ fault: code }));
     return { status: ended.status, outcomes: [...faults, ...untested.map(({ code }) => ({ untested: code }))] };
   }

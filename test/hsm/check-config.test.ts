@@ -4,14 +4,14 @@ import { parseServerConfig } from '../../src/hsm/server-config.ts';
 import {
   type SealStanzaSpec,
   renderSealStanza,
-  type SealTokenSpec,
+  type SealStanzaHsmToken,
   type ServerVariant,
 } from '../../src/hsm/seal-stanza.ts';
 import { readSealEnvironment, parseSealSettings } from '../../src/hsm/kms/configuration.ts';
 import { codeOf } from '../support/errors.ts';
 import { toFindingJson } from '../../src/core/finding.ts';
 
-const TOKEN: SealTokenSpec = {
+const TOKEN: SealStanzaHsmToken = {
   ...{ lib: '/usr/lib/x.so', label: 'to"ken', serial: '01', keyLabel: 'seal', keyId: '0a', mechanism: 'aes-gcm' },
   pin: { kind: 'file', path: '/etc/pin' },
 };

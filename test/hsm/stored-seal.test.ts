@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { encodeBlobInfo } from '../../src/hsm/kms/messages.ts';
-import { readStoredSeal } from '../../src/hsm/stored-seal.ts';
+import { readSealDataFromStorage } from '../../src/hsm/stored-seal.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { writeRaftDisk } from '../support/raft-disk.ts';
 
@@ -10,12 +10,12 @@ const blob = { ciphertext: bytes, iv: bytes, keyId: 'one', wrappedKey: bytes };
 
 it('reads what a server has stored under its seal, and by which', async () => {
   const folder = await temporaryFolder();
-  expect(await readStoredSeal(folder)).toBeUndefined();
+  expect(await readSealDataFromStorage(folder)).toBeUndefined();
   const root: [string, Uint8Array] = ['core/hsm/barrier-unseal-keys', encodeBlobInfo(blob)];
   writeRaftDisk(folder, [config('{"type":"quorate-kms"}'), root]);
-  expect(await readStoredSeal(folder)).toMatchObject({ type: 'quorate-kms', blobs: [{ keyId: 'one' }] });
+  expect(await readSealDataFromStorage(folder)).toMatchObject({ type: 'quorate-kms', blobs: [{ keyId: 'one' }] });
   writeRaftDisk(folder, [config('{"type":"pkcs11"}'), root]);
-  expect(await readStoredSeal(folder)).toEqual({ type: 'pkcs11', blobs: [] });
+  expect(await readSealDataFromStorage(folder)).toEqual({ type: 'pkcs11', blobs: [] });
 });
 
 it('refuses what it does not understand, and quotes nothing of it', async () => {
@@ -25,7 +25,7 @@ it('refuses what it does not understand, and quotes nothing of it', async () => 
     [config('{"type":"quorate-kms"}'), ['core/recovery-key', Uint8Array.of(0x0a, 0xff)] as [string, Uint8Array]],
   ]) {
     writeRaftDisk(folder, entries);
-    await expect(readStoredSeal(folder)).rejects.toMatchObject({
+    await expect(readSealDataFromStorage(folder)).rejects.toMatchObject({
       code: 'file-invalid',
       message: "cannot parse the seal configuration in the server's storage",
     });

@@ -5,10 +5,10 @@ import {
 } from '../../src/separation/custodians/smallest-colluding-set.ts';
 import type { SeparationProof } from '../../src/separation/prove/findings.ts';
 import { proveSeparation } from '../../src/separation/prove/prove.ts';
-import type { TopologyCustodian } from '../../src/separation/topology.ts';
+import type { ConfiguredCustodianIdentity } from '../../src/separation/topology.ts';
 import { euAndUs, goldOn, random } from './synthetic-cluster.ts';
 
-type Entry = string | TopologyCustodian;
+type Entry = string | ConfiguredCustodianIdentity;
 
 interface Setup {
   /** The backup custodians of n0 and n1, with the threshold 2. */
@@ -21,7 +21,7 @@ interface Setup {
   readonly people?: readonly (readonly string[])[];
 }
 
-const toHolders = (entries: readonly Entry[]): TopologyCustodian[] =>
+const toHolders = (entries: readonly Entry[]): ConfiguredCustodianIdentity[] =>
   entries.map((entry) => (typeof entry === 'string' ? { name: entry, keys: [] } : entry));
 
 function proveSetup({ backups = [], usSeal = [], euSeal = [], usReaders = [], people = [] }: Setup): SeparationProof {
@@ -63,7 +63,7 @@ describe('backup custodians', () => {
     });
   });
 
-  it.each<[string, TopologyCustodian, TopologyCustodian]>([
+  it.each<[string, ConfiguredCustodianIdentity, ConfiguredCustodianIdentity]>([
     ['name', { name: 'Ann Example', keys: [] }, { name: 'ann-example', keys: [] }],
     ['alias', { name: 'A. Smith', keys: [] }, { name: 'Alice', keys: [] }],
     ['key', { name: 'Ann', keys: ['A', 'SHA256:x'] }, { name: 'Zoe', keys: ['B', 'SHA256:x'] }],

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { proveSeparation } from '../../src/separation/prove/prove.ts';
-import type { TopologyNode } from '../../src/separation/topology.ts';
+import type { NodeShareLocation } from '../../src/separation/topology.ts';
 import { euAndUs, goldOn, type MadeUpCluster, rule, SHARE } from './synthetic-cluster.ts';
 
 interface Pair {
@@ -10,7 +10,7 @@ interface Pair {
 }
 
 /** Two clusters with a node's share each, after `change`: who breaks what, and what is in doubt. */
-function proved(change: (pair: Pair) => void, login?: TopologyNode['login']) {
+function proved(change: (pair: Pair) => void, login?: NodeShareLocation['login']) {
   const [eu, us] = euAndUs();
   change({ eu, us });
   const gold = goldOn([eu, us]);

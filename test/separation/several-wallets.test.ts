@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { formatSeparationProof } from '../../src/separation/commands/text-report.ts';
 import { proveSeparation } from '../../src/separation/prove/prove.ts';
-import type { WalletTopology, TopologyWallet } from '../../src/separation/topology.ts';
+import type { WalletTopology, WalletShareLayout } from '../../src/separation/topology.ts';
 import { NO_PAINT } from '../support/paint.ts';
 import { euAndUs, goldOn } from './synthetic-cluster.ts';
 
@@ -9,7 +9,7 @@ const [eu, us] = euAndUs();
 eu.token(['root']);
 for (const cluster of [eu, us]) cluster.person('alice', ['reader']);
 
-const proved = (...wallets: readonly TopologyWallet[]) => {
+const proved = (...wallets: readonly WalletShareLayout[]) => {
   const topology: WalletTopology = { wallets, custodians: [] };
   const proof = proveSeparation(topology, [eu.export, us.export]);
   return { ...proof, text: formatSeparationProof(proof, topology, NO_PAINT).join('\n') };

@@ -5,7 +5,7 @@ import type {
   ExportedRole,
   SeparationExport,
 } from '../../src/separation/export-schema.ts';
-import type { WalletTopology, TopologyNode, TopologyWallet } from '../../src/separation/topology.ts';
+import type { WalletTopology, NodeShareLocation, WalletShareLayout } from '../../src/separation/topology.ts';
 import { Chance } from '../watch/baseline/random.ts';
 
 /** The same numbers for the same seed. */
@@ -212,7 +212,7 @@ export function euAndUs(): readonly [eu: MadeUpCluster, us: MadeUpCluster] {
 }
 
 /** The wallet `gold`, with a node on each of these clusters. */
-export function goldOn(clusters: readonly MadeUpCluster[], more: Partial<TopologyWallet> = {}): TopologyWallet {
+export function goldOn(clusters: readonly MadeUpCluster[], more: Partial<WalletShareLayout> = {}): WalletShareLayout {
   const nodes = clusters.map(({ export: { cluster } }, at) => ({
     name: `n${at}`,
     cluster,
@@ -227,7 +227,7 @@ export interface MadeUpWorld {
   readonly clusters: readonly MadeUpCluster[];
   readonly topology: WalletTopology;
   readonly threshold: number;
-  readonly nodes: readonly TopologyNode[];
+  readonly nodes: readonly NodeShareLocation[];
 }
 
 const REGIONS = ['north', 'south', 'east', 'west', 'middle'];
@@ -241,7 +241,7 @@ export function madeUpWorld(next: () => number, most = 5): MadeUpWorld {
   const clusters = REGIONS.slice(0, count).map(
     (region, index) => new MadeUpCluster(`prod-${region}`, `84980d23-701a-421c-8e95-1936219b6c${10 + index}`),
   );
-  const nodes = clusters.map((cluster, index): TopologyNode => {
+  const nodes = clusters.map((cluster, index): NodeShareLocation => {
     const name = REGIONS[index] ?? '';
     const namespace = next() < 0.3 ? 'mpc-team/' : '';
     const role = next() < 0.5 ? 'mpc-node' : `${WALLET}-${name}`;

@@ -4,7 +4,7 @@ import { beforeAll } from 'vitest';
 import { connectCluster } from '../../src/cli/connect-cluster.ts';
 import { parseYamlDocument, renderYaml } from '../../src/core/documents/yaml.ts';
 import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
-import { getSetupEngine } from '../../src/database/setup/engines.ts';
+import { getDatabaseSetupEngine } from '../../src/database/setup/engines.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { openClusterSession } from '../../src/vault/cluster/cluster-session.ts';
 import type { ClusterSession } from '../../src/vault/cluster/peer.ts';
@@ -103,7 +103,7 @@ const ADMIN_PASSWORD = 'admin-password-Ax7';
 /** Makes the account and groups that `--account-sql` names, with a password and with tables to work on. */
 async function prepareDatabase(database: TestDatabase, setup: unknown): Promise<void> {
   const parsed = parseYamlDocument(renderYaml(setup), databaseSetupSchema, { file: 'setup.yaml' });
-  const sql = getSetupEngine(parsed.connection).accountSql(parsed);
+  const sql = getDatabaseSetupEngine(parsed.connection).accountSql(parsed);
   const mine = sql
     .replace(/^\\password (.*)$/m, `ALTER ROLE "$1" PASSWORD '${ADMIN_PASSWORD}';`)
     .replace(/BY '\.\.\.'/, `BY '${ADMIN_PASSWORD}'`)

@@ -6,7 +6,7 @@ import {
   resumeCeremony,
   startCeremony,
 } from '../../src/ceremony/engine/engine.ts';
-import { type LoadedScript, loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
+import { type LoadedCeremonyScript, loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
 import { DEFAULT_CEREMONY_POLICY } from '../../src/cli/connect-cluster.ts';
 
 interface Options {
@@ -15,7 +15,7 @@ interface Options {
   readonly script: string;
   /** Who and what is there, asked for each session. */
   readonly setting: (
-    script: LoadedScript['script'],
+    script: LoadedCeremonyScript['script'],
   ) => Pick<CeremonyEnvironment, 'cluster' | 'people' | 'tools' | 'login'> & Partial<CeremonyEnvironment>;
   /** A record that is there already. */
   readonly begun?: string | undefined;
@@ -36,7 +36,7 @@ export function sittings({ base, script, begun, onFolder, ...options }: Options)
     folder = place;
     onFolder?.(place);
   };
-  const setting = (loaded: LoadedScript): CeremonyEnvironment => ({
+  const setting = (loaded: LoadedCeremonyScript): CeremonyEnvironment => ({
     policy: { ...DEFAULT_CEREMONY_POLICY },
     signal: new AbortController().signal,
     scriptFolder: base,

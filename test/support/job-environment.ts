@@ -1,9 +1,11 @@
 import { buildEnvironment } from '../../src/credentials/environment.ts';
-import { listOverridingVariables } from '../../src/database/output/environment.ts';
+import { listConflictingDatabaseVariables } from '../../src/database/output/environment.ts';
 
 /** Returns the environment of a program that gets these variables of a database credential. */
 export const jobEnvironment = (
   callers: Readonly<Record<string, string>>,
   variables: ReadonlyMap<string, string>,
 ): Record<string, string> =>
-  buildEnvironment(callers, [{ name: 'database/test', variables, overriddenBy: listOverridingVariables(variables) }]);
+  buildEnvironment(callers, [
+    { name: 'database/test', variables, overriddenBy: listConflictingDatabaseVariables(variables) },
+  ]);

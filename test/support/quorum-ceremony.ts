@@ -1,5 +1,5 @@
 import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
-import type { ShareInput, ParticipantInteraction, ShareRequest } from '../../src/ceremony/people/interaction.ts';
+import type { ShareInput, ParticipantInteraction, SharePromptDetails } from '../../src/ceremony/people/interaction.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { fingerprintShare, parseShare } from '../../src/ceremony/shares/share.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
@@ -54,7 +54,7 @@ export interface QuorumOptions {
 
 export interface QuorumCeremony extends Pick<Sittings, 'folder' | 'start'> {
   readonly said: readonly string[];
-  readonly asked: readonly ShareRequest[];
+  readonly asked: readonly SharePromptDetails[];
   readonly refused: readonly string[];
   resume(givers?: readonly Giver[], folder?: string): Promise<CeremonyOutcome>;
 }
@@ -62,7 +62,7 @@ export interface QuorumCeremony extends Pick<Sittings, 'folder' | 'start'> {
 /** A ceremony that can be started, and resumed in the folder that it made. */
 export function prepareQuorum(options: QuorumOptions): QuorumCeremony {
   const said: string[] = [];
-  const asked: ShareRequest[] = [];
+  const asked: SharePromptDetails[] = [];
   const refused: string[] = [];
   let queue: Giver[] = [...(options.givers ?? [])];
 

@@ -2,7 +2,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { QuorateError } from '../../src/core/errors.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { VaultRequest, TimedVaultResponse } from '../../src/vault/http/client.ts';
+import type { VaultRequest, VaultResponseWithTiming } from '../../src/vault/http/client.ts';
 import { toUnsealError } from '../../src/vault/cluster/connect-peer.ts';
 import { resolveEndpointPath } from '../../src/vault/cluster/server-product.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
@@ -147,8 +147,8 @@ export class QuorumServers {
   peer(index: number, pick: () => number = () => index): Peer {
     const { name } = this.#at(index);
     let at = pick();
-    const call = (request: VaultRequest): Promise<TimedVaultResponse> => this.#exchange(this.#at(at), request);
-    const get = (path: string): Promise<TimedVaultResponse> => call({ method: 'GET', path });
+    const call = (request: VaultRequest): Promise<VaultResponseWithTiming> => this.#exchange(this.#at(at), request);
+    const get = (path: string): Promise<VaultResponseWithTiming> => call({ method: 'GET', path });
     const unseal = async (body: Body): ReturnType<Peer['unseal']> => {
       const reply = await call({ method: 'POST', path: 'sys/unseal', body });
       if (reply.status !== 200) throw toUnsealError(name, reply);
@@ -200,7 +200,7 @@ export class QuorumServers {
   async #exchange(
     server: Server,
     { method, path, body, token, query, sink }: VaultRequest,
-  ): Promise<TimedVaultResponse> {
+  ): Promise<VaultResponseWithTiming> {
     const mishap = method === 'GET' ? undefined : this.onRequest(`${method} ${path}`);
     const lost = new QuorateError('server-unreachable', 'the connection broke');
     if (mishap === 'request lost' || this.down.has(server)) throw lost;

@@ -1,8 +1,12 @@
 import { access, cp, mkdir, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type Invitation, deriveVerificationWords, parseInvitation } from '../../src/ceremony/remote/invitation.ts';
-import { buildReceiptFileName } from '../../src/ceremony/remote/joining/journal.ts';
+import {
+  type CeremonyInvitation,
+  deriveVerificationWords,
+  parseCeremonyInvitation,
+} from '../../src/ceremony/remote/invitation.ts';
+import { buildCustodianReceiptFileName } from '../../src/ceremony/remote/joining/journal.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
@@ -159,7 +163,7 @@ export function joins(person: Custodian, invitation: string, ...args: readonly s
 
 export interface Invited {
   readonly file: string;
-  readonly invitation: Invitation;
+  readonly invitation: CeremonyInvitation;
   readonly words: string;
 }
 
@@ -185,7 +189,7 @@ export async function invitationTo(
     return newest === undefined ? false : newest.file;
   });
   seen.add(found);
-  const invitation = parseInvitation(await readFile(found, 'utf8'));
+  const invitation = parseCeremonyInvitation(await readFile(found, 'utf8'));
   return { file: found, invitation, words: deriveVerificationWords(invitation).join(' ') };
 }
 
@@ -221,8 +225,8 @@ export async function joinWith(person: Custodian, to: Invited, ...args: readonly
 }
 
 /** The file of a custodian's receipt for an invitation. */
-export async function receiptOf({ home, name }: Custodian, invitation: Invitation): Promise<string> {
-  const file = join(home, buildReceiptFileName(invitation, name));
+export async function receiptOf({ home, name }: Custodian, invitation: CeremonyInvitation): Promise<string> {
+  const file = join(home, buildCustodianReceiptFileName(invitation, name));
   await access(file);
   return file;
 }

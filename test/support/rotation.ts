@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
-import type { ParticipantInteraction, ShareRequest } from '../../src/ceremony/people/interaction.ts';
+import type { ParticipantInteraction, SharePromptDetails } from '../../src/ceremony/people/interaction.ts';
 import { parseRoster } from '../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { fingerprintShare, parseShare, type Share } from '../../src/ceremony/shares/share.ts';
@@ -77,7 +77,7 @@ export interface RotationTest {
   readonly roster: Roster;
   readonly peers?: readonly Peer[];
   /** Called before a share is given; may return what is given instead. `number` counts from 1 in this sitting. */
-  readonly onShare?: (request: ShareRequest, number: number, text: string) => Promise<string | null | undefined>;
+  readonly onShare?: (request: SharePromptDetails, number: number, text: string) => Promise<string | null | undefined>;
   readonly onProve?: (holder: string) => Promise<void>;
   /** What people do by hand; by default nothing. */
   readonly onAct?: (say: string) => Promise<void>;

@@ -1,7 +1,7 @@
 import { chmod, cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { unwrapTicketFile } from '../../src/ceremony/remote/joining/ticket.ts';
+import { unwrapCustodianTokenFile } from '../../src/ceremony/remote/joining/ticket.ts';
 import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { connectPeer } from '../../src/vault/cluster/connect-peer.ts';
 import type { Apart, Custodian, Invited } from './remote-custodians.ts';
@@ -32,7 +32,7 @@ export async function expectAnswers(
   const leader = (await leaderIndex(cluster)) ?? 0;
   const { name = '', address = '' } = cluster.peers[leader] ?? {};
   const peer = connectPeer({ name, address, ca: cluster.caFile });
-  const secret = await unwrapTicketFile(peer, ticket, { ceremony: invitation.ceremony, custodian: 'Alice' });
+  const secret = await unwrapCustodianTokenFile(peer, ticket, { ceremony: invitation.ceremony, custodian: 'Alice' });
   peer.close();
   const token = secret.exposeText();
   for (const [method, path, expected, body] of calls) {

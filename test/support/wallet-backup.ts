@@ -3,7 +3,7 @@ import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect } from 'vitest';
-import { deriveVerificationWords, parseInvitation } from '../../src/ceremony/remote/invitation.ts';
+import { deriveVerificationWords, parseCeremonyInvitation } from '../../src/ceremony/remote/invitation.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../../src/local-cluster/custodians.ts';
 import { atThisEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
@@ -68,7 +68,7 @@ export class BackupCustodians {
     ...more: readonly string[]
   ): Promise<Outcome & { readonly receipt: string }> {
     const { sshKeyFile, gnupgHome: home } = this.person(name);
-    const words = deriveVerificationWords(parseInvitation(await readFile(invitation, 'utf8'))).join(' ');
+    const words = deriveVerificationWords(parseCeremonyInvitation(await readFile(invitation, 'utf8'))).join(' ');
     const receipt = wallet.path(`${name}-${basename(invitation, '.invitation')}.receipt`);
     const options = ['--as', name, '--key', sshKeyFile, '--words', words, '--receipt', receipt, ...more];
     return { ...(await wallet.run(['ceremony', 'join', invitation, ...options], { GNUPGHOME: home })), receipt };

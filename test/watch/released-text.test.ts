@@ -4,7 +4,7 @@ import type { AuditEntry } from '../../src/vault/audit/entry.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { SpikeRule } from '../../src/watch/baseline/spikes.ts';
 import { AuditLogCanary } from '../../src/watch/audit-log-canary.ts';
-import { createExceptionMatcher } from '../../src/watch/exceptions.ts';
+import { createAlertExceptionMatcher } from '../../src/watch/exceptions.ts';
 import { ExpiringApiKeyRule } from '../../src/watch/expiring-api-keys.ts';
 import { createLostLinesFinding, createMissingLogFinding } from '../../src/watch/log-findings.ts';
 import type { WatchRule } from '../../src/watch/rule.ts';
@@ -109,7 +109,7 @@ const SCENARIOS: readonly (readonly [rule: string, released: string, scenario: S
 
 describe.each(SCENARIOS)('the %s alert that was released as "%s"', (rule, released, scenario) => {
   async function watchWithException(about: string): Promise<AuditLogWatcher> {
-    const isExpected = createExceptionMatcher([{ rules: [rule], about, reason: 'known', until: '2999-01-01' }]);
+    const isExpected = createAlertExceptionMatcher([{ rules: [rule], about, reason: 'known', until: '2999-01-01' }]);
     const watcher = new AuditLogWatcher({ rules: {}, isExpected, tell: () => undefined });
     await scenario(watcher);
     return watcher;

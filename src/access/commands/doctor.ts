@@ -8,7 +8,7 @@ import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { checkPkiRole } from '../doctor/certificate.ts';
 import { checkTransitKey } from '../doctor/encryption-key.ts';
-import { parseTryOptions } from '../doctor/try-option.ts';
+import { parseTestLoginOptions } from '../doctor/try-option.ts';
 import { checkAuthRole } from '../doctor/auth-role.ts';
 import type { AccessDoctorRequest, RoleUnderTest } from '../doctor/check-helpers.ts';
 import { checkSshRole } from '../doctor/ssh.ts';
@@ -48,7 +48,7 @@ export const command = defineCommand({
     const loaded = await loadAccessSetup(resolve(context.cwd, file));
     const { signal, output } = context;
     checkNames(loaded.setup, wanted);
-    const given = parseTryOptions(values.try ?? [], loaded.setup, context);
+    const given = parseTestLoginOptions(values.try ?? [], loaded.setup, context);
     const { session } = await logInToCluster(context, values, { unchecked: true });
     const { flavour } = await session.peer.sealStatus({ signal });
     const { run } = await context.programs();

@@ -4,7 +4,7 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { renderChange } from '../../cli/setup-changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
+import { findStaleResourcesIfPermitted, runSetup, type ServerSetupPlan } from '../../cli/run-setup.ts';
 import { readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { diffResources } from '../../vault/setup/diff.ts';
@@ -14,7 +14,7 @@ import { planSecretsEngineChanges } from '../engines/changes.ts';
 import { buildMountSettings } from '../engines/ownership.ts';
 import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
 import { findObsoleteAccessResources, assertNoUnmanagedRoleChanges } from '../ownership.ts';
-import { type ServerFeatures, buildAccessResources } from '../resources.ts';
+import { type SupportedVaultFeatures, buildAccessResources } from '../resources.ts';
 import { type AccessSetup, loadAccessSetup } from '../schema.ts';
 import { isVersionOlderThan } from '../../vault/cluster/server-product.ts';
 import type { SealStatus } from '../../vault/cluster/peer.ts';
@@ -67,10 +67,10 @@ export const command = defineCommand({
     for (const { role, text } of await findInvalidKvPolicyPaths(session, setup, setup.roles, signal)) {
       context.output.warn(`role ${role} grants access to ${text}`);
     }
-    const target: SetupTarget = {
+    const target: ServerSetupPlan = {
       session,
       changes,
-      leftovers: await findLeftoversIfPermitted(context, 'roles', () =>
+      leftovers: await findStaleResourcesIfPermitted(context, 'roles', () =>
         findObsoleteAccessResources(session, setup, signal),
       ),
       announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate access setup', paths),
@@ -97,7 +97,7 @@ async function detectServerFeatures(
   session: PeerSession,
   setup: AccessSetup,
   server: SealStatus,
-): Promise<ServerFeatures> {
+): Promise<SupportedVaultFeatures> {
   const { signal, output } = context;
   const live = (await session.read(readPath('readAclPolicy', { name: 'default' }), { signal })) as object | null;
   const checksPolicies = live !== null && 'cas_required' in live;

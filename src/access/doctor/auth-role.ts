@@ -6,14 +6,19 @@ import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { readRoleCaCertificate } from '../cert-auth-roles.ts';
-import { openCertificateKeys } from '../certificate-keys.ts';
+import { createClientCertificateManager } from '../certificate-keys.ts';
 import type { IssuedAccessKey } from '../secret-ids.ts';
-import { openSecretIdKeys } from '../open-role-keys.ts';
-import type { RoleKeyManager } from '../role-keys.ts';
+import { createSecretIdManager } from '../open-role-keys.ts';
+import type { AccessKeyManager } from '../role-keys.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
-import { testRoleLogin, createKeyLoginMethod } from './login.ts';
+import { testRoleLogin, createAccessKeyLoginMethod } from './login.ts';
 import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
-import { buildCertAuthResources, listIssuedCertRoles, rolePolicyName, buildAccessResources } from '../resources.ts';
+import {
+  buildCertAuthResources,
+  listPkiBackedCertAuthRoles,
+  rolePolicyName,
+  buildAccessResources,
+} from '../resources.ts';
 import type { AccessRole } from '../schema.ts';
 import {
   runAccessCheck,
@@ -38,7 +43,7 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
   const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: flavour === 'openbao' };
   const own = buildAccessResources(loaded, abilities).filter(({ path }) => paths.has(path));
   const setup = await runAccessCheck('setup', async () => {
-    const certificates = listIssuedCertRoles(loaded.setup).filter(({ name }) => name === role.name);
+    const certificates = listPkiBackedCertAuthRoles(loaded.setup).filter(({ name }) => name === role.name);
     for (const one of certificates) {
       const authority = (await readRoleCaCertificate(session, one, signal)) ?? '';
       own.push(...buildCertAuthResources(loaded.setup, one, authority, flavour));
@@ -48,7 +53,7 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
   if (isOver()) return setup;
   const findings = [...setup];
 
-  let keys: RoleKeyManager | undefined;
+  let keys: AccessKeyManager | undefined;
   let key: IssuedAccessKey | undefined;
   let way = request.given.get(role.name);
   if (way === undefined && (role.method === 'approle' || (role.method === 'cert' && role.authority !== undefined))) {
@@ -62,7 +67,7 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
           networks: [],
         };
         key = await keys.issue(() => Promise.resolve(wanted), {});
-        way = createKeyLoginMethod(keys, key.secret);
+        way = createAccessKeyLoginMethod(keys, key.secret);
         return [okFinding('issue', `the server issued key ${key.accessor}`)];
       })),
     );
@@ -117,9 +122,10 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
   return findings;
 }
 
-async function openRole(session: ClusterSession, { method, mount, name }: AccessRole): Promise<RoleKeyManager> {
+async function openRole(session: ClusterSession, { method, mount, name }: AccessRole): Promise<AccessKeyManager> {
   const at = { mount, role: name };
-  const keys = method === 'approle' ? await openSecretIdKeys(session, at) : await openCertificateKeys(session, at);
+  const keys =
+    method === 'approle' ? await createSecretIdManager(session, at) : await createClientCertificateManager(session, at);
   if (keys !== undefined) return keys;
   throw new QuorateError('lease-unknown', `quorate cannot issue keys for role ${name}`, {
     hint: 'Run quorate access setup to create the role from the setup file.',
@@ -153,7 +159,7 @@ async function createTestToken(
 
 /** The key goes first: a login that is still under way then fails. */
 async function revokeTestCredentials(
-  keys: RoleKeyManager | undefined,
+  keys: AccessKeyManager | undefined,
   key: IssuedAccessKey | undefined,
   tokens: TestTokenTracker,
 ): Promise<readonly Finding[]> {
@@ -170,7 +176,7 @@ async function revokeTestCredentials(
 }
 
 /** Keys of a doctor that was killed, and those that never end. */
-async function findLeftovers(role: RoleKeyManager): Promise<readonly Finding[]> {
+async function findLeftovers(role: AccessKeyManager): Promise<readonly Finding[]> {
   const { at } = role;
   const keys = await role.list();
   const findings = keys.flatMap(({ accessor, holder, expires }) => {

@@ -1,4 +1,4 @@
-import { rethrowBug } from '../../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, type CheckId } from '../../core/finding.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
@@ -38,7 +38,7 @@ export async function runAccessCheck(
   try {
     return await look();
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return [errorFinding(about, error.message, error.hint)];
   }
 }

@@ -8,7 +8,7 @@ import { type LoginResult, sendLoginRequest } from '../../vault/auth/login-reque
 import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import type { AuthRoleRef } from '../secret-ids.ts';
-import type { RoleKeyManager } from '../role-keys.ts';
+import type { AccessKeyManager } from '../role-keys.ts';
 import type { TestTokenTracker } from './token-tracker.ts';
 
 interface LoginTestResult {
@@ -62,8 +62,8 @@ const TLS_TERMINATED_HINT =
   "Jobs cannot log in at this address either, because a proxy terminates TLS. To test the role, pass the server's own address with --address.";
 
 /** With a key that quorate issued. @throws QuorateError as `sendLoginRequest` and `explainCertLoginFailure`. */
-export const createKeyLoginMethod = (
-  { at, role: { networks, roleId } }: RoleKeyManager,
+export const createAccessKeyLoginMethod = (
+  { at, role: { networks, roleId } }: AccessKeyManager,
   secret: Secret,
 ): TestLoginMethod => ({
   ...{ what: 'the key', networks },
@@ -93,7 +93,7 @@ const withSecretId =
     }
   };
 
-/** With the certificate that `shown` has a connection show. @throws QuorateError as `createKeyLoginMethod`. */
+/** With the certificate that `shown` has a connection show. @throws QuorateError as `createAccessKeyLoginMethod`. */
 export const createCertLoginAttempt =
   ({ mount, role }: AuthRoleRef, shown: Partial<PeerSettings>): Attempt =>
   async (peer, options) => {

@@ -10,7 +10,7 @@ const HINT =
   'For example --try cert,role=billing,certificate=billing.pem,key=billing.key, or jwt,role=ci,variable=ID_TOKEN.';
 
 /** How `--try` says to log in where quorate issues no keys, by the names of the roles. @throws QuorateError `usage`. */
-export function parseTryOptions(
+export function parseTestLoginOptions(
   lines: readonly string[],
   { network, roles }: Pick<AccessSetup, 'network' | 'roles'>,
   { cwd, env }: { readonly cwd: string; readonly env: Environment },

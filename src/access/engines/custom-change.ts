@@ -17,14 +17,14 @@ interface CustomChangeSpec {
   readonly make: NonNullable<ResourceChange['make']>;
 }
 
-export const createCustomChange = ({ path, lines, state = 'new', make }: CustomChangeSpec): ResourceChange => ({
+export const createCustomResourceChange = ({ path, lines, state = 'new', make }: CustomChangeSpec): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state,
   lines,
   make,
 });
 
-export const markUnchanged = (path: string): ResourceChange => ({
+export const markResourceUnchanged = (path: string): ResourceChange => ({
   resource: { path, data: {}, kind: 'plain' },
   state: 'same',
   lines: [],
@@ -34,7 +34,7 @@ export const markUnchanged = (path: string): ResourceChange => ({
  * Sends a request that does nothing the second time, and looks at what has come of it.
  * @throws QuorateError as `refusal`, where it is not there afterwards; `outcome-unknown`.
  */
-export async function postAndVerify(
+export async function createResourceAndVerify(
   session: PeerSession,
   { path, body, look }: { readonly path: string; readonly body: object; readonly look: () => Promise<boolean> },
   signal: AbortSignal,

@@ -2,7 +2,7 @@ import { formatDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
-import { markUnchanged, postAndVerify, createCustomChange } from './custom-change.ts';
+import { markResourceUnchanged, createResourceAndVerify, createCustomResourceChange } from './custom-change.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 interface LiveKey {
@@ -34,12 +34,12 @@ export async function planTransitKey(
   const { type, 'rotate-every': every = 0 } = key;
   const live = await look();
   if (live === null) {
-    return createCustomChange({
+    return createCustomResourceChange({
       path,
       lines: [`+ a non-exportable transit key: ${type}, ${rotation(every)}`],
       make: (ending) => {
         const body = { type, exportable: false, allow_plaintext_backup: false, auto_rotate_period: `${every}s` };
-        return postAndVerify(session, { path, body, look: async () => (await look()) !== null }, ending);
+        return createResourceAndVerify(session, { path, body, look: async () => (await look()) !== null }, ending);
       },
     });
   }
@@ -54,15 +54,19 @@ export async function planTransitKey(
     });
   }
   const isRight = (one: LiveKey | null): boolean => one?.auto_rotate_period === every && !one.deletion_allowed;
-  if (isRight(live)) return markUnchanged(path);
+  if (isRight(live)) return markResourceUnchanged(path);
   const deletable = live.deletion_allowed ? ', deletion allowed' : '';
-  return createCustomChange({
+  return createCustomResourceChange({
     path,
     state: 'changed',
     lines: [`- ${rotation(live.auto_rotate_period)}${deletable}`, `+ ${rotation(every)}`],
     make: (ending) => {
       const body = { auto_rotate_period: `${every}s`, deletion_allowed: false };
-      return postAndVerify(session, { path: `${path}/config`, body, look: async () => isRight(await look()) }, ending);
+      return createResourceAndVerify(
+        session,
+        { path: `${path}/config`, body, look: async () => isRight(await look()) },
+        ending,
+      );
     },
   });
 }

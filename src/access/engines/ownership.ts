@@ -5,7 +5,12 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import type { StaleResource } from '../../vault/setup/stale-resources.ts';
 import type { VaultResource } from '../../vault/setup/resource.ts';
-import { listIssuedCertRoles, keyAdminPolicyName, policyOwnerComment, pkiSigningRolePath } from '../resources.ts';
+import {
+  listPkiBackedCertAuthRoles,
+  accessKeyAdminPolicyName,
+  policyOwnerComment,
+  pkiSigningRolePath,
+} from '../resources.ts';
 import type { AccessSetup } from '../schema.ts';
 import { listEngineMounts } from './schema.ts';
 
@@ -25,7 +30,7 @@ export function buildMountSettings(
   );
   const longest = Math.max(PKI_MAX_LEASE_TTL_SECONDS, ...lifetimes);
   return {
-    description: keyAdminPolicyName(setup),
+    description: accessKeyAdminPolicyName(setup),
     ...(data['type'] === 'pki' && { config: { max_lease_ttl: `${longest}s` } }),
   };
 }
@@ -42,7 +47,7 @@ export async function findUnmanagedEngine(
   );
   if (mount === undefined) return undefined;
   const live = (await session.read(readPath('readMount', { mount_point: mount }), { signal })) as ResponseFields | null;
-  return live?.['description'] === keyAdminPolicyName(setup) ? undefined : mount;
+  return live?.['description'] === accessKeyAdminPolicyName(setup) ? undefined : mount;
 }
 
 /** Roles that the file has no more, in engines that it made. The engines stay, and so do their authorities. */
@@ -55,7 +60,7 @@ export async function findObsoleteEngineRoles(
     ...[...setup.certificates, ...setup.ssh].flatMap(({ mount, roles }) =>
       roles.map(({ name }) => `${mount}/roles/${name}`),
     ),
-    ...listIssuedCertRoles(setup).map((role) => pkiSigningRolePath(setup, role)),
+    ...listPkiBackedCertAuthRoles(setup).map((role) => pkiSigningRolePath(setup, role)),
   ]);
   const reading = session.read(readPath('mounts'), { signal }).catch((error: unknown) => {
     // Who sets up logins alone need not be allowed to see engines.
@@ -65,7 +70,10 @@ export async function findObsoleteEngineRoles(
   const mounts = (await reading) as Readonly<Record<string, ResponseFields | undefined>> | null;
   const left: StaleResource[] = [];
   for (const [mount, about] of Object.entries(mounts ?? {})) {
-    if (about?.['description'] !== keyAdminPolicyName(setup) || (about['type'] !== 'pki' && about['type'] !== 'ssh'))
+    if (
+      about?.['description'] !== accessKeyAdminPolicyName(setup) ||
+      (about['type'] !== 'pki' && about['type'] !== 'ssh')
+    )
       continue;
     for (const name of await session.list(`${mount}roles`, { signal })) {
       const path = `${mount}roles/${name}`;

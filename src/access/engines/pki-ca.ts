@@ -7,7 +7,12 @@ import { createFileAtomically, readFileWithLimit } from '../../core/files/files.
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
-import { markUnchanged, postAndVerify, QUORATE_ISSUER_NAME, createCustomChange } from './custom-change.ts';
+import {
+  markResourceUnchanged,
+  createResourceAndVerify,
+  QUORATE_ISSUER_NAME,
+  createCustomResourceChange,
+} from './custom-change.ts';
 import { readDefaultIssuer, findIssuerByCertificate, findQuoratePkiKey, type PkiIssuer } from './issuers.ts';
 import type { PkiEngineConfig } from './schema.ts';
 
@@ -47,7 +52,7 @@ export async function planPkiCa(
   const isCurrent = signed.some((one) => one.fingerprint256 === current?.certificate.fingerprint256);
   if (current !== undefined && !isCurrent && current.keyId !== key?.id) throw differentCaError(mount, current);
   if (isCurrent || (current !== undefined && signed.length === 0)) {
-    return { changes: [markUnchanged(`${mount}/issuers/import/cert`)] };
+    return { changes: [markResourceUnchanged(`${mount}/issuers/import/cert`)] };
   }
   if (signed.length > 0) {
     const own = signed.find((one) => one.ca && key?.isOf(one));
@@ -73,15 +78,15 @@ function planRootCa(
 ): ResourceChange {
   const path = `${mount}/root/generate/internal`;
   if (current !== undefined) {
-    if (current.certificate.toLegacyObject().subject.CN === name) return markUnchanged(path);
+    if (current.certificate.toLegacyObject().subject.CN === name) return markResourceUnchanged(path);
     throw differentCaError(mount, current);
   }
   const body = { common_name: name, issuer_name: QUORATE_ISSUER_NAME, ...KEY, ttl: lifetime };
-  return createCustomChange({
+  return createCustomResourceChange({
     path,
     lines: [`+ a root CA whose private key is on this server: ${name}`],
     make: (signal) =>
-      postAndVerify(
+      createResourceAndVerify(
         session,
         { path, body, look: async () => (await readDefaultIssuer(session, mount, signal)) !== undefined },
         signal,
@@ -103,11 +108,11 @@ function planIntermediateCsr(
       hint: 'Move the file away, or change the request setting to another file name.',
     });
   }
-  const key = createCustomChange({
+  const key = createCustomResourceChange({
     path: making,
     lines: [`+ an intermediate CA key that stays on this server: ${name}`],
     make: (signal) =>
-      postAndVerify(
+      createResourceAndVerify(
         session,
         {
           path: making,
@@ -117,7 +122,7 @@ function planIntermediateCsr(
         signal,
       ),
   });
-  const request = createCustomChange({
+  const request = createCustomResourceChange({
     path: asking,
     lines: [`+ a CSR for your root CA to sign, in ${shown}`],
     async make(signal) {
@@ -132,7 +137,7 @@ function planIntermediateCsr(
       await createFileAtomically(file, `${csr.trim()}\n`);
     },
   });
-  return [hasKey ? markUnchanged(making) : key, isWritten ? markUnchanged(asking) : request];
+  return [hasKey ? markResourceUnchanged(making) : key, isWritten ? markResourceUnchanged(asking) : request];
 }
 
 /** The signed certificate with those above it, and that it is the one to sign with. */
@@ -146,12 +151,12 @@ function planCaImport(
   const choosing = `${mount}/config/issuers`;
   const state = current === undefined ? 'new' : 'changed';
   return [
-    createCustomChange({
+    createCustomResourceChange({
       path: importing,
       state,
       lines: [...(current === undefined ? [] : [`- ${shown(current.certificate)}`]), `+ ${shown(own)}`],
       make: (signal) =>
-        postAndVerify(
+        createResourceAndVerify(
           session,
           {
             path: importing,
@@ -161,7 +166,7 @@ function planCaImport(
           signal,
         ),
     }),
-    createCustomChange({
+    createCustomResourceChange({
       path: choosing,
       state,
       lines: ['+ set this certificate as the default issuer'],

@@ -1,5 +1,5 @@
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
-import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
+import { createVaultResource, type VaultResource } from '../../vault/setup/resource.ts';
 import type { PkiEngineConfig, SshEngineConfig } from './schema.ts';
 
 export const buildMountResource = (
@@ -20,16 +20,16 @@ export function buildPkiResources(
     ...(urls === undefined
       ? []
       : [
-          createPlainResource(`${mount}/config/urls`, {
+          createVaultResource(`${mount}/config/urls`, {
             crl_distribution_points: urls.crl,
             issuing_certificates: urls.issuer,
             ocsp_servers: urls.ocsp,
           }),
           // Verifiers refuse a list that has expired, and without this a server renews it only when it revokes something.
-          createPlainResource(`${mount}/config/crl`, { auto_rebuild: true }),
+          createVaultResource(`${mount}/config/crl`, { auto_rebuild: true }),
         ]),
     ...roles.map((one) =>
-      createPlainResource(`${mount}/roles/${one.name}`, {
+      createVaultResource(`${mount}/roles/${one.name}`, {
         issuer_ref: 'default',
         allowed_domains: one.domains,
         allow_bare_domains: true,
@@ -64,7 +64,7 @@ export function buildPkiResources(
 
 export const buildSshRoleResources = ({ mount, roles }: SshEngineConfig): readonly VaultResource[] =>
   roles.map(({ name, principals, extensions, ttl }) =>
-    createPlainResource(`${mount}/roles/${name}`, {
+    createVaultResource(`${mount}/roles/${name}`, {
       key_type: 'ca',
       allow_user_certificates: true,
       allow_host_certificates: false,

@@ -3,7 +3,12 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
-import { markUnchanged, postAndVerify, QUORATE_ISSUER_NAME, createCustomChange } from './custom-change.ts';
+import {
+  markResourceUnchanged,
+  createResourceAndVerify,
+  QUORATE_ISSUER_NAME,
+  createCustomResourceChange,
+} from './custom-change.ts';
 
 interface SshAuthority {
   readonly mount: string;
@@ -21,8 +26,8 @@ export async function planSshCa(
   const look = (): Promise<string | undefined> => readSshCaPublicKey(session, mount, signal);
   // OpenBao 2.7.2 makes another authority, and signs with that, each time it is asked by config/ca.
   const path = flavour === 'openbao' ? `${mount}/issuers/import/${QUORATE_ISSUER_NAME}` : `${mount}/config/ca`;
-  if ((await look()) !== undefined) return markUnchanged(path);
-  return createCustomChange({
+  if ((await look()) !== undefined) return markResourceUnchanged(path);
+  return createCustomResourceChange({
     path,
     lines: ['+ an SSH CA whose private key stays on this server: ed25519'],
     async make(ending) {
@@ -31,7 +36,7 @@ export async function planSshCa(
         key_type: 'ed25519',
         ...(flavour === 'openbao' && { set_default: true }),
       };
-      await postAndVerify(session, { path, body, look: async () => (await look()) !== undefined }, ending);
+      await createResourceAndVerify(session, { path, body, look: async () => (await look()) !== undefined }, ending);
       tell((await look()) ?? '');
     },
   });

@@ -167,7 +167,7 @@ function explainUnreachable(
  * Where a server that tells no address is likely to listen, to be proposed to people: at the host where its peers reach it,
  * as far from that port as the others'.
  */
-export function createAddressGuesser(nodes: readonly ClusterMember[]): (node: ClusterMember) => string | undefined {
+export function createPeerAddressGuesser(nodes: readonly ClusterMember[]): (node: ClusterMember) => string | undefined {
   const pattern = nodes.flatMap(({ address, clusterAddress }) => {
     const [, scheme, host, port] = /^(https?:\/\/)(.+):(\d+)$/.exec(address ?? '') ?? [];
     const [, clusterHost, clusterPort] = /^(.+):(\d+)$/.exec(clusterAddress) ?? [];

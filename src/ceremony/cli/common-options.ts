@@ -6,7 +6,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 
 /** The adapters that ceremonies use, from the context. */
-export async function createCeremonyTools(context: CommandContext): Promise<CeremonyDependencies> {
+export async function createCeremonyAdapters(context: CommandContext): Promise<CeremonyDependencies> {
   const openpgp = await context.openpgp();
   return {
     now: () => new Date(),
@@ -34,7 +34,7 @@ export const acceptFailedCheckOptions = {
 } as const;
 
 /** Where invitations and receipts lie, when custodians are not in the room. */
-export const remoteFolderOption = {
+export const remoteExchangeFolderOption = {
   remote: {
     value: 'DIR',
     formerly: 'apart',
@@ -43,7 +43,7 @@ export const remoteFolderOption = {
 } as const;
 
 /** The findings that may fail. @throws QuorateError `usage` when no reason is given for them. */
-export function parseAcceptedFindings(values: {
+export function parseAcceptedFailedChecks(values: {
   readonly accept?: readonly string[];
   readonly reason?: string;
 }): ReadonlyMap<string, string> {
@@ -63,7 +63,7 @@ interface Person {
 }
 
 /** Somebody who is named by a flag, as a script names them. @throws QuorateError `usage`, `key-unusable`. */
-export async function parsePersonOption(
+export async function parseNameAndKeyFileOption(
   context: CommandContext,
   flag: string,
   { keyless = false } = {},

@@ -1,4 +1,4 @@
-import type { ShareRequest } from '../people/interaction.ts';
+import type { SharePromptDetails } from '../people/interaction.ts';
 import { prefixWithPeerName } from '../unseal/target-state.ts';
 import { formatCount, formatTable, wrapLines } from '../../core/text-layout.ts';
 
@@ -10,7 +10,7 @@ const MAX_STATUS_CHARACTERS = 14;
  * Where every peer stands, side by side as long as that fits a terminal of 80 columns, else one below the other.
  * Reasons why a peer gets no shares go below the table.
  */
-export function formatShareProgressTable(peers: ShareRequest['peers'], label = 'shares'): string[] {
+export function formatShareProgressTable(peers: SharePromptDetails['peers'], label = 'shares'): string[] {
   const isReason = (status: string): boolean => status.length > MAX_STATUS_CHARACTERS;
   const rows = peers.map(({ name, status }) => [name, isReason(status) ? 'left out' : status] as const);
   const across = formatTable([
@@ -28,7 +28,7 @@ export function formatShareProgressTable(peers: ShareRequest['peers'], label = '
 }
 
 /** What the ceremony is about, in one line: `prod-eu   3 peers   threshold 3 of 5`. */
-export function formatThresholdHeading({ cluster, peers, needed, shares }: ShareRequest): string {
+export function formatThresholdHeading({ cluster, peers, needed, shares }: SharePromptDetails): string {
   const count = peers.length === 0 ? [] : [formatCount(peers.length, 'peer', 'peers')];
   return [cluster, ...count, `threshold ${needed}${shares === undefined ? '' : ` of ${shares}`}`].join('   ');
 }

@@ -5,7 +5,7 @@ import { showRecoverableError } from '../../cli/terminal/key-prompts.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { formatRelativePath } from '../../core/text-layout.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { IssuedShare, ShareProof } from '../people/interaction.ts';
+import type { IssuedShare, ShareDecryptionConfirmation } from '../people/interaction.ts';
 import { quoteShellWord } from '../../core/shell-word.ts';
 
 /** Errors that asking again does not fix. */
@@ -21,18 +21,18 @@ const NO_REMOTE_ADVICE =
   'Submitting from their own machines requires an SSH key for every custodian in the script.';
 
 /** The proofs of custodians at the administrator's terminal. */
-export interface ShareProofPrompts {
-  prove(issued: IssuedShare): Promise<ShareProof>;
+export interface ShareDecryptionTestPrompts {
+  prove(issued: IssuedShare): Promise<ShareDecryptionConfirmation>;
   /** Advises holders who proved their share elsewhere, when they are among those asked to give it here. */
   adviseAbsent(holders: readonly string[]): void;
 }
 
 /** @param open decrypts an issued share, or returns one that a lab's init issued in plaintext. */
-export function createShareProofPrompts(
+export function createShareDecryptionTestPrompts(
   context: CommandContext,
   open: (issued: IssuedShare) => Promise<Secret>,
   options: { readonly isResumable: boolean; readonly isEncrypted: (message: Uint8Array) => boolean },
-): ShareProofPrompts {
+): ShareDecryptionTestPrompts {
   const { prompts, output } = context;
   const absent = new Set<string>();
   let advice: string | undefined;
@@ -40,7 +40,7 @@ export function createShareProofPrompts(
     printIndented(output, text);
   };
 
-  async function proveHere(issued: IssuedShare, how: string): Promise<ShareProof> {
+  async function proveHere(issued: IssuedShare, how: string): Promise<ShareDecryptionConfirmation> {
     const { fingerprintShare, parseShare } = await import('../shares/share.ts');
     const text = await open(issued);
     try {
@@ -56,14 +56,14 @@ export function createShareProofPrompts(
   }
 
   /** Returns undefined if the custodian goes back. */
-  async function proveElsewhere(issued: IssuedShare): Promise<ShareProof | undefined> {
+  async function proveElsewhere(issued: IssuedShare): Promise<ShareDecryptionConfirmation | undefined> {
     explain(`Send ${issued.holder} the file above. On their own machine they run:`);
     output.say(`    quorate custodian decrypt ${quoteShellWord(basename(issued.file))} --proof`);
     const line = await prompts.text('Proof printed by that command (empty: go back):', {
       expects: { start: PROOF_START },
     });
     if (line === '') return undefined;
-    const { x, salt, sha256 } = (await import('../shares/decryption-proof.ts')).parseDecryptionProof(line, issued);
+    const { x, salt, sha256 } = (await import('../shares/decryption-proof.ts')).parseShareDecryptionProof(line, issued);
     return { x, salt, sha256, how: "proof from the custodian's own machine" };
   }
 

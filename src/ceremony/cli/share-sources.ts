@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { selectShareByNumber } from '../shares/share.ts';
 import type { CommandContext } from '../../cli/context.ts';
-import { announceGpgPrompt, type KeyPromptSubject } from '../../cli/terminal/key-prompts.ts';
+import { announceGpgPrompt, type PassphrasePromptDetails } from '../../cli/terminal/key-prompts.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
 import type { GpgOptions } from '../../core/programs/gpg.ts';
@@ -96,7 +96,7 @@ function parseSharePath(path: string): { readonly path: string; readonly number?
  * Reads a share from the file that somebody named at a prompt. Who pastes the share itself there meant to give it: it was
  * hidden, and is taken. @throws QuorateError as `readShareSource`; a file that is not there is not called by its name.
  */
-export async function readShareFromTypedPath(
+export async function readShareFromPromptedPath(
   context: Pick<CommandContext, 'cwd'>,
   gpg: ExternalPrograms['gpg'],
   file: string,
@@ -119,7 +119,7 @@ export async function readShareFromTypedPath(
 export function suppressEchoExceptForGpg(
   context: Pick<CommandContext, 'prompts' | 'output'>,
   gpg: ExternalPrograms['gpg'],
-  use: KeyPromptSubject = { object: 'your share' },
+  use: PassphrasePromptDetails = { object: 'your share' },
 ): ExternalPrograms['gpg'] {
   const { prompts } = context;
   prompts.quiet(true);

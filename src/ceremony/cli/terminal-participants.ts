@@ -1,17 +1,21 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { ShareInput, ParticipantInteraction, ShareRequest } from '../people/interaction.ts';
+import type { ShareInput, ParticipantInteraction, SharePromptDetails } from '../people/interaction.ts';
 import type { Roster } from '../roster/schema.ts';
 import type { CommandContext } from '../../cli/context.ts';
-import { type KeyPromptSubject, retryOnConfirmation, showRecoverableError } from '../../cli/terminal/key-prompts.ts';
+import {
+  type PassphrasePromptDetails,
+  retryIfUserConfirms,
+  showRecoverableError,
+} from '../../cli/terminal/key-prompts.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { ExternalPrograms } from '../../core/programs/programs.ts';
 import { Secret } from '../../core/secret.ts';
 import { formatRelativePath, wrapLines } from '../../core/text-layout.ts';
 import { formatThresholdHeading, formatShareProgressTable } from './progress-table.ts';
-import { createShareProofPrompts } from './share-proof-prompts.ts';
+import { createShareDecryptionTestPrompts } from './share-proof-prompts.ts';
 import {
   suppressEchoExceptForGpg,
-  readShareFromTypedPath,
+  readShareFromPromptedPath,
   readShareSource,
   type ShareSource,
 } from './share-sources.ts';
@@ -32,7 +36,7 @@ const STOP = Symbol('stop');
 const OTHER_CUSTODIAN = Symbol('somebody else');
 
 /** The people at this terminal; where there is none, the shares that were named, and nobody to ask. */
-export function createTerminalParticipants(
+export function createTerminalParticipantPrompts(
   context: CommandContext,
   programs: ExternalPrograms,
   options: TerminalParticipantsOptions = {},
@@ -40,14 +44,14 @@ export function createTerminalParticipants(
   const { prompts, output, signal } = context;
   const sources = [...(options.sources ?? [])];
   prompts.quiet(true);
-  const gpgFor = (use: KeyPromptSubject): ExternalPrograms['gpg'] =>
+  const gpgFor = (use: PassphrasePromptDetails): ExternalPrograms['gpg'] =>
     makeCancelRetryable(context, withCustodianKey(context, suppressEchoExceptForGpg(context, programs.gpg, use)));
   const gpgOptions = (who: string | undefined): { home?: string; signal: AbortSignal } => {
     const home = who === undefined ? undefined : options.homes?.get(who);
     return home === undefined ? { signal } : { home, signal };
   };
 
-  const proofs = createShareProofPrompts(
+  const proofs = createShareDecryptionTestPrompts(
     context,
     ({ ciphertext, holder }) => open(ciphertext, { owner: holder, object: 'the new share' }, holder),
     // A rehearsal's cluster is gone once the rehearsal stops.
@@ -55,7 +59,7 @@ export function createTerminalParticipants(
   );
   let headed = false;
 
-  async function askShare(request: ShareRequest): Promise<ShareInput | null> {
+  async function askShare(request: SharePromptDetails): Promise<ShareInput | null> {
     output.say();
     if (!headed) {
       output.say(output.paint.strong(formatThresholdHeading(request)));
@@ -85,14 +89,14 @@ export function createTerminalParticipants(
             });
       if (file !== '') {
         const gpg = gpgFor({ owner: who, object: `the ${which}` });
-        return { ...named, text: await readShareFromTypedPath(context, gpg, file, gpgOptions(who)) };
+        return { ...named, text: await readShareFromPromptedPath(context, gpg, file, gpgOptions(who)) };
       }
       if (who === undefined && (await prompts.confirm('Stop here? The ceremony can be resumed'))) return null;
     }
   }
 
   /** With a roster the custodian says who they are, so that a mixed-up card is called by its owner's name. */
-  async function askWho(request: ShareRequest, number: string): Promise<string | undefined | typeof STOP> {
+  async function askWho(request: SharePromptDetails, number: string): Promise<string | undefined | typeof STOP> {
     const holders = request.holders ??
       options.roster?.shares.map(({ holder }) => holder) ?? [...(options.homes?.keys() ?? [])];
     const left = holders.filter((holder) => !request.present.includes(holder));
@@ -107,7 +111,7 @@ export function createTerminalParticipants(
   }
 
   /** A lab's init issues in plaintext; everything else is for gpg. */
-  async function open(message: Uint8Array, use: KeyPromptSubject, who?: string): Promise<Secret> {
+  async function open(message: Uint8Array, use: PassphrasePromptDetails, who?: string): Promise<Secret> {
     return programs.gpg.isMessage(message) ? gpgFor(use).decrypt(message, gpgOptions(who)) : new Secret(message);
   }
 
@@ -138,7 +142,7 @@ export function createTerminalParticipants(
     async decrypt(what, message) {
       output.say(`  Reading ${what}`);
       const isSlip = ({ code }: QuorateError): boolean => code === 'share-undecryptable';
-      return retryOnConfirmation(context, isSlip, () => open(message, { owner: 'the administrator', object: what }));
+      return retryIfUserConfirms(context, isSlip, () => open(message, { owner: 'the administrator', object: what }));
     },
 
     async newPassword(question) {

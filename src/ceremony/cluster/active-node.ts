@@ -197,7 +197,7 @@ export async function withActivePeerSession<T>(
 }
 
 /** The same, where it matters whether the leadership changes meanwhile. */
-export async function withLeaderTracking<T>(
+export async function withActiveNodeChangeDetection<T>(
   run: Pick<CeremonyContext, 'cluster' | 'signal' | 'login'>,
   work: (leadership: ActiveNodeSession) => Promise<T>,
 ): Promise<T> {

@@ -17,7 +17,7 @@ import {
 } from './ceremony-lock.ts';
 import { getOpeningEvent } from '../record/events.ts';
 import { findAdministrator } from '../record/participants.ts';
-import { cancelOperationsInRecord } from '../rotation/cancel-stale.ts';
+import { cancelRecordedKeyOperations } from '../rotation/cancel-stale.ts';
 import { findPendingOperations } from '../rotation/pending-operations.ts';
 import { fetchPeerStatuses } from './peer-status.ts';
 
@@ -71,7 +71,7 @@ export function withLockReleaseOnError(
       try {
         await work();
       } catch (error) {
-        const run = withoutAbortSignal(interrupted);
+        const run = createUninterruptibleContext(interrupted);
         if (isQuorateError(error, 'deadline-passed')) await cancelOperationsAfterTimeout(run);
         if (!isLockRecordedAsHeld(run)) throw error;
         try {
@@ -171,7 +171,7 @@ export async function releaseAndRecordLock(
  * Puts the server's nonce into the lock, which also finds out whether the lock is still held.
  * @throws QuorateError `ceremony-locked`: cancel what was started; `leader-changed` where that is why the write failed.
  */
-export async function storeNonceInLock(
+export async function storeNonceInCeremonyLock(
   run: CeremonyContext,
   leadership: ActiveNodeSession,
   nonce: string,
@@ -220,7 +220,7 @@ export async function offerLockTakeover(run: CeremonyContext): Promise<string | 
 async function cleanUpKilledCeremony(run: CeremonyContext, holder: CeremonyLockHolder): Promise<boolean> {
   const left = await readKilledCeremonyRecord(run, holder);
   if (left === undefined) return false;
-  await cancelOperationsInRecord(run, left);
+  await cancelRecordedKeyOperations(run, left);
   run.people.say(
     `The ceremony ${holder.ceremony} was killed on this machine. Taking over its lock; you can resume it after this ceremony.`,
   );
@@ -241,7 +241,7 @@ async function mayTakeOver(run: CeremonyContext, holder: CeremonyLockHolder): Pr
     !(await confirmAbandoned(run, holder))
   )
     return false;
-  const busy = [...(await listBusyPeers(run)), ...(await listBusyNamespaces(run))];
+  const busy = [...(await listPeersWithKeyOperations(run)), ...(await listBusyNamespaces(run))];
   if (busy.length === 0) return true;
   throw new QuorateError(
     'ceremony-locked',
@@ -259,14 +259,14 @@ async function listBusyNamespaces(run: CeremonyContext): Promise<readonly string
     if (there === undefined) continue;
     const surveys = await fetchPeerStatuses(there.cluster.peers, { signal: run.signal });
     if (path !== '' && !surveys.some(({ state }) => state === 'active')) continue;
-    const found = await listBusyPeers({ ...there, signal: run.signal });
+    const found = await listPeersWithKeyOperations({ ...there, signal: run.signal });
     busy.push(...found.map((one) => `${path === '' ? 'the root namespace' : path}: ${one}`));
   }
   return busy;
 }
 
 /** What keeps the peers from being idle: operations under way, and peers that cannot be asked. */
-export async function listBusyPeers(
+export async function listPeersWithKeyOperations(
   run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
 ): Promise<readonly string[]> {
   const { underWay, unknown } = await findPendingOperations(run);
@@ -280,6 +280,6 @@ export async function listBusyPeers(
 }
 
 /** The same run, deaf to Ctrl-C: for what must be brought to its end. */
-export function withoutAbortSignal(run: CeremonyContext): CeremonyContext {
+export function createUninterruptibleContext(run: CeremonyContext): CeremonyContext {
   return overrideCeremonyContext(run, { signal: new AbortController().signal });
 }

@@ -22,7 +22,10 @@ interface VerifiedManualStep {
  * Has people do something to a server, and sees for itself that it was done; asks again when it was not.
  * @throws QuorateError `not-ready` after five times.
  */
-export async function promptUntilDone(run: CeremonyContext, { say, task, why }: VerifiedManualStep): Promise<void> {
+export async function promptUntilManualStepVerified(
+  run: CeremonyContext,
+  { say, task, why }: VerifiedManualStep,
+): Promise<void> {
   let left: string | undefined;
   for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
     const before = left;

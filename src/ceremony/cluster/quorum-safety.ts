@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { rethrowUnexpected, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { rethrowUnexpected, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import type { LeaderStatus, Peer } from '../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
-import { promptUntilDone } from './manual-restart.ts';
+import { promptUntilManualStepVerified } from './manual-restart.ts';
 import { failedCheck, toErrorDetails, type PreflightFinding, isFindingAccepted } from '../preflight/findings.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { requireActivePeer, withLeaderTracking, withActivePeerSession } from './active-node.ts';
+import { requireActivePeer, withActiveNodeChangeDetection, withActivePeerSession } from './active-node.ts';
 import { VOTERS_CHECK_CODE, checkRaftVoters } from '../rotation/raft-voters.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 import { pollUntil } from '../../core/retry.ts';
@@ -131,13 +131,13 @@ export async function stepDownActiveNode(
   isDone: () => Promise<boolean>,
   only?: Peer,
 ): Promise<void> {
-  const refusing = await withLeaderTracking(run, async ({ peer, session }) => {
+  const refusing = await withActiveNodeChangeDetection(run, async ({ peer, session }) => {
     if (only !== undefined && peer !== only) return undefined;
     await assertPeerSafeToStop(run, peer);
     if ((await readLeaderStatus(run, peer))?.isSelf !== true) return undefined;
     const reply = await session.request(...apiCall('stepDownLeader'), {}).catch((error: unknown) => {
       // The caller checks which peer is active afterwards.
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       return undefined;
     });
     await run.record({
@@ -150,7 +150,7 @@ export async function stepDownActiveNode(
     return reply?.status === 403 ? peer.name : undefined;
   });
   if (refusing === undefined) return;
-  await promptUntilDone(run, {
+  await promptUntilManualStepVerified(run, {
     say: `The token is not permitted to make ${refusing} step down. With a token that is, run on that peer: ${getVaultCliName()} operator step-down.`,
     why: async () => ((await isDone()) ? undefined : `${refusing} is still the active node`),
   });

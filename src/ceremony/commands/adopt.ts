@@ -6,20 +6,25 @@ import type { CommandContext } from '../../cli/context.ts';
 import { diffLines } from '../../core/documents/diff.ts';
 import { hasYamlEntry } from '../../core/documents/edit-yaml.ts';
 import { EXIT } from '../../core/errors.ts';
-import { readTextFile, rewriteFile, writeExclusive } from '../../core/files/files.ts';
+import { readTextFile, rewriteFile, writeNewFile } from '../../core/files/files.ts';
 import { formatRelativePath } from '../../core/text-layout.ts';
-import { DRILL_COMMAND, buildEnrollCommands, type AdoptOutcome, formatAdoptSummary } from './adopt/summary.ts';
+import {
+  DRILL_COMMAND,
+  buildCustodianEnrollCommands,
+  type ClusterAdoptionOutcome,
+  formatAdoptSummary,
+} from './adopt/summary.ts';
 import {
   applyClusterSetup,
   type ClusterSetupPlan,
   planClusterSetup,
-  assertAdoptCapabilities,
+  assertTokenCanSetUpCluster,
 } from './adopt/cluster-setup.ts';
 import { kubernetesOptions } from './adopt/kubernetes.ts';
 import { discoverPeers } from './adopt/discover-peers.ts';
 import { findRejectedAppRole } from './adopt/rejected-approle.ts';
-import { addTicketPrerequisites } from './adopt/ticket-setup.ts';
-import { resolveAdoptTarget, suggestClusterName, logInAsAdministrator } from './adopt/target-cluster.ts';
+import { addCustodianTokenPrerequisites } from './adopt/ticket-setup.ts';
+import { resolveClusterToAdopt, suggestClusterName, logInAsAdministrator } from './adopt/target-cluster.ts';
 import { remoteCustodiansOption } from './remote-custodians-option.ts';
 import { requireConfirmation, renderChange } from '../../cli/setup-changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
@@ -72,7 +77,7 @@ export const command = defineCommand({
     const { output } = context;
     const check = values.check === true;
     const yes = values.yes === true;
-    const subject = await resolveAdoptTarget(context, values);
+    const subject = await resolveClusterToAdopt(context, values);
     const { existing, described, config, unwritten } = subject;
     const { file: configFile } = unwritten;
     const { kubernetes } = described;
@@ -97,7 +102,7 @@ export const command = defineCommand({
           ? await findRejectedAppRole(context, administrator, existing.auth, basic.role)
           : undefined;
       const makesLogin = refused !== undefined || (!hasLogin && values['own-login'] !== true);
-      const { needs, advice } = await addTicketPrerequisites(context, administrator, {
+      const { needs, advice } = await addCustodianTokenPrerequisites(context, administrator, {
         needs: basic,
         answer: values['remote-custodians'],
         // Only the first run asks.
@@ -106,7 +111,7 @@ export const command = defineCommand({
         auth: existing?.auth,
       });
       const options = { needs, makesLogin, check, auditFile: values['audit-file'] };
-      await assertAdoptCapabilities(context, administrator, options);
+      await assertTokenCanSetUpCluster(context, administrator, options);
       const explicit = values.address !== undefined;
       const { added, lost } = await discoverPeers(context, subject, administrator, { explicit, check });
       const name = subject.name ?? (await chooseName(context, suggestClusterName(subject, seal), check || yes));
@@ -164,7 +169,7 @@ export const command = defineCommand({
       const hasRoster = existing?.roster !== undefined && existsSync(existing.roster);
       const enroll = left.some(({ code }) => code === 'roster') || (!ready && !hasRoster);
       const rosterFile = near(existing?.roster) ?? description.roster;
-      const outcome: AdoptOutcome = {
+      const outcome: ClusterAdoptionOutcome = {
         cluster: name,
         peers: (kubernetes === undefined ? whole : cluster).peers.map((peer) => ({
           name: peer.name,
@@ -179,7 +184,7 @@ export const command = defineCommand({
         left,
         stanza: side.stanza,
         next: [
-          ...(enroll ? buildEnrollCommands(name, seal, rosterFile) : []),
+          ...(enroll ? buildCustodianEnrollCommands(name, seal, rosterFile) : []),
           several ? `${DRILL_COMMAND} --cluster ${name}` : DRILL_COMMAND,
         ],
       };
@@ -209,7 +214,7 @@ async function confirmAndWriteConfig(
   before: string | undefined,
   after: string,
   { check, yes }: { readonly check: boolean; readonly yes: boolean },
-): Promise<AdoptOutcome['file']['state']> {
+): Promise<ClusterAdoptionOutcome['file']['state']> {
   if (before === after) return 'same';
   const { output, cwd } = context;
   const state = before === undefined ? 'new' : 'changed';
@@ -220,7 +225,7 @@ async function confirmAndWriteConfig(
   }
   if (check) return state;
   await requireConfirmation(context, yes, `Write ${formatRelativePath(cwd, configFile)}?`);
-  if (before === undefined) await writeExclusive(configFile, after);
+  if (before === undefined) await writeNewFile(configFile, after);
   else await rewriteFile(configFile, after);
   return state;
 }

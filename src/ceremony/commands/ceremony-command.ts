@@ -2,10 +2,10 @@ import { dirname, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { loadRosters, formatTargetName } from './ceremony/target.ts';
+import { loadRosters, formatClusterOrNamespaceName } from './ceremony/target.ts';
 import { shareInputOptions } from '../cli/share-sources.ts';
 
 /** The options of short commands that run a ceremony on the whole cluster, without and with custodians. */
@@ -20,13 +20,17 @@ export const ceremonyOptions = {
   ...acceptFailedCheckOptions,
 } as const;
 
-export const shareCeremonyOptions = { ...ceremonyOptions, ...shareInputOptions, ...remoteFolderOption } as const;
+export const ceremonyWithShareInputOptions = {
+  ...ceremonyOptions,
+  ...shareInputOptions,
+  ...remoteExchangeFolderOption,
+} as const;
 
-const { namespace: _, ...withoutNamespace } = shareCeremonyOptions;
+const { namespace: _, ...withoutNamespace } = ceremonyWithShareInputOptions;
 /** For ceremonies that concern the servers, and so all namespaces. */
 export const clusterWideCeremonyOptions = withoutNamespace;
 
-type Values = OptionValues<typeof shareCeremonyOptions>;
+type Values = OptionValues<typeof ceremonyWithShareInputOptions>;
 
 /**
  * Runs a reviewed script to its end, or the one that `flags` make for the cluster that is meant, which is then kept in the
@@ -67,7 +71,7 @@ export async function runCeremonyCommand(
     throw new QuorateError('usage', `the script is for ${reviewed.script.cluster}, not for ${cluster.name}`);
   }
   const name = `quorate ${verb}`;
-  const place = formatTargetName(cluster.name, cluster.namespace);
+  const place = formatClusterOrNamespaceName(cluster.name, cluster.namespace);
   const write = async (): Promise<string> => {
     const made = {
       ceremony: verb,

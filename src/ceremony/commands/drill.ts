@@ -1,10 +1,10 @@
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 
 /** `quorate drill`: proves that custodians can open the cluster, and changes nothing. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed drill script' }],
-  options: shareCeremonyOptions,
+  options: ceremonyWithShareInputOptions,
   examples: [
     {
       command: 'quorate drill',

@@ -3,7 +3,11 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteFolderOption, parsePersonOption } from '../cli/common-options.ts';
+import {
+  acceptFailedCheckOptions,
+  remoteExchangeFolderOption,
+  parseNameAndKeyFileOption,
+} from '../cli/common-options.ts';
 import { namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { askRemoteCustodians, remoteCustodiansOption } from './remote-custodians-option.ts';
@@ -22,7 +26,7 @@ const options = {
   'insecure-plain-shares': { description: 'for testing only: write the shares and root token to plaintext files' },
   ...remoteCustodiansOption,
   ...acceptFailedCheckOptions,
-  ...remoteFolderOption,
+  ...remoteExchangeFolderOption,
 } as const;
 
 type Values = OptionValues<typeof options>;
@@ -113,7 +117,9 @@ async function buildScriptFromOptions(
   const cluster = config === undefined ? 'server' : chooseCluster(config, flags.cluster).name;
   const { text, file } = await readCeremonyTemplate('init');
   const template = parseYamlDocument(text, looseObject({}), { file });
-  const people = await Promise.all(custodians.map((one) => parsePersonOption(context, one, { keyless: plain })));
+  const people = await Promise.all(
+    custodians.map((one) => parseNameAndKeyFileOption(context, one, { keyless: plain })),
+  );
   if (namespace !== undefined) {
     return renderYaml({
       'ceremony': 'init',
@@ -128,7 +134,9 @@ async function buildScriptFromOptions(
     });
   }
   const admin =
-    administrator === undefined ? undefined : await parsePersonOption(context, administrator, { keyless: plain });
+    administrator === undefined
+      ? undefined
+      : await parseNameAndKeyFileOption(context, administrator, { keyless: plain });
   // Tickets are encrypted to the custodians' keys, so a lab without keys is not asked.
   const isRemote = await askRemoteCustodians(context, flags['remote-custodians'], !plain);
   if (isRemote === true) {

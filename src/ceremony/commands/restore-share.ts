@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
 import { shareInputOptions } from '../cli/share-sources.ts';
 import { ceremonyOptions, runCeremonyCommand } from './ceremony-command.ts';
 import { defineCommand } from '../../cli/command.ts';
@@ -27,7 +27,7 @@ export const command = defineCommand({
       description: "a custodian's encrypted part of the backup passphrase, from the pieces folder; repeat for each",
     },
     'share-fd': shareInputOptions['share-fd'],
-    ...remoteFolderOption,
+    ...remoteExchangeFolderOption,
     'as': ceremonyOptions.as,
     'records': ceremonyOptions.records,
     ...acceptFailedCheckOptions,

@@ -2,13 +2,13 @@ import { resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 
 /** `quorate root-token`: a root token by quorum for one plan, revoked however it ends. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed root-token script; otherwise use --plan' }],
   options: {
-    ...shareCeremonyOptions,
+    ...ceremonyWithShareInputOptions,
     'plan': {
       value: 'FILE',
       description: 'a YAML list of actions to run with the root token, like `plan` in a script',

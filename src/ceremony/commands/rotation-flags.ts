@@ -1,7 +1,7 @@
 import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { parsePersonOption } from '../cli/common-options.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
+import { parseNameAndKeyFileOption } from '../cli/common-options.ts';
+import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 import type { OptionValues } from '../../cli/command.ts';
 
 /** The options of both rotations that issue shares. */
@@ -12,7 +12,7 @@ export const rotationOptions = {
     description: 'a custodian and their OpenPGP public key; repeat for each new share',
   },
   threshold: { value: 'N', description: 'the number of new shares required (the threshold)' },
-  ...shareCeremonyOptions,
+  ...ceremonyWithShareInputOptions,
 } as const;
 
 type Values = OptionValues<typeof rotationOptions> & { readonly 'auto-unseal'?: boolean };
@@ -43,7 +43,7 @@ export async function runRotationCommand(
       hint: `Recommended: run \`quorate ceremony new ${verb}\` to create a script, then edit and review it.`,
     });
   }
-  const custodians = await Promise.all(people.map((one) => parsePersonOption(context, one)));
+  const custodians = await Promise.all(people.map((one) => parseNameAndKeyFileOption(context, one)));
   return runCeremonyCommand(context, verb, values, {
     flags: (cluster) => ({
       title: `New shares of ${cluster}`,

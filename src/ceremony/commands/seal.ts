@@ -1,11 +1,11 @@
 import { defineCommand } from '../../cli/command.ts';
-import { runCeremonyCommand, shareCeremonyOptions } from './ceremony-command.ts';
+import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';
 
 /** `quorate seal`: every peer, once an unseal quorum is seen to be at hand. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed seal script' }],
   options: {
-    ...shareCeremonyOptions,
+    ...ceremonyWithShareInputOptions,
     'without-quorum': {
       description: 'seal without checking that custodians can unseal again; asks for a typed confirmation',
     },

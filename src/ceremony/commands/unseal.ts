@@ -5,9 +5,9 @@ import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts
 import { isPeerUnsealed, type PeerStatus } from '../cluster/peer-status.ts';
 import { rethrowUnexpected, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/text-layout.ts';
-import { acceptFailedCheckOptions, remoteFolderOption } from '../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
-import { findTargetNameByAddress, formatTargetName } from './ceremony/target.ts';
+import { findConfiguredClusterNameByAddress, formatClusterOrNamespaceName } from './ceremony/target.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
 import { formatShareProgressTable } from '../cli/progress-table.ts';
@@ -34,7 +34,7 @@ export const command = defineCommand({
     'reset': { description: 'discard the shares submitted earlier, and start again' },
     'records': { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
     ...acceptFailedCheckOptions,
-    ...remoteFolderOption,
+    ...remoteExchangeFolderOption,
   },
   examples: [
     { command: 'quorate unseal', text: 'custodians enter their unseal key shares at a hidden prompt' },
@@ -72,10 +72,10 @@ export const command = defineCommand({
       detail: describePeerState(survey),
     });
     // A server that is named by the address of a peer in quorate.yaml is unsealed under that cluster's roster.
-    const name = (await findTargetNameByAddress(context, cluster, undefined)) ?? cluster.name;
+    const name = (await findConfiguredClusterNameByAddress(context, cluster, undefined)) ?? cluster.name;
     const text = renderYaml({
       'ceremony': 'unseal',
-      'title': `Unseal of ${formatTargetName(name, cluster.namespace)}`,
+      'title': `Unseal of ${formatClusterOrNamespaceName(name, cluster.namespace)}`,
       'cluster': name,
       'namespace': cluster.namespace,
       'peers': values.peer,

@@ -5,7 +5,7 @@ import * as v from 'valibot';
 import { parseYamlDocument, renderYaml } from '../../core/documents/yaml.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { readTextFile, syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { readTextFile, syncFolder, writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
 
@@ -63,9 +63,9 @@ export async function saveCustodianIdentity(
   });
   try {
     const { publicKeyFile, secretKeyFile } = withFiles(draft, description);
-    await writeExclusive(secretKeyFile, keys.secretKey);
-    await writeExclusive(publicKeyFile, keys.publicKey);
-    await writeExclusive(join(draft, DESCRIPTION_FILE), renderYaml(description));
+    await writeNewFile(secretKeyFile, keys.secretKey);
+    await writeNewFile(publicKeyFile, keys.publicKey);
+    await writeNewFile(join(draft, DESCRIPTION_FILE), renderYaml(description));
     // A rename never replaces a folder that has files in it.
     await rename(draft, folder).catch((error: unknown) => {
       assertNoCustodianIdentity(home);

@@ -110,11 +110,11 @@ export async function saveLastCeremonyRoster(home: string, roster: Roster): Prom
   const folder = clusterFolder(home, roster.cluster);
   await ensurePrivateFolder(folder);
   await writeJson(join(folder, ROSTER_FILE), { markedAt: new Date().toISOString(), roster });
-  await markSharesInEffect(home, roster);
+  await markStoredSharesAsActivated(home, roster);
 }
 
 /** Notes which shares a roster lists, so that they are still known as old when the cluster is initialised again. */
-export async function markSharesInEffect(home: string, roster: Roster): Promise<void> {
+export async function markStoredSharesAsActivated(home: string, roster: Roster): Promise<void> {
   const listed = [...roster.shares, ...(roster.previous ?? [])];
   const inEffectAt = new Date(getLastShareVerificationTime(roster) || Date.now()).toISOString();
   for (const entry of (await readCustodianShareStore(home)).entries) {

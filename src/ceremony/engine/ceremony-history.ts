@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
 import { isRestorePending, isSnapshotRestored } from '../kinds/restore/plan.ts';
 import { type CeremonyLockHolder, isLockRecordedAsHeld } from '../cluster/ceremony-lock.ts';
-import type { NamedRecordLine, RecordLine } from '../record/events.ts';
+import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
 import { RECORD_FILE, SCRIPT_FILE } from '../record/folder.ts';
 import { readRecord } from '../record/read.ts';
 import { upgradeLegacyLine } from '../record/legacy-events.ts';
@@ -23,7 +23,7 @@ export interface PastCeremony {
   readonly folder: string;
   readonly state: RecordedCeremonyState;
   /** What its record says; undefined where it says nothing. */
-  readonly opened?: NamedRecordLine<'ceremony.opened'>;
+  readonly opened?: RecordLineByEventName<'ceremony.opened'>;
 }
 
 /** The ceremonies whose records are in a folder, newest first. A folder that is not there has none. */
@@ -53,7 +53,7 @@ const KEY_CHANGING_KINDS = new Set([
 ]);
 
 /** The last ceremony on a cluster, or a namespace, that decided about its shares, where that waits to be resumed. */
-export async function findUnfinishedKeyChange(
+export async function findUnfinishedKeyChangeCeremony(
   records: string,
   { cluster, namespace }: { readonly cluster: string; readonly namespace?: string | undefined },
 ): Promise<PastCeremony | undefined> {
@@ -133,7 +133,7 @@ async function hasNothingElse(folder: string): Promise<boolean> {
 }
 
 /** Removes the record of an attempt in which nothing happened, and no other. @returns whether it did. */
-export async function removeRecordIfNoEffect(folder: string): Promise<boolean> {
+export async function removeRecordOfNoOpCeremony(folder: string): Promise<boolean> {
   if ((await readRecordedCeremony(folder)).state !== 'nothing happened') return false;
   await rm(folder, { recursive: true });
   return true;

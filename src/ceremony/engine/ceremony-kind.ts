@@ -1,7 +1,7 @@
 import type { GenericSchema } from 'valibot';
 import type { CeremonyPolicy } from '../../config/config.ts';
 import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
-import type { EndpointPurpose } from '../../vault/cluster/server-product.ts';
+import type { ProductSpecificEndpointName } from '../../vault/cluster/server-product.ts';
 import type { Peer, SealStatus, PeerSession } from '../../vault/cluster/peer.ts';
 import type { Wallet } from '../../wallet/shares/epochs.ts';
 import type { MpcNode } from '../../wallet/shares/node-interfaces.ts';
@@ -9,8 +9,8 @@ import type { RemoteCustodians } from '../remote/custodians.ts';
 import type { CeremonyDependencies } from './dependencies.ts';
 import type { ParticipantInteraction } from '../people/interaction.ts';
 import type { RecordEvent, RecordLine } from '../record/events.ts';
-import type { CommonScript } from './script-schema.ts';
-import type { PgpKeysByHolder } from '../shares/pgp-keys.ts';
+import type { BaseCeremonyScript } from './script-schema.ts';
+import type { PgpKeysByOwner } from '../shares/pgp-keys.ts';
 import type { Roster } from '../roster/schema.ts';
 import type { TemporaryServers } from '../snapshot/temporary-server.ts';
 import type { PreflightFinding } from '../preflight/findings.ts';
@@ -97,7 +97,7 @@ export interface RemoteCustodianRequirements {
   /** Whether a threshold of the roster's holders signs receipts. */
   readonly usesRoster: boolean;
   /** The operation that takes their shares, unless they only unseal. */
-  readonly operation?: EndpointPurpose;
+  readonly operation?: ProductSpecificEndpointName;
 }
 
 /** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` asks `done`. */
@@ -113,13 +113,13 @@ export interface CeremonyStep {
 }
 
 /** A kind of ceremony, for scripts of type `S`. */
-export interface CeremonyKind<S extends CommonScript = CommonScript> {
+export interface CeremonyKind<S extends BaseCeremonyScript = BaseCeremonyScript> {
   readonly name: string;
   readonly schema: GenericSchema<unknown, S>;
   /** Checks that a schema cannot express; every fault at once. */
   faults(script: S): readonly string[];
   /** Reads the live cluster and the keys; changes nothing. */
-  preflight(script: S, run: PreflightContext, keys: PgpKeysByHolder): Promise<readonly PreflightFinding[]>;
+  preflight(script: S, run: PreflightContext, keys: PgpKeysByOwner): Promise<readonly PreflightFinding[]>;
   /**
    * Describes the part of remote custodians for the preflight; undefined if they have none.
    * @param seal undefined if no peer reports its seal.
@@ -129,7 +129,7 @@ export interface CeremonyKind<S extends CommonScript = CommonScript> {
     seal: SealStatus | undefined,
     cluster: CeremonyCluster,
   ): RemoteCustodianRequirements | undefined;
-  steps(script: S, keys: PgpKeysByHolder): readonly CeremonyStep[];
+  steps(script: S, keys: PgpKeysByOwner): readonly CeremonyStep[];
 }
 
 /** The same run with some of its parts replaced; its record goes on being the one. */

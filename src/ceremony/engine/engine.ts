@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EXIT, isQuorateError, PromptCancelledError, QuorateError } from '../../core/errors.ts';
-import { syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { syncFolder, writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { runScriptedManualSteps, findUnrecordedManualSteps } from './manual-steps.ts';
 import {
@@ -14,9 +14,14 @@ import {
 } from '../preflight/findings.ts';
 import { warnOfPlaintextPods } from '../preflight/common-checks.ts';
 import type { CeremonyContext, CeremonyStep } from './ceremony-kind.ts';
-import { listScriptCustodians, type LoadedScript, checkScriptKeys, addRosterSshKeys } from './load-script.ts';
+import {
+  listScriptCustodians,
+  type LoadedCeremonyScript,
+  checkScriptPublicKeys,
+  addRosterSshKeys,
+} from './load-script.ts';
 import { hasBlockingFinding, runPreflightAndResolveConflicts } from '../preflight/resolve-conflicts.ts';
-import { findAuditHashInput, recordAuditHashes } from '../record/audit/audit-hmacs.ts';
+import { findValuesForAuditHmac, recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
 import { filterRecordLines, getOpeningEvent, type RecordEvent } from '../record/events.ts';
 import { RECORD_FILE, SCRIPT_FILE } from '../record/folder.ts';
 import { type IssuedShareSet, summariseIssuedShares } from '../record/issued-shares.ts';
@@ -24,7 +29,7 @@ import { sha256 } from '../record/line-format.ts';
 import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from '../record/outputs.ts';
 import { listParticipants } from '../record/participants.ts';
 import { createRecord, type CeremonyRecorder, reopenRecord } from '../record/recorder.ts';
-import { assertSafeToRecord } from '../preflight/record-safety.ts';
+import { assertNoSecretsInRecordedSettings } from '../preflight/record-safety.ts';
 import { isUnauthenticatedCeremony } from '../root-generation/unauthenticated.ts';
 import { withRecordLock } from './record-lock.ts';
 import { findUnrecordedParticipants, buildParticipantEvents, findUnlistedCustodians } from '../people/participants.ts';
@@ -73,7 +78,7 @@ interface StartOptions {
  *   The ceremony can then be resumed from its folder.
  */
 export async function startCeremony(
-  loaded: LoadedScript,
+  loaded: LoadedCeremonyScript,
   setting: CeremonyEnvironment,
   options: StartOptions,
 ): Promise<CeremonyOutcome> {
@@ -81,20 +86,20 @@ export async function startCeremony(
   const now = setting.tools.now();
   const id = `${now.toISOString().slice(0, 10)}-${kind.name}-${options.rehearsal ? 'rehearsal-' : ''}${randomBytes(4).toString('hex')}`;
   const folder = join(options.records, id);
-  assertSafeToRecord(script, setting, folder);
+  assertNoSecretsInRecordedSettings(script, setting, folder);
   await ensurePrivateFolder(options.records);
   await mkdir(folder, { mode: 0o700 });
   return withRecordLock(folder, () => begin(loaded, setting, options, { id, folder }));
 }
 
 async function begin(
-  loaded: LoadedScript,
+  loaded: LoadedCeremonyScript,
   setting: CeremonyEnvironment,
   options: StartOptions,
   { id, folder }: { readonly id: string; readonly folder: string },
 ): Promise<CeremonyOutcome> {
   const { script, text, kind } = loaded;
-  await writeExclusive(join(folder, SCRIPT_FILE), text);
+  await writeNewFile(join(folder, SCRIPT_FILE), text);
   const recorder = await createRecord(join(folder, RECORD_FILE), {
     now: () => setting.tools.now(),
     ...(options.rehearsal ? { mode: 'REHEARSAL' as const } : {}),
@@ -129,15 +134,19 @@ async function begin(
  * @throws QuorateError `record-invalid`, `ceremony-locked` when it is under way on this machine, and as `startCeremony`.
  */
 export function resumeCeremony(
-  loaded: LoadedScript,
+  loaded: LoadedCeremonyScript,
   setting: CeremonyEnvironment,
   folder: string,
 ): Promise<CeremonyOutcome> {
   return withRecordLock(folder, () => resume(loaded, setting, folder));
 }
 
-async function resume(loaded: LoadedScript, setting: CeremonyEnvironment, folder: string): Promise<CeremonyOutcome> {
-  assertSafeToRecord(loaded.script, setting, folder);
+async function resume(
+  loaded: LoadedCeremonyScript,
+  setting: CeremonyEnvironment,
+  folder: string,
+): Promise<CeremonyOutcome> {
+  assertNoSecretsInRecordedSettings(loaded.script, setting, folder);
   const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => setting.tools.now() });
   try {
     if (getOpeningEvent(recorder.lines).script !== sha256(loaded.text)) {
@@ -164,7 +173,7 @@ async function resume(loaded: LoadedScript, setting: CeremonyEnvironment, folder
 }
 
 async function execute(
-  loaded: LoadedScript,
+  loaded: LoadedCeremonyScript,
   setting: CeremonyEnvironment,
   recorder: CeremonyRecorder,
   folder: string,
@@ -177,7 +186,7 @@ async function execute(
   const opened = begun.size === 0 ? undefined : recorder.lines[0];
   const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY_MS);
   const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);
-  const { keys, findings } = await checkScriptKeys(loaded.script, setting.scriptFolder, setting.tools, days);
+  const { keys, findings } = await checkScriptPublicKeys(loaded.script, setting.scriptFolder, setting.tools, days);
   const steps = kind.steps(script, keys);
   let current: string | undefined;
   const accepted = new Map([...readAcceptedFindings(recorder.lines), ...setting.accepted]);
@@ -254,18 +263,22 @@ async function execute(
 /** Checks that remote custodians can take part. A resumed ceremony is not checked, because it must be able to finish. */
 async function preflightRemote(
   run: CeremonyContext & CeremonyEnvironment,
-  { kind, script }: Pick<LoadedScript, 'kind' | 'script'>,
+  { kind, script }: Pick<LoadedCeremonyScript, 'kind' | 'script'>,
   findings: readonly PreflightFinding[],
 ): Promise<readonly PreflightFinding[]> {
   if (run.remote === undefined || filterRecordLines(run.events, 'ceremony.resumed').length > 0) return [];
-  const { confirmWithoutTickets, checkRemoteCustodians, TICKETS_FINDING_CODE, downgradeTicketFailures } =
-    await import('../remote/preflight.ts');
+  const {
+    confirmProceedWithoutCustodianTokens,
+    checkRemoteCustodians,
+    CUSTODIAN_TOKENS_FINDING_CODE,
+    downgradeCustodianTokenFailures,
+  } = await import('../remote/preflight.ts');
   const { accepted, confirm, people } = run;
   const found = await checkRemoteCustodians(run, { kind, script, findings });
-  if (accepted.has(TICKETS_FINDING_CODE)) return found;
-  const warned = downgradeTicketFailures(found);
+  if (accepted.has(CUSTODIAN_TOKENS_FINDING_CODE)) return found;
+  const warned = downgradeCustodianTokenFailures(found);
   if (confirm === undefined || hasBlockingFinding([...findings, ...warned], accepted)) return warned;
-  return confirmWithoutTickets(found, people, confirm);
+  return confirmProceedWithoutCustodianTokens(found, people, confirm);
 }
 
 /** Events of what a server keeps, whatever is cancelled afterwards. */
@@ -299,16 +312,16 @@ async function withErrorRecording<T>(recorder: CeremonyRecorder, work: () => Pro
 
 /** For the operations of this ceremony, as it comes to know their nonces. */
 async function hashForAudit(run: CeremonyContext, event: RecordEvent): Promise<void> {
-  const text = findAuditHashInput(event);
+  const text = findValuesForAuditHmac(event);
   // A root-token ceremony without a login records the HMACs with its root token.
   if (text === undefined || isUnauthenticatedCeremony(run)) return;
   const last = run.events.findLast((one) => 'peer' in one);
   const peer = run.cluster.peers.find(({ name }) => last !== undefined && 'peer' in last && name === last.peer);
-  if (peer !== undefined) await recordAuditHashes(run, text, () => run.login(peer));
+  if (peer !== undefined) await recordAuditHmacs(run, text, () => run.login(peer));
 }
 
 function listParticipantEvents(
-  script: LoadedScript['script'],
+  script: LoadedCeremonyScript['script'],
   { roster }: CeremonyEnvironment,
 ): readonly RecordEvent[] {
   return buildParticipantEvents(script, listScriptCustodians(addRosterSshKeys(script, roster)));
@@ -325,7 +338,7 @@ function outputNames(recorder: CeremonyRecorder): readonly string[] {
   return [SCRIPT_FILE, ...new Set(files)];
 }
 
-function readShareCounts(script: LoadedScript['script']): { shares?: number; threshold?: number } {
+function readShareCounts(script: LoadedCeremonyScript['script']): { shares?: number; threshold?: number } {
   const { shares, threshold } = script as { shares?: unknown; threshold?: unknown };
   return typeof shares === 'number' && typeof threshold === 'number' ? { shares, threshold } : {};
 }

@@ -2,7 +2,7 @@ import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import { filterRecordLines } from '../record/events.ts';
 import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
-import { cancelStaleOperations } from '../rotation/cancel-stale.ts';
+import { cancelStaleKeyOperations } from '../rotation/cancel-stale.ts';
 
 /**
  * People who were waited for have gone. What this ceremony has under way on the servers is cancelled on every peer, so
@@ -18,7 +18,7 @@ export async function cancelOperationsAfterTimeout(run: CeremonyContext): Promis
   );
   if (unsettled) return;
   try {
-    await cancelStaleOperations(run, { tolerate: true, ownOnly: true });
+    await cancelStaleKeyOperations(run, { tolerate: true, ownOnly: true });
   } catch (error) {
     // The error that led here says more; a resume sweeps again.
     if (!isQuorateError(error)) throw error;

@@ -2,17 +2,17 @@ import * as v from 'valibot';
 import { parseYamlDocument } from '../../core/documents/yaml.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyKind } from './ceremony-kind.ts';
-import { loadPgpKeys, type PgpKeyReference, type PgpKeysByHolder } from '../shares/pgp-keys.ts';
+import { loadPgpKeys, type PgpKeyReference, type PgpKeysByOwner } from '../shares/pgp-keys.ts';
 import { loadCeremonyKind } from './kind-registry.ts';
 import type { Roster } from '../roster/schema.ts';
-import type { CommonScript, Custodian } from './script-schema.ts';
+import type { BaseCeremonyScript, Custodian } from './script-schema.ts';
 import type { CeremonyDependencies } from './dependencies.ts';
 import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
 
 /** A script that was read and checked, with the kind that runs it. */
-export interface LoadedScript {
+export interface LoadedCeremonyScript {
   readonly kind: CeremonyKind;
-  readonly script: CommonScript;
+  readonly script: BaseCeremonyScript;
   /** The file's text, byte for byte what reviewers approved. */
   readonly text: string;
 }
@@ -23,7 +23,7 @@ const head = v.object({ ceremony: v.string() });
  * Reads a script's text against the schema of its kind, and the kind's own rules.
  * @throws QuorateError `document-invalid` with every fault; `usage` for an unknown kind.
  */
-export async function loadCeremonyScript(text: string, file: string): Promise<LoadedScript> {
+export async function loadCeremonyScript(text: string, file: string): Promise<LoadedCeremonyScript> {
   const { ceremony } = parseYamlDocument(text, head, { file });
   const kind = await loadCeremonyKind(ceremony);
   const script = parseYamlDocument(text, kind.schema, { file });
@@ -44,12 +44,12 @@ export async function loadCeremonyScript(text: string, file: string): Promise<Lo
 }
 
 /** The OpenPGP keys that the script names, checked; `folder` is the script's. */
-export async function checkScriptKeys(
-  script: CommonScript,
+export async function checkScriptPublicKeys(
+  script: BaseCeremonyScript,
   folder: string,
   tools: CeremonyDependencies,
   minimumValidityDays: number,
-): Promise<{ readonly keys: PgpKeysByHolder; readonly findings: readonly PreflightFinding[] }> {
+): Promise<{ readonly keys: PgpKeysByOwner; readonly findings: readonly PreflightFinding[] }> {
   const named: PgpKeyReference[] = listScriptCustodians(script).flatMap(({ name, pgp }) =>
     pgp === undefined ? [] : [{ holder: name, pgp }],
   );
@@ -63,7 +63,7 @@ export async function checkScriptKeys(
 const EXAMPLE_SSH = /^SHA256:A{40}/;
 
 /** The fingerprints that a template brought along: left as they are, they would be found when people sign, after the ceremony. */
-export function checkPlaceholderSshKeys(script: CommonScript): PreflightFinding[] {
+export function checkPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFinding[] {
   const people = [script.administrator, ...listScriptCustodians(script), ...script.witnesses];
   const names = people.flatMap((one) =>
     one?.ssh !== undefined && EXAMPLE_SSH.test(one.ssh.fingerprint) ? [one.name] : [],

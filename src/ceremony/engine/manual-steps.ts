@@ -1,12 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import type { ManualStep } from '../people/interaction.ts';
-import type { RecordLine, NamedRecordEvent } from '../record/events.ts';
-import type { CommonScript } from './script-schema.ts';
+import type { RecordLine, RecordEventByName } from '../record/events.ts';
+import type { BaseCeremonyScript } from './script-schema.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 
 /** What a script has people do before a step. */
-type ScriptedManualStep = CommonScript['people'][number];
+type ScriptedManualStep = BaseCeremonyScript['people'][number];
 
 /** Those that somebody left in the middle of. */
 export function findUnrecordedManualSteps(
@@ -20,7 +20,7 @@ export function findUnrecordedManualSteps(
 export async function performManualStep(
   run: CeremonyContext,
   say: string,
-  { fields = [], task, purpose }: Partial<Omit<ManualStep, 'say'>> & Pick<NamedRecordEvent<'people'>, 'purpose'> = {},
+  { fields = [], task, purpose }: Partial<Omit<ManualStep, 'say'>> & Pick<RecordEventByName<'people'>, 'purpose'> = {},
 ): Promise<Readonly<Record<string, string>>> {
   const written = await run.people.act({ say, fields, task });
   await run.record({ event: 'people', say, fields: { ...written }, ...omitUndefined({ purpose }) });
@@ -39,12 +39,12 @@ export async function recordAndShowNote(run: CeremonyContext, text: string): Pro
  */
 export async function runScriptedManualSteps(
   run: CeremonyContext,
-  script: CommonScript,
+  script: BaseCeremonyScript,
   acts: readonly ScriptedManualStep[],
 ): Promise<void> {
   for (const { say, record } of acts) {
     const fields = await performManualStep(run, say, { fields: record });
-    for (const field of record.filter(isObjectionField)) {
+    for (const field of record.filter(isObjectionPromptField)) {
       const objection = (fields[field] ?? '').trim();
       if (!NO_OBJECTION.test(objection)) await resolveObjection(run, script, objection);
     }
@@ -52,7 +52,7 @@ export async function runScriptedManualSteps(
 }
 
 /** Whether a field to write down is for objections. */
-export const isObjectionField = (field: string): boolean => /\bobjections?\b/i.test(field);
+export const isObjectionPromptField = (field: string): boolean => /\bobjections?\b/i.test(field);
 
 /** How people say that there is none; what is not understood is taken for an objection, and asked about. */
 const NO_OBJECTION =
@@ -62,7 +62,7 @@ const EXPECTED_ANSWER = 'no objection';
 const MAX_DECISION_CHARS = 390;
 
 /** The objection is read back. Without a typed yes, a reason and a name the ceremony stops, and can be resumed. */
-async function resolveObjection(run: CeremonyContext, script: CommonScript, objection: string): Promise<void> {
+async function resolveObjection(run: CeremonyContext, script: BaseCeremonyScript, objection: string): Promise<void> {
   const administrator = script.administrator?.name ?? 'the administrator';
   run.people.say(`An objection was made: “${objection}”`);
   run.people.say('The ceremony stops unless the objection is overruled, with a reason for the record.');

@@ -13,7 +13,7 @@ const oneLine = v.regex(/^[^\p{Cc}]*$/u, 'one line of text');
 /** What goes into the record, perhaps only at the end: what that would refuse is refused before anything is changed. */
 const recorded = v.check((text: string) => !mayContainSecret(text), 'this looks like a share or a token');
 
-export const textLineSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(200), oneLine, recorded);
+export const singleLineTextSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(200), oneLine, recorded);
 export const scriptFilePathSchema = v.pipe(
   v.string(),
   v.minLength(1),
@@ -62,19 +62,23 @@ const sshKey = v.strictObject({
   ),
 });
 
-const person = { name: personNameSchema, affiliation: v.optional(textLineSchema), ssh: v.optional(sshKey) } as const;
+const person = {
+  name: personNameSchema,
+  affiliation: v.optional(singleLineTextSchema),
+  ssh: v.optional(sshKey),
+} as const;
 const participant = v.strictObject(person);
 /** Without a key only in a lab's init; kinds that issue shares refuse it. */
 export const custodianSchema = v.strictObject({ ...person, pgp: v.optional(pgpKeySchema) });
 
 /** Entries of the schema that every kind spreads into its own. */
 export const COMMON_SCRIPT_FIELDS = {
-  title: textLineSchema,
+  title: singleLineTextSchema,
   cluster: v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'the name of a cluster in quorate.yaml')),
   /** A namespace with a seal of its own, named from the root, in which the ceremony works instead of the cluster. */
   namespace: v.optional(scriptNamespaceSchema),
-  place: v.optional(textLineSchema),
-  next: v.optional(textLineSchema),
+  place: v.optional(singleLineTextSchema),
+  next: v.optional(singleLineTextSchema),
   administrator: v.optional(participant),
   witnesses: v.optional(v.array(participant), []),
   people: v.optional(
@@ -82,7 +86,7 @@ export const COMMON_SCRIPT_FIELDS = {
       v.strictObject({
         before: v.pipe(v.string(), v.regex(/^[a-z][a-z-]*$/, 'the id of a ceremony step, such as unseal')),
         say: v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, recorded),
-        record: v.optional(v.array(textLineSchema), []),
+        record: v.optional(v.array(singleLineTextSchema), []),
       }),
     ),
     [],
@@ -91,7 +95,7 @@ export const COMMON_SCRIPT_FIELDS = {
 
 export type Custodian = v.InferOutput<typeof custodianSchema>;
 
-export type CommonScript = v.InferOutput<
+export type BaseCeremonyScript = v.InferOutput<
   v.ObjectSchema<{ readonly ceremony: v.StringSchema<undefined> } & typeof COMMON_SCRIPT_FIELDS, undefined>
 >;
 
@@ -111,7 +115,7 @@ export function slugifyPersonName(name: string): string {
 }
 
 /** Faults in who takes part: two people of one name, a witness who holds a share. */
-export function validateParticipants(script: CommonScript, custodians: readonly Custodian[] = []): string[] {
+export function validateParticipants(script: BaseCeremonyScript, custodians: readonly Custodian[] = []): string[] {
   const faults: string[] = [];
   const seen = new Map<string, string>();
   const roles: [string, readonly { readonly name: string }[]][] = [
@@ -135,7 +139,7 @@ export function validateParticipants(script: CommonScript, custodians: readonly 
 }
 
 /** The faults of a script that verifies or restores a snapshot. */
-export function validateSnapshotScript(script: CommonScript): string[] {
+export function validateSnapshotScript(script: BaseCeremonyScript): string[] {
   return [
     ...validateParticipants(script),
     ...(script.namespace === undefined

@@ -1,11 +1,11 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLeaderTracking } from '../cluster/active-node.ts';
+import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
 import { withLockReleaseOnError, releaseLockStep } from '../cluster/lock-steps.ts';
 import { runShareDrill } from '../rotation/drill.ts';
-import { RotationOperation, type RotationPurpose } from '../rotation/operation.ts';
-import { detectRotationPurpose, runRotationPreflight } from '../rotation/preflight.ts';
+import { RotationOperation, type KeyRotationKind } from '../rotation/operation.ts';
+import { detectKeyRotationKind, runRotationPreflight } from '../rotation/preflight.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { createRotationLockStep } from '../rotation/steps.ts';
@@ -53,7 +53,7 @@ function drillStep(): CeremonyStep {
     who: 'custodians',
     done: (run) => readVerifiedCustodians(run) !== undefined,
     async run(run) {
-      const purpose = detectRotationPurpose(await fetchClusterStatus(run));
+      const purpose = detectKeyRotationKind(await fetchClusterStatus(run));
       const before = await describeKeyState(run, purpose);
       const { givers } = await runShareDrill(run, purpose, getCurrentShareSet(run, 'the shares'));
       const after = await describeKeyState(run, purpose);
@@ -78,8 +78,8 @@ function drillStep(): CeremonyStep {
 }
 
 /** What a drill must not change, in words. */
-async function describeKeyState(run: CeremonyContext, purpose: RotationPurpose): Promise<string> {
-  return withLeaderTracking(run, async (leadership) => {
+async function describeKeyState(run: CeremonyContext, purpose: KeyRotationKind): Promise<string> {
+  return withActiveNodeChangeDetection(run, async (leadership) => {
     const { required, started } = await (await RotationOperation.on(leadership.session, purpose)).status();
     const { shares, threshold } = await leadership.peer.sealStatus({ signal: run.signal });
     const reply = await leadership.session.request(...apiCall('readKeyStatus'), undefined, { signal: run.signal });

@@ -1,5 +1,5 @@
 import type { CeremonyKind, PreflightContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import type { PgpKeysByHolder } from '../shares/pgp-keys.ts';
+import type { PgpKeysByOwner } from '../shares/pgp-keys.ts';
 import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
 import {
   checkClockSkew,
@@ -13,9 +13,9 @@ import { type InitScript, initScriptSchema } from './init/script.ts';
 import { initialiseClusterStep } from './init/initialise.ts';
 import { namespaceWritesStep, validateNamespaceInit, checkLockForNamespaceInit } from './init/namespace.ts';
 import { verifyIssuedSharesStep } from './init/verify-shares.ts';
-import { validateRemoteCustodians, warnIfTicketRoleMissing } from './init/remote-custodians.ts';
+import { validateRemoteCustodians, warnIfCustodianTokenRoleMissing } from './init/remote-custodians.ts';
 import { writeInitialRosterStep } from './init/roster.ts';
-import { CachedPassword } from './init/ceremony-credentials.ts';
+import { CachedCeremonyPassword } from './init/ceremony-credentials.ts';
 import { RootTokenSession } from './init/root-token-session.ts';
 import {
   verifyAuditDeviceStep,
@@ -170,7 +170,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
       ...checkThresholdPolicy(script.shares, script.threshold, policy),
       ...checkBreakGlassAccess(script),
       ...checkAuditDevice(script, surveys),
-      ...warnIfTicketRoleMissing(script, run),
+      ...warnIfCustodianTokenRoleMissing(script, run),
       ...(await checkNestedSeals(script, signal, enter)),
       ...(script.namespace === undefined ? [] : await checkLockForNamespaceInit(run)),
     ];
@@ -178,7 +178,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
 
   remoteNeeds: () => ({ usesRoster: false }),
 
-  steps(script: InitScript, keys: PgpKeysByHolder): readonly CeremonyStep[] {
+  steps(script: InitScript, keys: PgpKeysByOwner): readonly CeremonyStep[] {
     const made = [
       initialiseClusterStep(script, keys),
       verifyIssuedSharesStep(script),
@@ -190,7 +190,7 @@ export const initCeremony: CeremonyKind<InitScript> = {
       return [acquireLockStep, ...locked, releaseLockStep];
     }
     const root = new RootTokenSession(script);
-    const known = new CachedPassword();
+    const known = new CachedCeremonyPassword();
     return [
       ...made,
       initialWritesStep(script, root, known),

@@ -7,7 +7,7 @@ import { saveRosterWithRecord } from '../roster/save.ts';
 import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
 import { createRotationLockStep } from '../rotation/steps.ts';
-import { cancelStaleOperations } from '../rotation/cancel-stale.ts';
+import { cancelStaleKeyOperations } from '../rotation/cancel-stale.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import {
@@ -151,7 +151,7 @@ function retireStep(script: MigrateSealScript): CeremonyStep {
     done: (run) => run.events.some(({ event }) => event === 'roster'),
     async run(run) {
       await waitForRaftReplication(run, true);
-      await cancelStaleOperations(run);
+      await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       // The lock was written under the old seal.
       if (!(await withActivePeerSession(run, (session) => holdsCeremonyLock(run, session)))) {

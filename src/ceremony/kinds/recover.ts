@@ -4,7 +4,11 @@ import { describePeerState, isPeerUnsealed, fetchPeerStatuses } from '../cluster
 import { prefixWithPeerName } from '../unseal/target-state.ts';
 import { cleanUpFailedRotationStep } from './recover/cleanup.ts';
 import { type RecoverScript, recoverScriptSchema } from './recover/script.ts';
-import { verifyRecoverySnapshotStep, readFailedRotation, createRecoveryPlan } from './recover/failed-rotation.ts';
+import {
+  verifyRecoverySnapshotStep,
+  readFailedRotation,
+  createFailedRotationRestorePlan,
+} from './recover/failed-rotation.ts';
 import { restoreToEmptyPeerSteps } from './restore/steps.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
@@ -42,7 +46,7 @@ export const recoverCeremony: CeremonyKind<RecoverScript> = {
   },
 
   steps(script): readonly CeremonyStep[] {
-    const plan = createRecoveryPlan(script);
+    const plan = createFailedRotationRestorePlan(script);
     return [
       verifyRecoverySnapshotStep(script),
       ...restoreToEmptyPeerSteps(plan),

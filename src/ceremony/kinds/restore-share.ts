@@ -4,7 +4,7 @@ import type { Secret } from '../../core/secret.ts';
 import { readBackupFile, readBackupManifest, BACKUP_SHARES_FILE } from '../../wallet/backup/manifest.ts';
 import { decryptBackup } from '../../wallet/backup/passphrase-pieces.ts';
 import {
-  inspectRestore,
+  checkBackupRestorable,
   restoreShare,
   type BackupRestoreState,
   stageShareFromBackup,
@@ -21,7 +21,7 @@ import type {
 } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
-import { collectBackupPieces, type ShareBackupSource } from './restore-share/collect-pieces.ts';
+import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-pieces.ts';
 import { type RestoreShareScript, restoreShareScriptSchema } from './restore-share/script.ts';
 
 /** Restores one node's share from its backup, on that node. No other node's share is involved. */
@@ -53,7 +53,7 @@ async function inspect(script: RestoreShareScript, run: PreflightContext): Promi
   const signed = await readBackupManifest(folder);
   const home = script.home && resolve(run.scriptFolder, script.home);
   const opened = await run.walletNode({ wallet: script.wallet, node: script.node, home });
-  const state = await inspectRestore(opened.wallet, opened.node, signed);
+  const state = await checkBackupRestorable(opened.wallet, opened.node, signed);
   return {
     ...opened,
     ...state,
@@ -156,7 +156,7 @@ function openStep(script: RestoreShareScript): CeremonyStep {
       const pieces = new Map<string, Secret>();
       let salted: Uint8Array | undefined;
       try {
-        await collectBackupPieces(run, subject, pieces);
+        await collectBackupPassphrasePieces(run, subject, pieces);
         salted = await decryptBackup(subject.openpgp, subject.signed.manifest, subject.shares, [...pieces.values()]);
         await recordOpened(run, subject, salted);
         if (script.trial) return;

@@ -14,17 +14,17 @@ import {
   getRecordedSnapshotFacts,
   reloadChosenSnapshot,
 } from '../snapshot/choose-snapshot.ts';
-import { haveCommonShare } from '../snapshot/share-generation.ts';
+import { rostersHaveCommonShare } from '../snapshot/share-generation.ts';
 import { checkOldClusterStopped } from '../snapshot/old-cluster-check.ts';
 import { areSnapshotSharesVerified, collectSnapshotShares, getSnapshotShareSet } from '../snapshot/shares.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { inPlaceRestoreSteps } from './restore-snapshot/in-place.ts';
-import { rejoinPeersStep } from './restore-snapshot/rejoin-peers.ts';
+import { rejoinRaftPeersStep } from './restore-snapshot/rejoin-peers.ts';
 import { runRestorePreflight } from './restore-snapshot/preflight.ts';
 import { type RestoreSnapshotScript, restoreSnapshotScriptSchema } from './restore-snapshot/script.ts';
 import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/restart-standbys.ts';
-import { readLockTimestamp } from './restore/lock-timestamp.ts';
-import type { RestorePlan } from './restore/plan.ts';
+import { readCeremonyLockTimestamp } from './restore/lock-timestamp.ts';
+import type { SnapshotRestorePlan } from './restore/plan.ts';
 import { postRestoreCleanupStep } from './restore/cleanup.ts';
 import { restoreToEmptyPeerSteps } from './restore/steps.ts';
 import { isErrorFinding } from '../../core/finding.ts';
@@ -55,7 +55,7 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
     const held = new InMemoryShares();
     const plan = createPlan(script, held);
     const isInPlace = script['in-place'];
-    const peers = rejoinPeersStep(plan, { isInPlace });
+    const peers = rejoinRaftPeersStep(plan, { isInPlace });
     const restoring = isInPlace
       ? [...inPlaceRestoreSteps(script, plan, held), peers, restartStandbysStep(plan, held)]
       : [
@@ -75,7 +75,7 @@ export const restoreSnapshotCeremony: CeremonyKind<RestoreSnapshotScript> = {
   },
 };
 
-function createPlan(script: RestoreSnapshotScript, held: InMemoryShares): RestorePlan {
+function createPlan(script: RestoreSnapshotScript, held: InMemoryShares): SnapshotRestorePlan {
   return {
     peer: script.peer,
     restartCommand: script['restart-command'],
@@ -119,7 +119,7 @@ function checkStep(script: RestoreSnapshotScript, held: InMemoryShares): Ceremon
 function mayReplaceRoster(run: CeremonyContext, { snapshot, roster }: ChosenSnapshot): boolean {
   if (snapshot.seal !== 'shamir' || areSnapshotSharesVerified(run) || roster === undefined || run.roster === undefined)
     return true;
-  return haveCommonShare(roster, run.roster);
+  return rostersHaveCommonShare(roster, run.roster);
 }
 
 function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly string[] {
@@ -132,7 +132,7 @@ function describeShares(run: CeremonyContext, choice: ChosenSnapshot): readonly 
     ];
   }
   const isProved = areSnapshotSharesVerified(run);
-  if (run.roster === undefined || haveCommonShare(roster, run.roster)) {
+  if (run.roster === undefined || rostersHaveCommonShare(roster, run.roster)) {
     return isProved || getRecordedSnapshotFacts(run)?.['current keys'] === true
       ? []
       : [`No share was tested against the snapshot. ${drill}`];
@@ -166,7 +166,7 @@ async function listNotes(run: CeremonyContext, script: RestoreSnapshotScript): P
 /** A snapshot that a ceremony took holds that ceremony's lock. */
 async function releaseReturnedLock(run: CeremonyContext, session: PeerSession): Promise<void> {
   const state = await readCeremonyLock(session);
-  const time = await readLockTimestamp(session);
+  const time = await readCeremonyLockTimestamp(session);
   if (state.kind !== 'held' || !(Date.parse(time ?? '') < Date.parse(getOpeningEvent(run.events).time))) return;
   if (await releaseCeremonyLock(session, state.holder)) {
     await recordAndShowNote(

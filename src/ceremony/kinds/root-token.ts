@@ -11,9 +11,9 @@ import {
   hasUnsealedStandby,
   withActivePeerSession,
 } from '../cluster/active-node.ts';
-import { applyPlan, isPlanApplied } from '../plan/apply.ts';
+import { applyRootTokenPlan, isRootTokenPlanApplied } from '../plan/apply.ts';
 import { diffPlanAgainstServer } from '../plan/diff.ts';
-import { type RootTokenPlan, rootTokenPlanSchema, validatePlan } from '../plan/schema.ts';
+import { type RootTokenPlan, rootTokenPlanSchema, validateRootTokenPlan } from '../plan/schema.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import {
   checkClockSkew,
@@ -33,7 +33,7 @@ import {
   recordRootTokenCount,
   ROOT_TOKENS_CHECK_CODE,
   listRootTokens,
-  wasLastRootShareSubmitted,
+  wasFinalGenerateRootShareSubmitted,
 } from '../root-generation/tokens.ts';
 import {
   explainDisablingUnauthenticatedAccess,
@@ -46,7 +46,7 @@ import { runUnauthenticatedPreflight } from './root-token/auth-preflight.ts';
 import { comparePlanWithServer, planMismatchError } from './root-token/plan-check.ts';
 import {
   generateRootAndApplyPlan,
-  isUnauthenticatedRunComplete,
+  isUnauthenticatedCeremonyComplete,
   recordServerTime,
   withUnauthenticatedSession,
 } from './root-token/unauthenticated.ts';
@@ -73,7 +73,7 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
   name: 'root-token',
   schema: rootTokenScript,
 
-  faults: (script) => [...validateParticipants(script), ...validatePlan(script.plan)],
+  faults: (script) => [...validateParticipants(script), ...validateRootTokenPlan(script.plan)],
 
   async preflight(script, run) {
     const surveys = await fetchClusterStatus(run);
@@ -140,7 +140,7 @@ function countStep(): CeremonyStep {
     who: 'administrator',
     done: (run) => getBaselineRootAccessors(run) !== undefined,
     async run(run) {
-      if (wasLastRootShareSubmitted(run)) {
+      if (wasFinalGenerateRootShareSubmitted(run)) {
         const text = 'skipped counting the existing root tokens: this ceremony may already have generated one';
         await run.record({ event: 'note', text });
         return;
@@ -167,7 +167,7 @@ function planStep(script: RootTokenScript): CeremonyStep {
     id: 'plan',
     title: `compare the plan with the server: ${script.plan.length} actions`,
     who: 'administrator',
-    done: (run) => isPlanApplied(run, script.plan),
+    done: (run) => isRootTokenPlanApplied(run, script.plan),
     async run(run) {
       const asking = isUnauthenticatedCeremony(run) ? withUnauthenticatedSession(run) : run;
       const mismatch = await withActivePeerSession(asking, (session) =>
@@ -190,7 +190,7 @@ function useStep(script: RootTokenScript): CeremonyStep {
 }
 
 const isSettled = (run: CeremonyContext): boolean =>
-  isUnauthenticatedCeremony(run) ? isUnauthenticatedRunComplete(run) : !mayHaveUnrevokedRootToken(run);
+  isUnauthenticatedCeremony(run) ? isUnauthenticatedCeremonyComplete(run) : !mayHaveUnrevokedRootToken(run);
 
 async function usePlan(
   run: CeremonyContext,
@@ -199,7 +199,7 @@ async function usePlan(
   const options: SharePromptOptions = { roster: run.roster, unlistedShare: isUnlisted || 'doubted' };
   if (isUnauthenticatedCeremony(run)) {
     if (!isSettled(run)) await generateRootAndApplyPlan(run, actions, options);
-  } else if (isPlanApplied(run, actions)) {
+  } else if (isRootTokenPlanApplied(run, actions)) {
     // Where only the end of the token is left, nobody needs to give a share for another.
     await revokeOrphanedRootTokens(run);
   } else {
@@ -216,7 +216,7 @@ async function applyWithToken(
   const token = await generateRootToken(run, options);
   let failure: { readonly error: unknown } | undefined;
   try {
-    await applyPlan(run, token.session, actions);
+    await applyRootTokenPlan(run, token.session, actions);
   } catch (error) {
     failure = { error };
   }

@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { apiCall, writePath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { type ActiveNodeSession, withLeaderTracking } from '../cluster/active-node.ts';
+import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';
 import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
 import {
   checkClockSkew,
@@ -59,13 +59,13 @@ function rotateStep(): CeremonyStep {
     async done(run) {
       const before = termBefore(run);
       if (before === undefined) return false;
-      return withLeaderTracking(run, async ({ session }) => {
+      return withActiveNodeChangeDetection(run, async ({ session }) => {
         const { term } = await readTerm(session);
         if (term > before) await recordAfter(run, before, term);
         return term > before;
       });
     },
-    run: (run) => withLeaderTracking(run, (leadership) => rotate(run, leadership)),
+    run: (run) => withActiveNodeChangeDetection(run, (leadership) => rotate(run, leadership)),
   };
 }
 

@@ -8,7 +8,7 @@ import { COMMON_SCRIPT_FIELDS, scriptNamespaceSchema, validateParticipants } fro
 import { formatEmptyPeerHint, formatRemovedPeerHint } from '../cluster/diagnosis.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
-import { selectUnsealTargets, waitForNamespaceStandbys } from '../unseal/select-targets.ts';
+import { selectPeersToUnseal, waitForNamespaceStandbys } from '../unseal/select-targets.ts';
 import {
   type UnsealFailure,
   prefixWithPeerName,
@@ -17,7 +17,7 @@ import {
 } from '../unseal/target-state.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../unseal/wait-for-peers.ts';
-import { joinEmptyPods } from './init/join-pods.ts';
+import { joinEmptyPodsToRaft } from './init/join-pods.ts';
 import { announceAutoUnseal, autoUnsealFailedError } from './unseal/auto-unseal.ts';
 import { areNamespacesUnsealed, unsealNamespaces } from './unseal/namespaces.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
@@ -107,7 +107,7 @@ function collectStep(script: UnsealScript): CeremonyStep {
     },
     async run(run) {
       const peers = selectPeers(script, run.cluster.peers);
-      for (const { message } of (await joinEmptyPods(run, peers)).failures) run.people.say(`  ${message}`);
+      for (const { message } of (await joinEmptyPodsToRaft(run, peers)).failures) run.people.say(`  ${message}`);
       const left = await openPeers(run, peers, script);
       // Where no peer is open nobody can ask for a namespace.
       const inner = left.length < peers.length ? innerNamespaces(script, run) : [];
@@ -134,7 +134,7 @@ async function openPeers(
   script: UnsealScript,
 ): Promise<readonly UnsealFailure[]> {
   const surveys = await fetchPeerStatuses(peers, { signal: run.signal });
-  const { sealed, away } = await selectUnsealTargets(run, surveys);
+  const { sealed, away } = await selectPeersToUnseal(run, surveys);
   await assertInitialised(run, surveys);
   assertUnsealable(surveys, sealed);
   assertClusterIdMatchesRoster(sealed, run.roster);

@@ -3,7 +3,7 @@ import type { Secret } from '../../core/secret.ts';
 import type { SealStatus } from '../../vault/cluster/peer.ts';
 
 /** What a person is told while quorate waits for the next share. */
-export interface ShareRequest {
+export interface SharePromptDetails {
   readonly cluster: string;
   readonly needed: number;
   readonly given: number;
@@ -28,7 +28,7 @@ export interface ShareInput {
 }
 
 /** That a custodian has read their share, told by the share's fingerprint and never by the share. */
-export interface ShareProof {
+export interface ShareDecryptionConfirmation {
   readonly x: string;
   readonly salt: string;
   /** 64 hexadecimal digits. */
@@ -84,11 +84,11 @@ export interface ParticipantInteraction {
   /** Shows that work goes on; `update` changes the text. */
   progress<T>(title: string, work: (update: (text: string) => void) => Promise<T>): Promise<T>;
   /** The next share, or null when nobody is going to give another. */
-  nextShare(request: ShareRequest): Promise<ShareInput | null>;
+  nextShare(request: SharePromptDetails): Promise<ShareInput | null>;
   /** Tells the giver by name why their share was not sent. Throws what it is given where nobody can try again. */
   refused(error: QuorateError): Promise<void>;
   /** Has one custodian decrypt their new share and takes the fingerprint. */
-  prove(share: IssuedShare): Promise<ShareProof>;
+  prove(share: IssuedShare): Promise<ShareDecryptionConfirmation>;
   /** Decrypts a message to the administrator (the root token). */
   decrypt(what: string, message: Uint8Array, pgpFingerprint: string | undefined): Promise<Secret>;
   /** A new password, asked twice. */

@@ -1,11 +1,11 @@
 import { filterRecordLines, type RecordEvent } from '../record/events.ts';
 import type { Roster, RosterEntry } from '../roster/schema.ts';
-import type { CommonScript, Custodian } from '../engine/script-schema.ts';
+import type { BaseCeremonyScript, Custodian } from '../engine/script-schema.ts';
 
 type Named = Partial<Pick<Custodian, 'pgp'>> & Omit<Custodian, 'pgp'>;
 
 /** The people whom a script names, as the record has them. */
-export function buildParticipantEvents(script: CommonScript, custodians: readonly Named[]): RecordEvent[] {
+export function buildParticipantEvents(script: BaseCeremonyScript, custodians: readonly Named[]): RecordEvent[] {
   const event =
     (role: 'administrator' | 'custodian' | 'witness') =>
     (one: Named): RecordEvent => ({

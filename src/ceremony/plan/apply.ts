@@ -1,26 +1,30 @@
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { applyReviewedWrites, flattenMountConfig } from './reviewed-writes.ts';
+import { applyScriptApiWrites, flattenMountConfig } from './reviewed-writes.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { hasExpectedFields } from './diff.ts';
-import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
+import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './schema.ts';
 
 /**
  * Does what was reviewed, in its order, each read back where the server lets it be read. Actions that an earlier
  * session has finished are left out.
  * @throws QuorateError `server-error`, `denied`; `server-response` when what is there is not what the plan says.
  */
-export async function applyPlan(run: CeremonyContext, session: PeerSession, plan: RootTokenPlan): Promise<void> {
+export async function applyRootTokenPlan(
+  run: CeremonyContext,
+  session: PeerSession,
+  plan: RootTokenPlan,
+): Promise<void> {
   for (const [index, one] of plan.entries()) {
     if (isPlanActionDone(run, index)) continue;
-    await act(run, session, one, formatActionTitle(one, index));
+    await act(run, session, one, formatPlanActionTitle(one, index));
     await run.record({ event: 'plan.done', action: index + 1 });
   }
 }
 
 /** Whether nothing of the plan is left to do. */
-export function isPlanApplied(run: Pick<CeremonyContext, 'events'>, plan: RootTokenPlan): boolean {
+export function isRootTokenPlanApplied(run: Pick<CeremonyContext, 'events'>, plan: RootTokenPlan): boolean {
   return plan.every((_, index) => isPlanActionDone(run, index));
 }
 
@@ -29,10 +33,10 @@ export function isPlanActionDone({ events }: Pick<CeremonyContext, 'events'>, in
   return events.some((one) => one.event === 'plan.done' && one.action === index + 1);
 }
 
-async function act(run: CeremonyContext, session: PeerSession, one: PlanAction, title: string): Promise<void> {
+async function act(run: CeremonyContext, session: PeerSession, one: RootTokenPlanAction, title: string): Promise<void> {
   switch (one.action) {
     case 'write':
-      await applyReviewedWrites(run, session, [{ path: one.path, data: one.data }]);
+      await applyScriptApiWrites(run, session, [{ path: one.path, data: one.data }]);
       return;
     case 'delete':
       await remove(run, session, one.path);
@@ -45,7 +49,7 @@ async function act(run: CeremonyContext, session: PeerSession, one: PlanAction, 
 async function readAndCheck(
   run: CeremonyContext,
   session: PeerSession,
-  one: PlanAction & { action: 'read' },
+  one: RootTokenPlanAction & { action: 'read' },
   title: string,
 ): Promise<void> {
   const found = await session.read(one.path, { signal: run.signal });

@@ -1,11 +1,11 @@
 import { diffLines, matchesServerField } from '../../core/documents/diff.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { flattenMountConfig, readWrittenPath } from './reviewed-writes.ts';
+import { flattenMountConfig, readBackApiPath } from './reviewed-writes.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { summarisePemCertificates } from './certificates.ts';
-import { findMissingPrerequisite } from './prerequisites.ts';
-import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
+import { findMissingPlanPrerequisite } from './prerequisites.ts';
+import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './schema.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 const MAX_LINE_CHARS = 200;
@@ -28,17 +28,17 @@ export async function diffPlanAgainstServer(
   const findings: PreflightFinding[] = [];
   for (const [index, one] of plan.entries()) {
     if (isDone(index)) {
-      findings.push(passedCheck('plan', printable(`${formatActionTitle(one, index)}: already applied`)));
+      findings.push(passedCheck('plan', printable(`${formatPlanActionTitle(one, index)}: already applied`)));
       continue;
     }
     const there = await readPathState(session, one);
     const written = plan.slice(0, index).some(({ action, path }) => action === 'write' && path === one.path);
     const missing =
-      (await findMissingPrerequisite(session, plan, index)) ?? (written ? undefined : contradiction(one, there));
+      (await findMissingPlanPrerequisite(session, plan, index)) ?? (written ? undefined : contradiction(one, there));
     const ok = missing === undefined;
     const [said = '', ...lines] = describe(one, there);
     const head = missing ?? said;
-    const title = `${formatActionTitle(one, index)}: ${head}`;
+    const title = `${formatPlanActionTitle(one, index)}: ${head}`;
     findings.push({
       code: 'plan',
       severity: ok ? 'ok' : 'error',
@@ -55,7 +55,7 @@ export async function diffPlanAgainstServer(
 }
 
 /** Why an action must fail, by what is there now. */
-function contradiction(one: PlanAction, there: PathState): string | undefined {
+function contradiction(one: RootTokenPlanAction, there: PathState): string | undefined {
   if (one.action === 'read' && one.expect !== undefined) {
     if (there.kind === 'absent') return 'expected, but does not exist';
     if (there.kind === 'there' && !hasExpectedFields(one.expect, there.fields)) return 'exists, but not as expected';
@@ -78,9 +78,9 @@ export function hasExpectedFields(
   return Object.entries(expected).every(([key, value]) => key in fields && matchesServerField(key, value, fields));
 }
 
-async function readPathState(session: PeerSession, { path }: PlanAction): Promise<PathState> {
+async function readPathState(session: PeerSession, { path }: RootTokenPlanAction): Promise<PathState> {
   try {
-    const found = await readWrittenPath(session, path);
+    const found = await readBackApiPath(session, path);
     if (found === null || found === undefined) return { kind: 'absent' };
     if (typeof found !== 'object' || Array.isArray(found)) return { kind: 'unreadable' };
     return { kind: 'there', fields: flattenMountConfig(found as Readonly<Record<string, unknown>>) };
@@ -90,7 +90,7 @@ async function readPathState(session: PeerSession, { path }: PlanAction): Promis
   }
 }
 
-function describe(one: PlanAction, there: PathState): readonly string[] {
+function describe(one: RootTokenPlanAction, there: PathState): readonly string[] {
   const state =
     there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
   if (one.action === 'delete') return [there.kind === 'there' ? 'exists, will be deleted' : state];

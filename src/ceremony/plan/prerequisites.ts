@@ -1,6 +1,6 @@
 import { apiCall } from '../../vault/api/commands.ts';
 import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
-import { type PlanAction, formatActionTitle, type RootTokenPlan } from './schema.ts';
+import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './schema.ts';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
 import { isNoRouteResponse } from '../../vault/responses/errors.ts';
 
@@ -22,7 +22,7 @@ const METHOD = { read: 'get', write: 'post', delete: 'delete' } as const;
  * of a ceremony need not be able to read what the plan is about.
  * @returns undefined when nothing is missing, or nobody can tell.
  */
-export async function findMissingPrerequisite(
+export async function findMissingPlanPrerequisite(
   session: PeerSession,
   plan: RootTokenPlan,
   index: number,
@@ -36,7 +36,7 @@ export async function findMissingPrerequisite(
   if (above?.one.action === 'write') return undefined;
   if (above !== undefined) {
     return one.action === 'write'
-      ? `${formatActionTitle(above.one, above.index)} removes the mount that this action needs`
+      ? `${formatPlanActionTitle(above.one, above.index)} removes the mount that this action needs`
       : undefined;
   }
   if (one.path.startsWith('sys/audit/') && one.action !== 'delete') return lacksAudit(session, one);
@@ -59,7 +59,7 @@ export async function findMissingPrerequisite(
 async function lacksMount(
   session: PeerSession,
   before: RootTokenPlan,
-  one: PlanAction,
+  one: RootTokenPlanAction,
   { kind, at, tunes }: MountPath,
 ): Promise<string | undefined> {
   const last = before.findLast(({ path }) => {
@@ -85,7 +85,7 @@ async function lacksType(session: PeerSession, kind: MountPath['kind'], type: un
   return status === 404 ? `${await describeServer(session)} has no plugin ${name}` : undefined;
 }
 
-async function lacksAudit(session: PeerSession, one: PlanAction): Promise<string | undefined> {
+async function lacksAudit(session: PeerSession, one: RootTokenPlanAction): Promise<string | undefined> {
   if (one.action !== 'write') return undefined;
   const { flavour } = await session.peer.sealStatus();
   return flavour === 'openbao'
@@ -93,7 +93,7 @@ async function lacksAudit(session: PeerSession, one: PlanAction): Promise<string
     : undefined;
 }
 
-function refusesMethod(one: PlanAction, { status, body }: VaultResponse): string | undefined {
+function refusesMethod(one: RootTokenPlanAction, { status, body }: VaultResponse): string | undefined {
   const paths = (body as { openapi?: { paths?: unknown } } | null)?.openapi?.paths;
   if (status !== 200 || typeof paths !== 'object' || paths === null) return undefined;
   const routes = Object.entries(paths) as [string, Readonly<Record<string, unknown>>][];
@@ -122,7 +122,7 @@ function parseMountPath(path: string): MountPath | undefined {
 function mountAbove(
   before: RootTokenPlan,
   path: string,
-): { readonly one: PlanAction; readonly index: number } | undefined {
+): { readonly one: RootTokenPlanAction; readonly index: number } | undefined {
   const index = before.findLastIndex((one) => {
     const mount = parseMountPath(one.path);
     return mount !== undefined && !mount.tunes && one.action !== 'read' && path.startsWith(`${mount.at}/`);

@@ -33,7 +33,7 @@ export type ApiWrite = v.InferOutput<typeof apiWriteSchema>;
  * @throws QuorateError `server-error`, `denied`; `server-response` when what is read back is not what was written;
  *   `outcome-unknown` when it is still what was there before.
  */
-export async function applyReviewedWrites(
+export async function applyScriptApiWrites(
   run: CeremonyContext,
   session: PeerSession,
   writes: readonly ApiWrite[],
@@ -95,7 +95,7 @@ async function findDifferingFields(
   path: string,
   data: Readonly<Record<string, unknown>>,
 ): Promise<string> {
-  const found = await readWrittenPath(session, path).catch((error: unknown) => {
+  const found = await readBackApiPath(session, path).catch((error: unknown) => {
     if (isQuorateError(error, 'server-error') || isQuorateError(error, 'denied')) return undefined;
     throw error;
   });
@@ -114,7 +114,7 @@ export function flattenMountConfig(found: Readonly<Record<string, unknown>>): Re
 }
 
 /** An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all. */
-export async function readWrittenPath(session: PeerSession, path: string): Promise<unknown> {
+export async function readBackApiPath(session: PeerSession, path: string): Promise<unknown> {
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   if (device === undefined) return session.read(path);
   const list = await session.read(readPath('audits'));

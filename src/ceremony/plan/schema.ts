@@ -18,11 +18,11 @@ const action = v.variant('action', [
 /** What is done with a root token, in this order, and nothing else. */
 export const rootTokenPlanSchema = v.pipe(v.array(action), v.minLength(1, 'the plan needs at least one action'));
 
-export type PlanAction = v.InferOutput<typeof action>;
+export type RootTokenPlanAction = v.InferOutput<typeof action>;
 export type RootTokenPlan = v.InferOutput<typeof rootTokenPlanSchema>;
 
 /** Faults that a schema cannot express. */
-export function validatePlan(actions: RootTokenPlan): string[] {
+export function validateRootTokenPlan(actions: RootTokenPlan): string[] {
   const written = actions.flatMap((one) => (one.action === 'write' ? [one.path] : []));
   return [...new Set(written)]
     .filter((one) => written.indexOf(one) !== written.lastIndexOf(one))
@@ -30,6 +30,6 @@ export function validatePlan(actions: RootTokenPlan): string[] {
 }
 
 /** `2 write sys/policies/acl/app`, as it stands in the record and on screens. */
-export function formatActionTitle(one: PlanAction, index: number): string {
+export function formatPlanActionTitle(one: RootTokenPlanAction, index: number): string {
   return `${index + 1} ${one.action} ${one.path}`;
 }

@@ -1,6 +1,6 @@
 import { type ErrorCode, type DocumentIssue, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { findRecordedChecks, type RecordLine, type NamedRecordEvent } from '../record/events.ts';
+import { findRecordedChecks, type RecordLine, type RecordEventByName } from '../record/events.ts';
 import type { CeremonyRecorder } from '../record/recorder.ts';
 import { type Finding as CheckFinding, isErrorFinding } from '../../core/finding.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
@@ -29,7 +29,7 @@ export async function recordFindings(
       continue;
     }
     const reason = isErrorFinding(finding) ? accepted.get(finding.code) : undefined;
-    await recorder.append({ event: 'check', ...toCheckFields(finding), accepted: reason });
+    await recorder.append({ event: 'check', ...serialisePreflightFinding(finding), accepted: reason });
   }
   return findings.filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
 }
@@ -73,9 +73,9 @@ export interface PreflightFinding extends CheckFinding {
 }
 
 /** Converts a finding to the fields that records and the JSON output store. */
-export function toCheckFields(
+export function serialisePreflightFinding(
   finding: PreflightFinding,
-): Pick<NamedRecordEvent<'check'>, 'code' | 'ok' | 'finding' | 'mend'> {
+): Pick<RecordEventByName<'check'>, 'code' | 'ok' | 'finding' | 'mend'> {
   const { code, message, fix } = finding;
   return { code, ok: !isErrorFinding(finding), finding: message, ...omitUndefined({ mend: fix }) };
 }

@@ -1,9 +1,9 @@
 import { dirname, join, resolve } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyCluster } from '../engine/ceremony-kind.ts';
-import { isRecordableLocation } from '../record/events.ts';
+import { isValidRecordAddressOrPath } from '../record/events.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
-import type { CommonScript } from '../engine/script-schema.ts';
+import type { BaseCeremonyScript } from '../engine/script-schema.ts';
 
 /**
  * Refuses what the record would not take when it is too late: the names and addresses of peers, and where a snapshot
@@ -11,19 +11,20 @@ import type { CommonScript } from '../engine/script-schema.ts';
  * @param folder the ceremony's, beside which snapshots go where the script names no other place.
  * @throws QuorateError `usage`, which repeats nothing of it.
  */
-export function assertSafeToRecord(
-  script: CommonScript,
+export function assertNoSecretsInRecordedSettings(
+  script: BaseCeremonyScript,
   setting: { readonly cluster: CeremonyCluster; readonly scriptFolder: string },
   folder: string,
 ): void {
   for (const [index, { name, address }] of setting.cluster.peers.entries()) {
     const peer = `of the cluster's peer ${index + 1}`;
     if (mayContainSecret(name)) throw refused(`the name ${peer}`);
-    if (!isRecordableLocation(address)) throw refused(`the address ${peer}`);
+    if (!isValidRecordAddressOrPath(address)) throw refused(`the address ${peer}`);
   }
   const { snapshot } = script as { snapshot?: { folder?: string } };
   const place = snapshot?.folder === undefined ? dirname(folder) : resolve(setting.scriptFolder, snapshot.folder);
-  if (!isRecordableLocation(join(place, 'snapshot'))) throw refused('the path of the records or snapshots folder');
+  if (!isValidRecordAddressOrPath(join(place, 'snapshot')))
+    throw refused('the path of the records or snapshots folder');
 }
 
 function refused(what: string): QuorateError {

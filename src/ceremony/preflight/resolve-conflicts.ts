@@ -1,6 +1,6 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { CEREMONY_LOCK_CHECK, offerLockTakeover } from '../cluster/lock-steps.ts';
-import { offerToCancelOperations } from '../rotation/cancel-stale.ts';
+import { offerToCancelKeyOperations } from '../rotation/cancel-stale.ts';
 import { PENDING_OPERATION_CHECK_CODE } from '../rotation/pending-operations.ts';
 import type { PreflightFinding } from './findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
@@ -24,7 +24,7 @@ export async function runPreflightAndResolveConflicts(
     accepted.set(CEREMONY_LOCK_CHECK, why);
     findings = await look();
   }
-  return failed().length > 0 && (await offerToCancelOperations(run)) ? look() : findings;
+  return failed().length > 0 && (await offerToCancelKeyOperations(run)) ? look() : findings;
 }
 
 /** Whether a finding stops the ceremony, whatever is answered at the terminal. */

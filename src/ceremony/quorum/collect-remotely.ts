@@ -1,12 +1,12 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../remote/custodians.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from '../remote/collect-shares.ts';
-import { mayCountTowardThreshold, type ReceiptBody } from '../remote/receipt.ts';
+import { mayCountTowardThreshold, type CustodianReceiptBody } from '../remote/receipt.ts';
 import {
   type ShareCollectionResult,
   type ShareCollectionOptions,
   formatShareProgress,
-  throwOperationGone,
+  throwKeyOperationNotInProgress,
   throwTooFewShares,
   createWrongSharesError,
 } from './collection-options.ts';
@@ -28,11 +28,11 @@ export async function collectSharesRemotely(
   for (;;) {
     await last?.prepare?.();
     const { state, nonce, required } = await operation.status(run.signal);
-    if (state === 'gone') throwOperationGone(operation);
+    if (state === 'gone') throwKeyOperationNotInProgress(operation);
     await last?.sending();
-    const look = async (held: readonly ReceiptBody[]): Promise<ShareCollectionStatus> => {
+    const look = async (held: readonly CustodianReceiptBody[]): Promise<ShareCollectionStatus> => {
       const now = await operation.status(run.signal);
-      if (now.state === 'gone' && !vanishes) throwOperationGone(operation);
+      if (now.state === 'gone' && !vanishes) throwKeyOperationNotInProgress(operation);
       const over = now.state !== 'collecting';
       const given = held.filter(mayCountTowardThreshold).length;
       // Whether an unclear share was one of those that count nobody can tell: somebody else may have been the last.

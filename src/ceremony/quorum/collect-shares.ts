@@ -2,9 +2,9 @@ import { QuorateError } from '../../core/errors.ts';
 import { promptForShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import {
-  type ShareIdentity,
+  type ShareRosterMatch,
   type RejectedShareFingerprints,
-  findRejectedFingerprints,
+  findRejectedShareFingerprints,
   createOutdatedRosterError,
 } from '../roster/validate-share.ts';
 import { countShares } from '../roster/schema.ts';
@@ -13,12 +13,12 @@ import {
   type ShareCollectionResult,
   type ShareCollectionOptions,
   formatShareProgress,
-  throwOperationGone,
+  throwKeyOperationNotInProgress,
   throwTooFewShares,
   createWrongSharesError,
 } from './collection-options.ts';
 import { listAcceptedShares } from './operation-ownership.ts';
-import { submitShare, recordUnknownOutcome } from './submit-share.ts';
+import { submitShare, recordUnknownRequestOutcome } from './submit-share.ts';
 import type { QuorumOperation, QuorumStatus } from './operation.ts';
 import { withShareSetPrompts, isSingleShareSet, type ShareSet } from './share-set.ts';
 
@@ -40,7 +40,7 @@ export async function collectShares(
   let dead: RejectedShareFingerprints = new Set();
   for (;;) {
     const before = await operation.status(run.signal);
-    if (before.state === 'gone') throwOperationGone(operation);
+    if (before.state === 'gone') throwKeyOperationNotInProgress(operation);
     const counted = countedShares(run, operation, before);
     if (counted === undefined) {
       await operation.cancel(before.nonce);
@@ -90,17 +90,17 @@ export async function collectShares(
         if (last.refused !== undefined) await last.refused();
         else if (!isCounted) {
           const why = `server response: ${outcome.kind}`;
-          await recordUnknownOutcome(run, operation, { code: 'server-error', why });
+          await recordUnknownRequestOutcome(run, operation, { code: 'server-error', why });
           return { kind: 'open', why };
         }
       }
-      if (outcome.kind === 'gone') throwOperationGone(operation);
+      if (outcome.kind === 'gone') throwKeyOperationNotInProgress(operation);
       if (outcome.kind === 'unclear') {
         await run.people.refused(new QuorateError(outcome.code, `${peer} did not accept the share: ${outcome.why}`));
       }
       if (outcome.kind !== 'wrong set') continue;
       if (options.refusalIsAnswer === true) return outcome;
-      const listed = findRejectedFingerprints(roster, [...counted.values(), given.admission], required);
+      const listed = findRejectedShareFingerprints(roster, [...counted.values(), given.admission], required);
       dead = new Set([...dead, ...listed]);
       await run.people.refused(listed.size > 0 ? createOutdatedRosterError(peer) : createWrongSharesError(peer));
     } finally {
@@ -118,7 +118,7 @@ function countedShares(
   { events }: CeremonyContext,
   { knowsShares, peer }: QuorumOperation,
   { nonce, progress }: QuorumStatus,
-): ReadonlyMap<string, ShareIdentity> | undefined {
+): ReadonlyMap<string, ShareRosterMatch> | undefined {
   if (progress === 0) return new Map();
   if (knowsShares) {
     // The nonce outlives a set that was wrong.

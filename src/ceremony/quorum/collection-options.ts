@@ -37,7 +37,7 @@ export type ShareCollectionResult =
   | { readonly kind: 'open'; readonly why: string };
 
 /** @throws QuorateError `leader-changed`. */
-export function throwOperationGone({ peer }: QuorumOperation): never {
+export function throwKeyOperationNotInProgress({ peer }: QuorumOperation): never {
   throw new QuorateError('leader-changed', `the key operation is no longer in progress on ${peer}`, {
     hint: 'The operation was cancelled, or the server restarted. It starts again from a clean state on every peer.',
   });

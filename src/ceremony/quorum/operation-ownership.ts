@@ -2,16 +2,16 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RecordLine } from '../record/events.ts';
-import type { ShareIdentity } from '../roster/validate-share.ts';
+import type { ShareRosterMatch } from '../roster/validate-share.ts';
 
 /** What an operation was started for; a drill is a rotation that is cancelled. */
 export type KeyOperationPurpose = 'rotation' | 'drill' | 'root-token';
 
 /**
- * Starts an operation, with lines around it by which `wasStartedByCeremony` tells whose one is whose start had no answer.
+ * Starts an operation, with lines around it by which `wasKeyOperationStartedByCeremony` tells whose one is whose start had no answer.
  * @param start throws QuorateError `ceremony-locked` where another one was under way, and nothing was started.
  */
-export async function recordOperationStart<T>(
+export async function recordKeyOperationStart<T>(
   run: Pick<CeremonyContext, 'record'>,
   use: KeyOperationPurpose,
   start: () => Promise<T>,
@@ -26,7 +26,7 @@ export async function recordOperationStart<T>(
 }
 
 /** The nonce of an operation that this ceremony has started; answers to shares may name somebody else's. */
-export function getStartedNonce(event: RecordLine, use: KeyOperationPurpose): string | undefined {
+export function getStartedKeyOperationNonce(event: RecordLine, use: KeyOperationPurpose): string | undefined {
   if (event.event !== 'request') return undefined;
   const { for: what, nonce, started } = event.actual;
   const isStart = use === 'root-token' ? event.request.endsWith('/attempt') && started === true : what === use;
@@ -34,14 +34,18 @@ export function getStartedNonce(event: RecordLine, use: KeyOperationPurpose): st
 }
 
 /** Whether an operation with this nonce was started by this ceremony, as far as its record can tell. */
-export function wasStartedByCeremony(events: readonly RecordLine[], nonce: string, progress: number): boolean {
+export function wasKeyOperationStartedByCeremony(
+  events: readonly RecordLine[],
+  nonce: string,
+  progress: number,
+): boolean {
   return (['rotation', 'drill', 'root-token'] as const).some((use) => {
-    if (events.some((event) => getStartedNonce(event, use) === nonce)) return true;
+    if (events.some((event) => getStartedKeyOperationNonce(event, use) === nonce)) return true;
     // Stopped between the start and its line: nobody has given a share to it yet.
     const begun = events.findLastIndex((event) => event.event === 'operation.starting' && event.operation === use);
     const known = events.findLastIndex(
       (event) =>
-        getStartedNonce(event, use) !== undefined ||
+        getStartedKeyOperationNonce(event, use) !== undefined ||
         (event.event === 'operation.not-started' && event.operation === use),
     );
     return begun > known && progress === 0;
@@ -53,7 +57,7 @@ export function listAcceptedShares(
   events: readonly RecordLine[],
   nonce: string,
   peer: string,
-): Map<string, ShareIdentity> {
+): Map<string, ShareRosterMatch> {
   return new Map(
     events.flatMap((one) => {
       if (one.event !== 'share.accepted' || one.nonce !== nonce || one.peer !== peer) return [];

@@ -23,7 +23,7 @@ export interface QuorumOperation {
    * Gives one share, once. It is never cut short by a signal, because it could have been counted.
    * @throws QuorateError `denied`: then nothing was counted.
    */
-  give(share: Share, nonce: string): Promise<ShareResponse>;
+  give(share: Share, nonce: string): Promise<ShareSubmissionResponse>;
   /** Drops the shares given so far, and with them the operation where it is nothing but these. */
   cancel(nonce: string): Promise<void>;
 }
@@ -40,7 +40,7 @@ export interface QuorumStatus {
 }
 
 /** What a server says to a share. */
-export type ShareResponse =
+export type ShareSubmissionResponse =
   | {
       readonly kind: 'counted';
       readonly progress: number;

@@ -1,17 +1,20 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
-import type { EndpointPurpose } from '../../vault/cluster/server-product.ts';
+import type { ProductSpecificEndpointName } from '../../vault/cluster/server-product.ts';
 import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
-import { fetchOperationStatus, type OperationStatus, parseShareResponse } from './server-responses.ts';
-import type { ShareResponse, QuorumOperation, QuorumStatus } from './operation.ts';
+import { fetchKeyOperationStatus, type KeyOperationStatus, parseShareResponse } from './server-responses.ts';
+import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from './operation.ts';
 
-export type KeyOperationKind = Extract<EndpointPurpose, 'rotate-root-key' | 'rotate-recovery-key' | 'generate-root'>;
+export type KeyOperationKind = Extract<
+  ProductSpecificEndpointName,
+  'rotate-root-key' | 'rotate-recovery-key' | 'generate-root'
+>;
 
 interface Options {
   /** The operation's own; any that runs where it is left out. */
@@ -66,14 +69,14 @@ export class ServerKeyOperation implements QuorumOperation {
 
   async status(signal: AbortSignal = new AbortController().signal): Promise<QuorumStatus> {
     await this.#options.leadership?.check({ signal });
-    const found = await fetchOperationStatus(this.#session, this.#path);
+    const found = await fetchKeyOperationStatus(this.#session, this.#path);
     const { nonce: own = found?.nonce ?? '' } = this.#options;
     if (found?.nonce !== own) return { state: 'gone', nonce: own, progress: 0, required: found?.required ?? 0 };
     const { nonce, progress, required, verificationNonce } = found;
     return { state: verificationNonce === '' ? 'collecting' : 'complete', nonce, progress, required };
   }
 
-  async give(share: Share, nonce: string): Promise<ShareResponse> {
+  async give(share: Share, nonce: string): Promise<ShareSubmissionResponse> {
     const key = encodeShareAsHex(share);
     try {
       return parseShareResponse(this.peer, await this.#session.request(...this.#giveCall, { key, nonce }));
@@ -95,23 +98,23 @@ export class ServerKeyOperation implements QuorumOperation {
  * Cancels the operation with this nonce and no other, and sees that it is gone; a lost reply is settled by that. The
  * verification of new shares begins again with another nonce: what was given of them is dropped, and they stay.
  * @returns what it was right before; undefined where it was not there any more.
- * @throws QuorateError as `fetchOperationStatus`; `server-error` too where it is still there.
+ * @throws QuorateError as `fetchKeyOperationStatus`; `server-error` too where it is still there.
  */
 export async function cancelKeyOperation(
   session: PeerSession,
   path: string,
   nonce: string,
   timeout?: number,
-): Promise<OperationStatus | undefined> {
-  const before = await fetchOperationStatus(session, path, timeout);
+): Promise<KeyOperationStatus | undefined> {
+  const before = await fetchKeyOperationStatus(session, path, timeout);
   if (before?.nonce !== nonce) return undefined;
   // Later releases of HashiCorp Vault want the nonce with it; the others do not look.
   const options = omitUndefined({ timeout });
   const reply = await session.request('DELETE', path, { nonce }, options).catch((error: unknown) => {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return undefined;
   });
-  const after = await fetchOperationStatus(session, path, timeout);
+  const after = await fetchKeyOperationStatus(session, path, timeout);
   if (after?.nonce !== nonce) return before;
   if (reply !== undefined && reply.status >= 300) throw toResponseError(session.peer.name, `DELETE ${path}`, reply);
   throw new QuorateError('server-error', `${session.peer.name} still holds the operation that was cancelled`);

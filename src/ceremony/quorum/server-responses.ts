@@ -3,7 +3,7 @@ import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import type { ShareResponse, QuorumOperationResult } from './operation.ts';
+import type { ShareSubmissionResponse, QuorumOperationResult } from './operation.ts';
 
 /**
  * What servers answer to rotations and to generations of root tokens, told apart by text and status together: the status
@@ -12,7 +12,7 @@ import type { ShareResponse, QuorumOperationResult } from './operation.ts';
  */
 
 /** An operation under way, or idle (`started` false, `nonce` empty). */
-export interface OperationStatus {
+export interface KeyOperationStatus {
   readonly started: boolean;
   readonly nonce: string;
   /** Of the new shares. */
@@ -45,7 +45,7 @@ const WRONG_SHARES_ERRORS = [
   'root generation aborted',
 ];
 
-export function parseOperationStatus(reply: VaultResponse): OperationStatus {
+export function parseKeyOperationStatus(reply: VaultResponse): KeyOperationStatus {
   const it = getResponseData(reply);
   return {
     started: it['started'] === true,
@@ -64,30 +64,30 @@ export function parseOperationStatus(reply: VaultResponse): OperationStatus {
  * @returns undefined where the server says that there is none.
  * @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares).
  */
-export async function fetchOperationStatus(
+export async function fetchKeyOperationStatus(
   session: PeerSession,
   path: string,
   timeout?: number,
-): Promise<OperationStatus | undefined> {
+): Promise<KeyOperationStatus | undefined> {
   const reply = await session.request('GET', path, undefined, omitUndefined({ timeout }));
   if (reply.status === 400 && hasErrorText(reply, NO_OPERATION_ERRORS)) return undefined;
   if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
-  const status = parseOperationStatus(reply);
+  const status = parseKeyOperationStatus(reply);
   return status.started ? status : undefined;
 }
 
 /** The reply to the start of an operation. It holds no secret, as quorate always supplies the OTP. */
-export interface OperationStartResponse extends VaultResponse {
-  /** The body, byte for byte, for `recordResponseAuditHashes`. */
+export interface KeyOperationStartResponse extends VaultResponse {
+  /** The body, byte for byte, for `recordResponseAuditHmacs`. */
   readonly text: string;
 }
 
 /** @throws QuorateError as `Session.request`. */
-export async function requestOperationStart(
+export async function requestKeyOperationStart(
   session: PeerSession,
   path: string,
   body: unknown,
-): Promise<OperationStartResponse> {
+): Promise<KeyOperationStartResponse> {
   let text = '';
   const onRaw = (bytes: Uint8Array): void => {
     text = new TextDecoder().decode(bytes);
@@ -96,12 +96,12 @@ export async function requestOperationStart(
 }
 
 /** Whether a start was refused because another operation is under way; HashiCorp Vault: `rekey already in progress`. */
-export function isAlreadyInProgress(reply: VaultResponse): boolean {
+export function isKeyOperationAlreadyInProgress(reply: VaultResponse): boolean {
   return reply.status === 400 && hasErrorText(reply, ['already in progress']);
 }
 
 /** @throws QuorateError `denied`: then nothing was counted. A `AutoUnsealError`: then the operation has had no effect. */
-export function parseShareResponse(peer: string, reply: VaultResponse): ShareResponse {
+export function parseShareResponse(peer: string, reply: VaultResponse): ShareSubmissionResponse {
   const { status } = reply;
   if (status === 200) {
     const it = getResponseData(reply);

@@ -1,6 +1,6 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ShareResponse, QuorumOperation, QuorumStatus } from './operation.ts';
+import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from './operation.ts';
 
 /**
  * Gives one share, finds out what became of it, and records that. After a lost reply the operation's progress tells, and
@@ -15,7 +15,7 @@ export async function submitShare(
   before: QuorumStatus,
   given: SubmittedShare,
   decides = false,
-): Promise<ShareResponse> {
+): Promise<ShareSubmissionResponse> {
   const answer = await submitAndResolve(run, operation, before, given, decides);
   const { peer } = operation;
   if (answer.kind === 'wrong set') {
@@ -34,12 +34,12 @@ async function submitAndResolve(
   { nonce, progress, required }: QuorumStatus,
   { share }: SubmittedShare,
   decides: boolean,
-): Promise<ShareResponse> {
+): Promise<ShareSubmissionResponse> {
   for (let again = false; ; again = true) {
     if (!operation.knowsShares) await run.record({ event: 'share.offered', x: share.x, nonce });
     const answer = await operation.give(share, nonce);
     if (answer.kind !== 'unclear') return answer;
-    await recordUnknownOutcome(run, operation, answer);
+    await recordUnknownRequestOutcome(run, operation, answer);
     if (decides) return answer;
     const after = await operation.status();
     if (after.state === 'complete') return { kind: 'complete', made: {} };
@@ -56,10 +56,10 @@ async function submitAndResolve(
 }
 
 /** Records a call whose effect its reply does not tell. */
-export async function recordUnknownOutcome(
+export async function recordUnknownRequestOutcome(
   run: CeremonyContext,
   { peer, request }: QuorumOperation,
-  { code, why }: Pick<Extract<ShareResponse, { kind: 'unclear' }>, 'code' | 'why'>,
+  { code, why }: Pick<Extract<ShareSubmissionResponse, { kind: 'unclear' }>, 'code' | 'why'>,
 ): Promise<void> {
   const actual = { answer: code, said: why.slice(0, 390) };
   await run.record({ event: 'request', peer, request, expected: { status: 200 }, actual });
@@ -70,7 +70,7 @@ async function recordAccepted(
   { peer, request }: QuorumOperation,
   before: QuorumStatus,
   { share: { x }, admission: { holder, fingerprint, generation } }: SubmittedShare,
-  answer: ShareResponse,
+  answer: ShareSubmissionResponse,
 ): Promise<void> {
   const actual = describeAcceptedShare(before, answer);
   if (actual === undefined) return;
@@ -93,7 +93,7 @@ async function recordAccepted(
 /** What a server said that has the share; undefined for any other answer. */
 function describeAcceptedShare(
   { progress }: QuorumStatus,
-  answer: ShareResponse,
+  answer: ShareSubmissionResponse,
 ): Record<string, number | boolean> | undefined {
   if (answer.kind === 'counted') return { progress: answer.progress };
   if (answer.kind === 'again') return { progress };

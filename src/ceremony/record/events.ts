@@ -20,7 +20,7 @@ const place = v.pipe(
   v.check((text) => !pathContainsSecret(text), 'must not contain a share or a token'),
 );
 /** Whether a record takes this as an address or a path. */
-export const isRecordableLocation = (text: string): boolean => v.is(place, text);
+export const isValidRecordAddressOrPath = (text: string): boolean => v.is(place, text);
 /** A name, an identifier. */
 const line = v.pipe(v.string(), v.minLength(1), v.maxLength(400), oneLine, containsNoSecret);
 /** Words of people or servers: one line, bounded, nothing that could be a share or a token in it. */
@@ -214,7 +214,7 @@ export type RecordEvent = {
   [N in RecordEventName]: { readonly event: N } & v.InferInput<(typeof EVENTS)[N]>;
 }[RecordEventName];
 
-export type NamedRecordEvent<N extends RecordEventName> = Extract<RecordEvent, { readonly event: N }>;
+export type RecordEventByName<N extends RecordEventName> = Extract<RecordEvent, { readonly event: N }>;
 
 const ENVELOPE = {
   seq: whole,
@@ -233,7 +233,7 @@ export type RecordLine = RecordEvent & {
   readonly mode?: 'REHEARSAL';
 };
 
-export type NamedRecordLine<N extends RecordEventName> = Extract<RecordLine, { readonly event: N }>;
+export type RecordLineByEventName<N extends RecordEventName> = Extract<RecordLine, { readonly event: N }>;
 
 /** The lines of some events, in their order. */
 export function filterRecordLines<L extends RecordEvent, N extends RecordEventName>(
@@ -246,7 +246,7 @@ export function filterRecordLines<L extends RecordEvent, N extends RecordEventNa
 }
 
 /** The line that a record begins with. @throws QuorateError `record-invalid` when these lines begin otherwise. */
-export function getOpeningEvent([first]: readonly RecordLine[]): NamedRecordLine<'ceremony.opened'> {
+export function getOpeningEvent([first]: readonly RecordLine[]): RecordLineByEventName<'ceremony.opened'> {
   if (first?.event === 'ceremony.opened') return first;
   throw new QuorateError('record-invalid', 'the record does not begin with a ceremony.opened event', {
     hint: 'Run quorate ceremony verify for details.',
@@ -254,7 +254,10 @@ export function getOpeningEvent([first]: readonly RecordLine[]): NamedRecordLine
 }
 
 /** The checks with this code, in their order. */
-export function findRecordedChecks(lines: readonly RecordLine[], code: string): readonly NamedRecordLine<'check'>[] {
+export function findRecordedChecks(
+  lines: readonly RecordLine[],
+  code: string,
+): readonly RecordLineByEventName<'check'>[] {
   return filterRecordLines(lines, 'check').filter((line) => line.code === code);
 }
 

@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { Finding } from '../../core/finding.ts';
 
 /** The result of one check of a record. An `unchecked` finding fails the verification, as an error does. */
-export interface VerifyFinding extends Finding {
+export interface RecordVerificationFinding extends Finding {
   readonly code: keyof typeof SUBJECTS;
   readonly subject: string;
   readonly severity: 'ok' | 'note' | 'unchecked' | 'error';
@@ -19,22 +19,27 @@ const SUBJECTS = {
   'audit-log': 'audit log',
 } as const;
 
-export const createVerifyFinding = (
-  code: VerifyFinding['code'],
-  severity: VerifyFinding['severity'],
+export const createRecordFinding = (
+  code: RecordVerificationFinding['code'],
+  severity: RecordVerificationFinding['severity'],
   message: string,
   line?: number,
-): VerifyFinding => ({ code, subject: SUBJECTS[code], severity, message, ...omitUndefined({ line }) });
+): RecordVerificationFinding => ({ code, subject: SUBJECTS[code], severity, message, ...omitUndefined({ line }) });
 
 /** A finding in the JSON output of `ceremony verify`. */
-export interface VerifyFindingJson {
+export interface RecordFindingJson {
   readonly about: string;
   readonly outcome: 'ok' | 'note' | 'unchecked' | 'fail';
   readonly text: string;
   readonly line?: number;
 }
 
-export function toVerifyFindingJson({ subject, severity, message, line }: VerifyFinding): VerifyFindingJson {
+export function toRecordFindingJson({
+  subject,
+  severity,
+  message,
+  line,
+}: RecordVerificationFinding): RecordFindingJson {
   return {
     about: subject,
     outcome: severity === 'error' ? 'fail' : severity,

@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { findRecordedChecks, type NamedRecordLine, filterRecordLines, type RecordLine } from './events.ts';
+import { findRecordedChecks, type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 
 /** The shares that a ceremony issued together: a rotation that starts anew issues others, into a folder of their own. */
 export interface IssuedShareSet {
@@ -29,13 +29,13 @@ export function summariseIssuedShares(lines: readonly RecordLine[]): { readonly 
 }
 
 /** The set that an event belongs to: the one that was issued last before it. */
-export function findShareSetAtEvent(lines: readonly RecordLine[], seq: number): string | undefined {
+export function findShareSetIssuedBeforeEvent(lines: readonly RecordLine[], seq: number): string | undefined {
   return filterRecordLines(lines, 'share.issued')
     .filter((line) => line.seq < seq)
     .map(folderOf)
     .at(-1);
 }
 
-function folderOf({ file }: NamedRecordLine<'share.issued'>): string {
+function folderOf({ file }: RecordLineByEventName<'share.issued'>): string {
   return posix.dirname(file);
 }

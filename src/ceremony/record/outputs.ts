@@ -5,7 +5,7 @@ import {
   readFileWithLimit,
   readTextFile,
   replaceFile,
-  writeExclusive,
+  writeNewFile,
 } from '../../core/files/files.ts';
 import { getOpeningEvent, type RecordLine } from './events.ts';
 import {
@@ -18,7 +18,7 @@ import {
   listRecordFiles,
 } from './folder.ts';
 import { listIssuedShareSets } from './issued-shares.ts';
-import { listParticipants, toSignerName } from './participants.ts';
+import { listParticipants, toSignatureFileStem } from './participants.ts';
 import { readValidRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';
 
@@ -67,7 +67,7 @@ export async function isRecordFolderFinalised(folder: string): Promise<boolean> 
 async function writeOnce(path: string, text: string, title?: string): Promise<void> {
   const bytes = Buffer.from(text);
   try {
-    await writeExclusive(path, bytes);
+    await writeNewFile(path, bytes);
   } catch (error) {
     if (!isQuorateError(error, 'file-exists')) throw error;
     const there = await readFileWithLimit(path, MAX_OUTPUT_BYTES);
@@ -121,7 +121,7 @@ grep -o 'hmac-sha256:[0-9a-f]*' record.jsonl | grep -F -f - "$YOUR_AUDIT_LOG"
 export function renderVerifyInstructions(lines: readonly RecordLine[]): string {
   const opened = getOpeningEvent(lines);
   const signers = listParticipants(lines).map(
-    ({ name, roles }) => `    ${toSignerName(name).padEnd(24)}  ${name} (${roles.join(', ')})\n`,
+    ({ name, roles }) => `    ${toSignatureFileStem(name).padEnd(24)}  ${name} (${roles.join(', ')})\n`,
   );
   return `${CHECK_TITLE}
 ========================================

@@ -3,7 +3,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/responses/field-reader.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { createExclusive } from '../../core/files/files.ts';
+import { createNewFile } from '../../core/files/files.ts';
 import type { RecordEvent, RecordLine } from './events.ts';
 import { NO_PREVIOUS_HASH, canonicalJson, validateRecordLine, sha256 } from './line-format.ts';
 import { validateRecord, findEventOrderProblem, createInvalidRecordError } from './read.ts';
@@ -32,13 +32,13 @@ export interface CeremonyRecorder {
 
 /**
  * Starts a record in a file that must not exist.
- * @throws QuorateError as `createExclusive`.
+ * @throws QuorateError as `createNewFile`.
  */
 export async function createRecord(
   path: string,
   options: RecorderOptions & { readonly mode?: 'REHEARSAL' | undefined } = {},
 ): Promise<CeremonyRecorder> {
-  const handle = await createExclusive(path);
+  const handle = await createNewFile(path);
   return new FileRecorder(handle, {
     path,
     mode: options.mode,

@@ -1,8 +1,8 @@
 import { renderDefinitionList, type Html, markup, renderHtmlTable, renderNoWrap } from '../../core/html.ts';
-import { type RecordEventName, type NamedRecordLine, filterRecordLines, type RecordLine } from './events.ts';
+import { type RecordEventName, type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, renderFieldValue } from './report-events.ts';
 
-type Checks = readonly NamedRecordLine<'check'>[];
+type Checks = readonly RecordLineByEventName<'check'>[];
 
 /** Events that only wind a ceremony up, so that a check before them is still a closing check. */
 const WINDING_UP = new Set<RecordEventName>([
@@ -29,7 +29,7 @@ export function groupChecksByPhase(lines: readonly RecordLine[]): Record<'openin
   const start = filterRecordLines(lines, 'step.started')[0]?.seq ?? Infinity;
   const lastAction = lines.findLast(({ event }) => !WINDING_UP.has(event))?.seq ?? 0;
   const isComplete = lines.at(-1)?.event === 'ceremony.closed';
-  const isClosing = ({ seq, step }: NamedRecordLine<'check'>): boolean =>
+  const isClosing = ({ seq, step }: RecordLineByEventName<'check'>): boolean =>
     isComplete && seq > lastAction && step === checks.at(-1)?.step;
   const later = checks.filter(({ seq }) => seq > start);
   return {

@@ -1,7 +1,7 @@
 import { ROOT_TOKEN_HOLDER_NAME } from '../kinds/init/script.ts';
-import { type NamedRecordLine, filterRecordLines, type RecordLine } from './events.ts';
+import { type RecordLineByEventName, filterRecordLines, type RecordLine } from './events.ts';
 import { formatTimeOfDay, formatDateTime } from './report-events.ts';
-import { listIssuedShareSets, findShareSetAtEvent } from './issued-shares.ts';
+import { listIssuedShareSets, findShareSetIssuedBeforeEvent } from './issued-shares.ts';
 import { renderCode, renderDefinitionList, type Html, markup, renderHtmlTable, renderNoWrap } from '../../core/html.ts';
 import { digestToPgpWords } from './pgp-word-list.ts';
 
@@ -50,7 +50,7 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
   const unproved = issued.filter((line) => line.who !== undefined && !proved.some(({ who }) => who === line.who));
   const rows = [
     ...proved.map((line) => {
-      const folder = findShareSetAtEvent(lines, line.seq) ?? '';
+      const folder = findShareSetIssuedBeforeEvent(lines, line.seq) ?? '';
       const invalid = isVoid.has(folder) ? markup`<span class="bad">invalid, discarded: ${folder}/</span><br />` : '';
       const name = markup`<strong>${line.who ?? 'not named'}</strong>`;
       return [
@@ -82,7 +82,7 @@ export function renderSharesTable(lines: readonly RecordLine[]): Html | undefine
 }
 
 /** What is gone, and the proof. */
-export function renderDestructionTable(lines: readonly RecordLine[]): Html | undefined {
+export function renderDestroyedAndRevokedTable(lines: readonly RecordLine[]): Html | undefined {
   const rows = filterRecordLines(lines, 'destroyed', 'token.revoked').map((line) =>
     line.event === 'destroyed'
       ? [renderNoWrap(formatDateTime(line.time)), line.what, line.how]
@@ -108,7 +108,7 @@ export function renderCeremonyResult(lines: readonly RecordLine[]): Html | undef
 }
 
 /** `3 of 5`, or undefined if the record has no number of shares. */
-export function formatThreshold(size: Pick<NamedRecordLine<'peer'>, 'shares' | 'threshold'>): string | undefined {
+export function formatThreshold(size: Pick<RecordLineByEventName<'peer'>, 'shares' | 'threshold'>): string | undefined {
   return size.shares === undefined ? undefined : `${size.threshold ?? 'an unrecorded number'} of ${size.shares}`;
 }
 

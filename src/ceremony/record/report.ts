@@ -1,6 +1,6 @@
 import { filterRecordLines, getOpeningEvent, type RecordLine } from './events.ts';
 import { canonicalJson, sha256 } from './line-format.ts';
-import { listParticipants, toSignerName } from './participants.ts';
+import { listParticipants, toSignatureFileStem } from './participants.ts';
 import { formatTimeOfDay, formatDateTime, renderEventItem } from './report-events.ts';
 import { renderChecksTable, groupChecksByPhase } from './report-checks.ts';
 import { summariseCeremony } from './report-summary.ts';
@@ -15,7 +15,7 @@ import {
 } from '../../core/html.ts';
 import {
   renderCeremonyResult,
-  renderDestructionTable,
+  renderDestroyedAndRevokedTable,
   renderDigestWithWords,
   renderServersTable,
   renderParticipantsTable,
@@ -51,7 +51,7 @@ export function renderCeremonyReport(lines: readonly RecordLine[]): string {
     ${renderHtmlSection('What happened', steps(lines))}
     ${renderHtmlSection('Checks during the ceremony', renderChecksTable(checks.during))}
     ${renderHtmlSection('Servers', renderServersTable(lines))} ${renderHtmlSection('Shares', renderSharesTable(lines))}
-    ${renderHtmlSection('Destruction and revocation', renderDestructionTable(lines))}
+    ${renderHtmlSection('Destruction and revocation', renderDestroyedAndRevokedTable(lines))}
     ${renderHtmlSection('Closing checks', renderChecksTable(checks.closing))} ${renderHtmlSection('Result and outputs', renderCeremonyResult(lines))}
     ${renderHtmlSection('Record hash (head)', head(lines))}
     <div class="signatures">${banner}${renderHtmlSection('Signatures', signatures(lines))}</div> `;
@@ -185,7 +185,7 @@ function head(lines: readonly RecordLine[]): Html {
 
 function signatures(lines: readonly RecordLine[]): Html {
   const rows = listParticipants(lines).map(({ name, roles }) => [
-    markup`${name}<br /><span class="soft">${roles.join(', ')} · ${toSignerName(name)}.sig</span>`,
+    markup`${name}<br /><span class="soft">${roles.join(', ')} · ${toSignatureFileStem(name)}.sig</span>`,
     markup`<span class="unbroken"><span class="box"></span> I agree<br /><span class="box"></span> I do not agree</span>`,
     '\u00a0',
   ]);

@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
-import { createVerifyFinding, type VerifyFinding } from './finding.ts';
-import { type Participant, type ParticipantRole, toSignerName } from './participants.ts';
+import { createRecordFinding, type RecordVerificationFinding } from './finding.ts';
+import { type Participant, type ParticipantRole, toSignatureFileStem } from './participants.ts';
 import type { ParsedRecord } from './read.ts';
-import { DISSENT_SIGNATURE_NAMESPACE, RECORD_SIGNATURE_NAMESPACE, parseDissent } from './signatures.ts';
+import { DISSENT_SIGNATURE_NAMESPACE, RECORD_SIGNATURE_NAMESPACE, parseParticipantDissent } from './signatures.ts';
 
-export interface SignerResult {
+export interface ParticipantSignatureResult {
   readonly name: string;
   readonly roles: readonly ParticipantRole[];
   readonly signature: 'signed' | 'disagrees' | 'missing' | 'invalid' | 'unchecked';
@@ -42,16 +42,19 @@ const DISSENT = '.dissent';
 
 /**
  * Checks every signature of the folder: it must name a participant, be good by a key that the checker's file has for
- * them (under their name, or `toSignerName` of it), and be made with the key that the record has for them, where it does.
+ * them (under their name, or `toSignatureFileStem` of it), and be made with the key that the record has for them, where it does.
  */
 export async function verifyRecordSignatures(
   request: SignersRequest,
-): Promise<{ readonly findings: readonly VerifyFinding[]; readonly signers: readonly SignerResult[] }> {
-  const findings: VerifyFinding[] = [];
-  const results = new Map<string, SignerResult>();
+): Promise<{
+  readonly findings: readonly RecordVerificationFinding[];
+  readonly signers: readonly ParticipantSignatureResult[];
+}> {
+  const findings: RecordVerificationFinding[] = [];
+  const results = new Map<string, ParticipantSignatureResult>();
   const names = (await readdir(request.folder).catch(() => [])).sort();
-  const add = (severity: VerifyFinding['severity'], text: string): void => {
-    findings.push(createVerifyFinding('signatures', severity, text));
+  const add = (severity: RecordVerificationFinding['severity'], text: string): void => {
+    findings.push(createRecordFinding('signatures', severity, text));
   };
   if (request.allowedSigners === undefined) {
     add('unchecked', 'SIGNATURES UNCHECKED: pass a file of trusted SSH keys with --allowed-signers');
@@ -70,7 +73,7 @@ export async function verifyRecordSignatures(
     const stem = name.slice(0, -SIGNATURE.length);
     const dissents = stem.endsWith(DISSENT);
     const owner = dissents ? stem.slice(0, -DISSENT.length) : stem;
-    const holders = request.people.filter((person) => toSignerName(person.name) === owner);
+    const holders = request.people.filter((person) => toSignatureFileStem(person.name) === owner);
     const [person] = holders;
     if (person === undefined || holders.length > 1) {
       add('error', `${printable(name)} does not match exactly one participant of the record`);
@@ -98,7 +101,7 @@ export async function verifyRecordSignatures(
   return { findings, signers: request.people.flatMap(({ name }) => results.get(name) ?? []) };
 }
 
-function outcomeOf({ signature }: SignatureVerdict): VerifyFinding['severity'] {
+function outcomeOf({ signature }: SignatureVerdict): RecordVerificationFinding['severity'] {
   if (signature === 'signed') return 'ok';
   return signature === 'unchecked' ? 'unchecked' : 'error';
 }
@@ -121,7 +124,7 @@ async function verifySignatureFile(
   const namespace = dissents ? DISSENT_SIGNATURE_NAMESPACE : RECORD_SIGNATURE_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };
-  for (const identity of new Set([person.name, toSignerName(person.name)])) {
+  for (const identity of new Set([person.name, toSignatureFileStem(person.name)])) {
     const verified = await sshKeygen.verify({ ...request, identity, revokedKeys, at });
     if (!verified.ok) {
       if (revokedKeys === undefined) continue;
@@ -135,20 +138,20 @@ async function verifySignatureFile(
       return { signature: 'invalid', key, text: `signed with ${key}, which is not the recorded key` };
     }
     if (!dissents) return { signature: 'signed', key, text: `signed with ${key}` };
-    const statement = parseDissent(bytes);
+    const statement = parseParticipantDissent(bytes);
     if (statement === undefined || statement.name !== person.name || statement.head !== record.head) {
       return { signature: 'invalid', key, text: "the participant's signed dissent does not match this record" };
     }
     return { signature: 'disagrees', key, reason: statement.reason, text: `DOES NOT AGREE: ${statement.reason}` };
   }
   const principals = await sshKeygen.findPrincipals({ allowedSigners, signature, signal });
-  const theirs = principals.some((name) => name === person.name || name === toSignerName(person.name));
+  const theirs = principals.some((name) => name === person.name || name === toSignatureFileStem(person.name));
   const whose =
     principals.length === 0
       ? 'the signing key is not in the allowed signers file or was not valid when the ceremony closed, or the signature is for another record'
       : theirs
         ? "the key is the participant's, but the signed content differs from this record"
-        : `the signing key is allowed for ${printable(principals.join(', '))}, not for ${toSignerName(person.name)}, or the signature is for another record`;
+        : `the signing key is allowed for ${printable(principals.join(', '))}, not for ${toSignatureFileStem(person.name)}, or the signature is for another record`;
   return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
 }
 

@@ -16,18 +16,18 @@ import {
   hashRecordFile,
   listRecordFiles,
 } from './folder.ts';
-import { createVerifyFinding, type VerifyFinding, type VerifyFindingJson } from './finding.ts';
+import { createRecordFinding, type RecordVerificationFinding, type RecordFindingJson } from './finding.ts';
 import { sha256 } from './line-format.ts';
 import { renderVerifyInstructions, parseChecksums } from './outputs.ts';
-import { type Participant, type ParticipantRole, listParticipants, toSignerName } from './participants.ts';
+import { type Participant, type ParticipantRole, listParticipants, toSignatureFileStem } from './participants.ts';
 import { type ParsedRecord, readRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';
-import { type SignerResult, verifyRecordSignatures } from './verify-signers.ts';
+import { type ParticipantSignatureResult, verifyRecordSignatures } from './verify-signers.ts';
 import { digestToPgpWords, matchesDigest } from './pgp-word-list.ts';
 
 /** A verification in the JSON output of `ceremony verify`. */
-export type VerificationJson = Omit<RecordVerification, 'findings'> & {
-  readonly findings: readonly VerifyFindingJson[];
+export type RecordVerificationJson = Omit<RecordVerification, 'findings'> & {
+  readonly findings: readonly RecordFindingJson[];
 };
 
 export interface RecordVerification {
@@ -39,8 +39,8 @@ export interface RecordVerification {
   readonly head: string;
   readonly words: string;
   readonly events: number;
-  readonly findings: readonly VerifyFinding[];
-  readonly signers: readonly SignerResult[];
+  readonly findings: readonly RecordVerificationFinding[];
+  readonly signers: readonly ParticipantSignatureResult[];
   /** Where it was compared with audit logs. */
   readonly audit?: AuditCorrelation;
 }
@@ -113,19 +113,19 @@ function ceremonyName({ lines }: ParsedRecord): CeremonyName | undefined {
   return { id, title, cluster, opened: time, ended: lines.at(-1)?.time ?? time };
 }
 
-function recordFindings(record: ParsedRecord): VerifyFinding[] {
-  const findings: VerifyFinding[] = record.faults.map(({ line, message }) =>
-    createVerifyFinding('record', 'error', message, line),
+function recordFindings(record: ParsedRecord): RecordVerificationFinding[] {
+  const findings: RecordVerificationFinding[] = record.faults.map(({ line, message }) =>
+    createRecordFinding('record', 'error', message, line),
   );
   const count = record.lines.length.toString();
-  if (findings.length === 0) findings.push(createVerifyFinding('record', 'ok', `${count} events, hash chain intact`));
+  if (findings.length === 0) findings.push(createRecordFinding('record', 'ok', `${count} events, hash chain intact`));
   if (!record.closed)
-    findings.push(createVerifyFinding('record', 'error', 'the ceremony is not closed: events could still be added'));
-  for (const { line, message } of record.notes) findings.push(createVerifyFinding('record', 'note', message, line));
+    findings.push(createRecordFinding('record', 'error', 'the ceremony is not closed: events could still be added'));
+  for (const { line, message } of record.notes) findings.push(createRecordFinding('record', 'note', message, line));
   const exceptions = record.lines.filter(({ event }) => event === 'exception').length;
   if (exceptions > 0) {
     findings.push(
-      createVerifyFinding(
+      createRecordFinding(
         'record',
         'note',
         formatCount(exceptions, 'recorded exception: review it', 'recorded exceptions: review them'),
@@ -135,12 +135,12 @@ function recordFindings(record: ParsedRecord): VerifyFinding[] {
   return findings;
 }
 
-function headFindings(record: ParsedRecord, head: string | undefined): VerifyFinding[] {
+function headFindings(record: ParsedRecord, head: string | undefined): RecordVerificationFinding[] {
   if (head === undefined) return [];
   return matchesDigest(head, record.head)
-    ? [createVerifyFinding('head', 'ok', "the record's hash matches --head")]
+    ? [createRecordFinding('head', 'ok', "the record's hash matches --head")]
     : [
-        createVerifyFinding(
+        createRecordFinding(
           'head',
           'error',
           "the record's hash does NOT match --head: wrong record, or a typing error",
@@ -148,13 +148,13 @@ function headFindings(record: ParsedRecord, head: string | undefined): VerifyFin
       ];
 }
 
-async function outputFindings(place: RecordLocation, record: ParsedRecord): Promise<VerifyFinding[]> {
-  const findings: VerifyFinding[] = [];
+async function outputFindings(place: RecordLocation, record: ParsedRecord): Promise<RecordVerificationFinding[]> {
+  const findings: RecordVerificationFinding[] = [];
   const fail = (text: string, line?: number): void => {
-    findings.push(createVerifyFinding('outputs', 'error', text, line));
+    findings.push(createRecordFinding('outputs', 'error', text, line));
   };
   const note = (text: string): void => {
-    findings.push(createVerifyFinding('outputs', 'note', text));
+    findings.push(createRecordFinding('outputs', 'note', text));
   };
   const text = await readIfThere(join(place.folder, CHECKSUMS_FILE));
   if (text === undefined) fail(`${CHECKSUMS_FILE} is missing or unreadable`);
@@ -192,7 +192,7 @@ async function outputFindings(place: RecordLocation, record: ParsedRecord): Prom
   }
   if (findings.every(({ severity }) => severity !== 'error')) {
     findings.unshift(
-      createVerifyFinding(
+      createRecordFinding(
         'outputs',
         'ok',
         `${sums.size} files unchanged, ${Object.keys(outputs).length} of them covered by the record`,
@@ -205,22 +205,22 @@ async function outputFindings(place: RecordLocation, record: ParsedRecord): Prom
 function roleFindings(
   { require = [], allowedSigners }: RecordVerificationOptions,
   people: readonly Participant[],
-  signers: readonly SignerResult[],
-): VerifyFinding[] {
+  signers: readonly ParticipantSignatureResult[],
+): RecordVerificationFinding[] {
   const signed = new Set(signers.filter(({ signature }) => signature === 'signed').map(({ name }) => name));
-  const findings: VerifyFinding[] = [];
+  const findings: RecordVerificationFinding[] = [];
   for (const role of new Set(require)) {
     const holders = people.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
     const missing = holders.filter((name) => !signed.has(name));
     if (holders.length === 0)
-      findings.push(createVerifyFinding('roles', 'error', `no ${role} took part in the ceremony`));
+      findings.push(createRecordFinding('roles', 'error', `no ${role} took part in the ceremony`));
     else if (missing.length > 0)
-      findings.push(createVerifyFinding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
-    else findings.push(createVerifyFinding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
+      findings.push(createRecordFinding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
+    else findings.push(createRecordFinding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
   }
   if (allowedSigners !== undefined && signed.size === 0) {
     findings.push(
-      createVerifyFinding('signatures', 'error', 'no key in the allowed signers file has signed this record'),
+      createRecordFinding('signatures', 'error', 'no key in the allowed signers file has signed this record'),
     );
   }
   return findings;
@@ -250,5 +250,5 @@ function ignoreFile(error: unknown): undefined {
 }
 
 function printable(name: string): string {
-  return toSignerName(name) === '' ? 'a file' : name.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
+  return toSignatureFileStem(name) === '' ? 'a file' : name.replaceAll(/\p{Cc}|\p{Cf}/gu, '?');
 }

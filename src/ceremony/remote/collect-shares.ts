@@ -1,20 +1,20 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { InvitationProgress, RemoteCustodians } from './custodians.ts';
-import { checkReceipt, isLateReceipt, type ReceiptSigner } from './verify-receipt.ts';
-import type { Invitation } from './invitation.ts';
-import { createInvitation, recordLateTickets } from './create-invitation.ts';
-import { saveLateReceipt, saveReceipt, loadSavedReceipts } from './receipt-store.ts';
+import type { CeremonyInvitationProgress, RemoteCustodians } from './custodians.ts';
+import { verifyCustodianReceipt, isLateCustodianReceipt, type AuthorisedReceiptSigner } from './verify-receipt.ts';
+import type { CeremonyInvitation } from './invitation.ts';
+import { createCeremonyInvitation, recordLateCustodianTokens } from './create-invitation.ts';
+import { saveLateCustodianReceipt, saveCustodianReceipt, loadCustodianReceiptsFromRecord } from './receipt-store.ts';
 import {
-  formatReceiptResponses,
+  formatReceiptPeerResponses,
   mayCountTowardThreshold,
-  parseReceipt,
-  type ReceiptBody,
-  hashReceiptLine,
+  parseCustodianReceipt,
+  type CustodianReceiptBody,
+  hashCustodianReceiptLine,
 } from './receipt.ts';
 import type { CustodianTask } from './custodian-task.ts';
-import { isTurnRequest, ShareSubmissionQueue } from './submission-queue.ts';
+import { isShareSubmissionTurnRequest, ShareSubmissionQueue } from './submission-queue.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** A receipt travels slower than a share: only after this is it called missing. */
@@ -44,12 +44,12 @@ interface RemoteCollectionOptions {
   readonly task: CustodianTask;
   readonly set: ShareSet;
   /** Whose receipts count; the roster's holders when left out. */
-  readonly signers?: readonly ReceiptSigner[];
+  readonly signers?: readonly AuthorisedReceiptSigner[];
   /** The generation of the shares that a proof is about. */
   readonly generation?: number | undefined;
-  look(held: readonly ReceiptBody[]): Promise<ShareCollectionStatus>;
+  look(held: readonly CustodianReceiptBody[]): Promise<ShareCollectionStatus>;
   /** One more check of a genuine receipt before it is kept. Its error refuses the receipt. */
-  readonly admit?: (receipt: ReceiptBody) => Promise<void>;
+  readonly admit?: (receipt: CustodianReceiptBody) => Promise<void>;
 }
 
 interface RemoteCollectionResult {
@@ -58,7 +58,7 @@ interface RemoteCollectionResult {
    * that no other will come.
    */
   readonly kind: 'over' | 'fell' | 'lost' | 'nobody';
-  readonly receipts: readonly ReceiptBody[];
+  readonly receipts: readonly CustodianReceiptBody[];
 }
 
 /**
@@ -73,7 +73,7 @@ export async function collectRemoteShares(
   gathering: RemoteCollectionOptions,
 ): Promise<RemoteCollectionResult> {
   const signers = gathering.signers ?? listReceiptSigners(gathering.set);
-  const invitation = await createInvitation(run, remote, gathering, signers);
+  const invitation = await createCeremonyInvitation(run, remote, gathering, signers);
   const receipts: Receipts = {
     held: await loadEarlierReceipts(run, invitation),
     refused: [],
@@ -92,12 +92,15 @@ export async function collectRemoteShares(
 
 /** The receipts of one invitation so far. */
 interface Receipts {
-  readonly held: ReceiptBody[];
-  readonly refused: InvitationProgress['refused'];
+  readonly held: CustodianReceiptBody[];
+  readonly refused: CeremonyInvitationProgress['refused'];
   readonly turns: ShareSubmissionQueue;
 }
 
-function describeProgress(state: InvitationProgress['state'], { held, refused, turns }: Receipts): InvitationProgress {
+function describeProgress(
+  state: CeremonyInvitationProgress['state'],
+  { held, refused, turns }: Receipts,
+): CeremonyInvitationProgress {
   const received = held.map(({ custodian }) => custodian);
   return { state, received, turns: turns.granted, refused: refused.slice(-MAX_REPORTED_REFUSALS) };
 }
@@ -105,8 +108,8 @@ function describeProgress(state: InvitationProgress['state'], { held, refused, t
 async function collectReceipts(
   run: CeremonyContext,
   remote: RemoteCustodians,
-  invitation: Invitation,
-  gathering: RemoteCollectionOptions & { readonly signers: readonly ReceiptSigner[] },
+  invitation: CeremonyInvitation,
+  gathering: RemoteCollectionOptions & { readonly signers: readonly AuthorisedReceiptSigner[] },
   receipts: Receipts,
 ): Promise<RemoteCollectionResult> {
   const { held, turns } = receipts;
@@ -128,7 +131,7 @@ async function collectReceipts(
     if (over && overAt === 0) overAt = Date.now();
     const isOvertaken = over && mayBeOvertaken(gathering.signers, held, counted);
     if (over && missing <= 0 && !(isOvertaken && Date.now() - overAt < CLEAR_RECEIPT_WAIT_MS)) {
-      await recordLateTickets(run, invitation);
+      await recordLateCustodianTokens(run, invitation);
       return { kind: 'over', receipts: held };
     }
     if (missing > 0 && fellAt === undefined && counted !== said && Date.now() - movedAt > MISSING_RECEIPT_NOTICE_MS) {
@@ -143,7 +146,7 @@ async function collectReceipts(
       if (!over) return { kind: 'nobody', receipts: held };
       return missing > 0 ? await recordMissingReceipts(run, held, missing) : { kind: 'over', receipts: held };
     }
-    if (isTurnRequest(text)) {
+    if (isShareSubmissionTurnRequest(text)) {
       turns.request(text);
       continue;
     }
@@ -153,7 +156,11 @@ async function collectReceipts(
 }
 
 /** Whether an unclear receipt may be standing in for a clear one that is still on its way. */
-function mayBeOvertaken(signers: readonly ReceiptSigner[], held: readonly ReceiptBody[], counted: number): boolean {
+function mayBeOvertaken(
+  signers: readonly AuthorisedReceiptSigner[],
+  held: readonly CustodianReceiptBody[],
+  counted: number,
+): boolean {
   const clear = held.filter(({ said }) => said.some(({ answer }) => answer !== 'unclear' && answer !== 'refused'));
   return clear.length < counted && held.length < signers.length;
 }
@@ -161,19 +168,19 @@ function mayBeOvertaken(signers: readonly ReceiptSigner[], held: readonly Receip
 /** Receipts from before an interruption that still count; whoever proves is asked again for what was not accepted. */
 async function loadEarlierReceipts(
   run: CeremonyContext,
-  { task: { give, nonce }, round }: Invitation,
-): Promise<ReceiptBody[]> {
+  { task: { give, nonce }, round }: CeremonyInvitation,
+): Promise<CustodianReceiptBody[]> {
   if (give === 'proof') return [];
-  const kept = await loadSavedReceipts(run);
+  const kept = await loadCustodianReceiptsFromRecord(run);
   return kept.filter((one) => one.give === give && one.nonce === nonce && one.round === round);
 }
 
-function reportsWrongShares({ said }: ReceiptBody): boolean {
+function reportsWrongShares({ said }: CustodianReceiptBody): boolean {
   return said.some(({ answer }) => answer === 'wrong set');
 }
 
 /** Those who hold these shares, with what their receipts must say of them. */
-function listReceiptSigners({ roster, name }: ShareSet): readonly ReceiptSigner[] {
+function listReceiptSigners({ roster, name }: ShareSet): readonly AuthorisedReceiptSigner[] {
   if (roster === undefined) {
     throw new QuorateError(
       'roster-invalid',
@@ -193,30 +200,30 @@ function listReceiptSigners({ roster, name }: ShareSet): readonly ReceiptSigner[
 async function processReceipt(
   run: CeremonyContext,
   remote: RemoteCustodians,
-  invitation: Invitation,
-  { signers, admit }: RemoteCollectionOptions & { readonly signers: readonly ReceiptSigner[] },
+  invitation: CeremonyInvitation,
+  { signers, admit }: RemoteCollectionOptions & { readonly signers: readonly AuthorisedReceiptSigner[] },
   { held, refused }: Receipts,
   text: string,
 ): Promise<void> {
   let who: string | undefined;
   try {
-    const receipt = parseReceipt(text);
+    const receipt = parseCustodianReceipt(text);
     who = receipt.body.custodian;
     const key = await remote.signer(receipt);
     const everybody = [...signers, ...(run.roster?.shares ?? [])];
-    if (isLateReceipt(run, invitation, everybody, receipt, key)) {
-      await saveLateReceipt(run, receipt, key ?? '');
+    if (isLateCustodianReceipt(run, invitation, everybody, receipt, key)) {
+      await saveLateCustodianReceipt(run, receipt, key ?? '');
       run.people.say(`  receipt of ${who}, for an earlier invitation: saved with the record`);
       return;
     }
-    const { ssh = '' } = checkReceipt(run, invitation, signers, held, receipt, key);
+    const { ssh = '' } = verifyCustodianReceipt(run, invitation, signers, held, receipt, key);
     await admit?.(receipt.body);
-    await saveReceipt(run, receipt, ssh);
+    await saveCustodianReceipt(run, receipt, ssh);
     held.push(receipt.body);
-    run.people.say(`  receipt of ${who}: ${formatReceiptResponses(receipt.body).join('; ')}`);
+    run.people.say(`  receipt of ${who}: ${formatReceiptPeerResponses(receipt.body).join('; ')}`);
   } catch (error) {
     rethrowUnexpected(error);
-    refused.push({ digest: hashReceiptLine(text), code: error.code });
+    refused.push({ digest: hashCustodianReceiptLine(text), code: error.code });
     await run.record({ event: 'share.refused', who, reason: error.code });
     run.people.say(`  refused: ${error.message}`);
     if (error.hint !== undefined) run.people.say(`  ${error.hint}`);
@@ -240,7 +247,7 @@ function reportMissingReceipts(
 
 async function recordMissingReceipts(
   run: CeremonyContext,
-  held: readonly ReceiptBody[],
+  held: readonly CustodianReceiptBody[],
   missing: number,
 ): Promise<RemoteCollectionResult> {
   await run.record({

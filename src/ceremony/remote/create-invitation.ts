@@ -1,21 +1,25 @@
 import { join } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { rethrowUnexpected, isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { rethrowUnexpected, isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { requireClusterLeader } from '../cluster/active-node.ts';
 import { type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
-import { type NamedRecordLine, filterRecordLines, getOpeningEvent } from '../record/events.ts';
+import { type RecordLineByEventName, filterRecordLines, getOpeningEvent } from '../record/events.ts';
 import { findAdministrator } from '../record/participants.ts';
 import { SCRIPT_FILE } from '../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { RemoteCustodians } from './custodians.ts';
-import type { ReceiptSigner } from './verify-receipt.ts';
-import { type SentInvitation, listSentInvitations, INVITATION_CHECK_CODE } from './sent-invitations.ts';
-import { type Invitation, hashInvitation, normaliseInvitation } from './invitation.ts';
-import { issueSessionTickets, shouldReissueTickets } from './session-tickets.ts';
-import { getTaskPurpose, type CustodianTask } from './custodian-task.ts';
-import { bindTicketsToInvitation, createTicketIssuer } from './tickets.ts';
+import type { AuthorisedReceiptSigner } from './verify-receipt.ts';
+import {
+  type SentCeremonyInvitation,
+  listSentCeremonyInvitations,
+  INVITATION_SENT_RECORD_CODE,
+} from './sent-invitations.ts';
+import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
+import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './session-tickets.ts';
+import { getCustodianTaskPurpose, type CustodianTask } from './custodian-task.ts';
+import { restrictCustodianTokensToInvitation, createCustodianTokenIssuer } from './tickets.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 
 /** What is true of every ticket, and what the report says. */
@@ -26,11 +30,11 @@ const NO_TICKETS_NOTICE =
   'This invitation has no tickets (temporary Vault tokens). If the server requires a token, each custodian needs their own credentials, or a ticket from quorate custodian ticket.';
 
 /** How often a set of shares has turned out wrong; a resumed ceremony counts the same. */
-export function countFailedShareRounds(run: CeremonyContext): number {
+export function countRejectedShareSets(run: CeremonyContext): number {
   return filterRecordLines(run.events, 'share.refused').filter(({ reason }) => reason === 'shares-wrong').length;
 }
 
-function currentStep(run: CeremonyContext): NamedRecordLine<'step.started'> {
+function currentStep(run: CeremonyContext): RecordLineByEventName<'step.started'> {
   const started = filterRecordLines(run.events, 'step.started').at(-1);
   if (started === undefined) throw new QuorateError('bug', 'a ceremony invitation was created before the first step');
   return started;
@@ -40,10 +44,10 @@ function currentStep(run: CeremonyContext): NamedRecordLine<'step.started'> {
  * The nonce of the last invitation in this step to give this, where it is this ceremony's own: with it a resumed
  * ceremony takes receipts for an invitation from before. Undefined where there is none, or something was issued since.
  */
-export function findReusableNonce(run: CeremonyContext, give: CustodianTask['give']): string | undefined {
+export function findResumableOperationNonce(run: CeremonyContext, give: CustodianTask['give']): string | undefined {
   const { id } = currentStep(run);
   const { namespace = '' } = run.cluster;
-  const before = listSentInvitations(run.events).filter((one) => one.namespace === namespace);
+  const before = listSentCeremonyInvitations(run.events).filter((one) => one.namespace === namespace);
   const last = before.findLast((one) => one.give === give && one.step === id);
   const issued = run.events.findLastIndex(({ event }) => event === 'share.issued');
   return last === undefined || last.index < issued ? undefined : last.nonce;
@@ -53,7 +57,7 @@ export function findReusableNonce(run: CeremonyContext, give: CustodianTask['giv
  * Signs and records an invitation, with tickets that work for it.
  * @throws QuorateError `roster-invalid` when nobody has an SSH key.
  */
-export async function createInvitation(
+export async function createCeremonyInvitation(
   run: CeremonyContext,
   remote: RemoteCustodians,
   {
@@ -61,8 +65,8 @@ export async function createInvitation(
     set,
     generation,
   }: { readonly task: CustodianTask; readonly set: ShareSet; readonly generation?: number | undefined },
-  signers: readonly ReceiptSigner[],
-): Promise<Invitation> {
+  signers: readonly AuthorisedReceiptSigner[],
+): Promise<CeremonyInvitation> {
   const without = signers.filter(({ ssh }) => ssh === undefined).map(({ holder }) => holder);
   if (without.length === signers.length) {
     throw new QuorateError(
@@ -78,14 +82,14 @@ export async function createInvitation(
   const surveys = await fetchClusterStatus(run);
   const clusterId = surveys.find(({ seal }) => seal?.clusterId !== undefined)?.seal?.clusterId;
   await provideTickets(run, remote, task, surveys);
-  const draft: Invitation = {
+  const draft: CeremonyInvitation = {
     invitation: 1,
     ceremony,
     ...omitUndefined({ administrator: findAdministrator(run.events), namespace: run.cluster.namespace }),
     script: await readTextFile(join(run.folder, SCRIPT_FILE)),
     step: { number: started.step, id: started.id, title: started.title },
     task,
-    round: countFailedShareRounds(run),
+    round: countRejectedShareSets(run),
     ...omitUndefined({ clusterId }),
     peers: run.cluster.peers.map(({ name, certificate }) => ({
       name,
@@ -96,15 +100,15 @@ export async function createInvitation(
     rehearsal: ceremony.includes('-rehearsal-'),
     ...omitUndefined({ generation, tickets: remote.tickets?.tickets }),
   };
-  const invitation = remote.key.sign('invitation', normaliseInvitation(draft));
+  const invitation = remote.key.sign('invitation', normaliseCeremonyInvitation(draft));
   const { give, nonce } = task;
   await run.record({
     event: 'check',
-    code: INVITATION_CHECK_CODE,
+    code: INVITATION_SENT_RECORD_CODE,
     ok: true,
     finding: `custodians were invited to take part from their own machines (${give})`,
     facts: {
-      digest: hashInvitation(invitation),
+      digest: hashCeremonyInvitation(invitation),
       give,
       step: started.id,
       nonce,
@@ -125,11 +129,11 @@ async function provideTickets(
 ): Promise<void> {
   const active = surveys.find(({ state }) => state === 'active')?.peer;
   if (active === undefined || run.cluster.namespace !== undefined) return;
-  if (remote.tickets !== undefined && !shouldReissueTickets(remote.tickets)) return;
-  const earlier = listSentInvitations(run.events).filter(({ namespace }) => namespace === '');
-  if (![{ give, namespace: '' }, ...earlier].some(requiresTickets)) return;
+  if (remote.tickets !== undefined && !shouldReissueCustodianTokens(remote.tickets)) return;
+  const earlier = listSentCeremonyInvitations(run.events).filter(({ namespace }) => namespace === '');
+  if (![{ give, namespace: '' }, ...earlier].some(requiresCustodianTokens)) return;
   try {
-    remote.tickets = (await issueSessionTickets(run, active)) ?? remote.tickets;
+    remote.tickets = (await issueTokensToAllCustodians(run, active)) ?? remote.tickets;
     if (remote.tickets !== undefined) await recordTicketUse(run);
     // A resumed ceremony has no preflight, and may have begun without remote custodians.
     else if (filterRecordLines(run.events, 'ceremony.resumed').length > 0) run.people.say(`  ${NO_TICKETS_NOTICE}`);
@@ -148,27 +152,30 @@ async function recordTicketUse(run: CeremonyContext): Promise<void> {
 }
 
 /** Whether a ticket is of use for what was asked: of a namespace nobody sees anything without a token. */
-export function requiresTickets({ give, namespace }: Pick<SentInvitation, 'give' | 'namespace'>): boolean {
+export function requiresCustodianTokens({
+  give,
+  namespace,
+}: Pick<SentCeremonyInvitation, 'give' | 'namespace'>): boolean {
   return namespace !== '' || ['rotation', 'verification', 'root-token'].includes(give);
 }
 
 /** Says in the record that there are tickets, should they have been issued after the invitation. Never throws for a server's fault. */
-export async function recordLateTickets(run: CeremonyContext, invitation: Invitation): Promise<void> {
+export async function recordLateCustodianTokens(run: CeremonyContext, invitation: CeremonyInvitation): Promise<void> {
   await bindTickets(run, invitation).catch((error: unknown) => {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
   });
 }
 
-async function bindTickets(run: CeremonyContext, invitation: Invitation): Promise<void> {
+async function bindTickets(run: CeremonyContext, invitation: CeremonyInvitation): Promise<void> {
   const { namespace, home = '' } = run.cluster;
-  if (!requiresTickets({ give: invitation.task.give, namespace: namespace ?? '' })) return;
+  if (!requiresCustodianTokens({ give: invitation.task.give, namespace: namespace ?? '' })) return;
   const peer = await requireClusterLeader(run);
-  const purpose = getTaskPurpose(invitation.task);
+  const purpose = getCustodianTaskPurpose(invitation.task);
   if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, run.signal))) return;
   const session = await run.login(peer);
   try {
-    const bound = await bindTicketsToInvitation(
-      createTicketIssuer(session.inNamespace(home), run.folder),
+    const bound = await restrictCustodianTokensToInvitation(
+      createCustodianTokenIssuer(session.inNamespace(home), run.folder),
       invitation,
       home,
     );

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import type { EndpointPurpose } from '../../vault/cluster/server-product.ts';
+import type { ProductSpecificEndpointName } from '../../vault/cluster/server-product.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
 
 /**
@@ -47,9 +47,9 @@ export const custodianTaskSchema = v.variant('give', [
 export type CustodianTask = v.InferOutput<typeof custodianTaskSchema>;
 
 /** The kind of operation that the shares are for; undefined where they are for none: a seal, or nobody. */
-export function getTaskPurpose(
+export function getCustodianTaskPurpose(
   task: Pick<CustodianTask, 'give'> & { readonly purpose?: string },
-): EndpointPurpose | undefined {
+): ProductSpecificEndpointName | undefined {
   if (task.give === 'root-token') return 'generate-root';
-  return task.purpose as EndpointPurpose | undefined;
+  return task.purpose as ProductSpecificEndpointName | undefined;
 }

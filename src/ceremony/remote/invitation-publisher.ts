@@ -3,12 +3,12 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { Roster } from '../roster/schema.ts';
-import type { InvitationProgress } from './custodians.ts';
-import { type Invitation, hashInvitation, renderInvitation } from './invitation.ts';
-import { buildFarewellMessage, isFarewellMessage, KvMailbox } from './mailbox.ts';
-import type { SessionSigningKey } from './session-key.ts';
-import { writeSharedFile } from './exchange-folder.ts';
-import { renderStatusMessage, buildStatusFileName } from './status-message.ts';
+import type { CeremonyInvitationProgress } from './custodians.ts';
+import { type CeremonyInvitation, hashCeremonyInvitation, renderCeremonyInvitation } from './invitation.ts';
+import { buildFinalStatusAcknowledgement, isFinalStatusAcknowledgement, CeremonyKvMailbox } from './mailbox.ts';
+import type { CeremonySessionSigningKey } from './session-key.ts';
+import { writeExchangeFolderFile } from './exchange-folder.ts';
+import { renderStatusMessage, buildCeremonyStatusFileName } from './status-message.ts';
 
 /** An open `join` polls the mailbox every second. */
 const MIN_FAREWELL_WAIT_MS = 2500;
@@ -20,20 +20,20 @@ interface BroadcastOptions extends Pick<CeremonyContext, 'cluster' | 'login'> {
 }
 
 /** Publishes the latest invitation and its status in the folder and, if it has tickets, in the cluster's mailbox. */
-export class InvitationPublisher {
-  readonly #key: SessionSigningKey;
+export class CeremonyInvitationPublisher {
+  readonly #key: CeremonySessionSigningKey;
   readonly #options: BroadcastOptions;
   readonly #receipts: string[] = [];
   readonly #farewells = new Set<string>();
   /** The custodians who have taken part, and so are probably still waiting. */
   readonly #participants = new Set<string>();
-  #invitation: Invitation | undefined;
-  #mailbox: KvMailbox | undefined;
+  #invitation: CeremonyInvitation | undefined;
+  #mailbox: CeremonyKvMailbox | undefined;
   /** The messages that the mailbox has not taken yet, because the cluster was sealed or unreachable. */
   #unpublished: readonly string[] | undefined;
   #hasMailboxUsers = false;
 
-  constructor(key: SessionSigningKey, options: BroadcastOptions) {
+  constructor(key: CeremonySessionSigningKey, options: BroadcastOptions) {
     this.#key = key;
     this.#options = options;
   }
@@ -47,18 +47,22 @@ export class InvitationPublisher {
   }
 
   /** @returns the invitation's file. */
-  async invite(invitation: Invitation, progress: InvitationProgress): Promise<string> {
+  async invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<string> {
     const { folder, cluster, login } = this.#options;
     const { ceremony, step, tickets = [] } = invitation;
     this.#invitation = invitation;
-    if (tickets.length > 0) this.#mailbox ??= new KvMailbox(ceremony, cluster.peers, login);
+    if (tickets.length > 0) this.#mailbox ??= new CeremonyKvMailbox(ceremony, cluster.peers, login);
     await this.report(progress);
-    const digest = hashInvitation(invitation).slice('sha256:'.length, 'sha256:'.length + 8);
-    return writeSharedFile(folder, `${step.number}-${step.id}-${digest}.invitation`, renderInvitation(invitation));
+    const digest = hashCeremonyInvitation(invitation).slice('sha256:'.length, 'sha256:'.length + 8);
+    return writeExchangeFolderFile(
+      folder,
+      `${step.number}-${step.id}-${digest}.invitation`,
+      renderCeremonyInvitation(invitation),
+    );
   }
 
   /** Never fails: a custodian who misses a status message is asked to hand over the receipt by hand. */
-  async report(progress: InvitationProgress, roster?: Roster): Promise<void> {
+  async report(progress: CeremonyInvitationProgress, roster?: Roster): Promise<void> {
     const invitation = this.#invitation;
     if (invitation?.session === undefined) return;
     for (const name of progress.received) this.#participants.add(name);
@@ -71,8 +75,10 @@ export class InvitationPublisher {
       ...omitUndefined({ roster }),
     };
     const line = renderStatusMessage(this.#key.sign('status', status));
-    await writeSharedFile(this.#options.folder, buildStatusFileName(ceremony), line).catch(rethrowUnexpected);
-    this.#unpublished = [renderInvitation(invitation), line];
+    await writeExchangeFolderFile(this.#options.folder, buildCeremonyStatusFileName(ceremony), line).catch(
+      rethrowUnexpected,
+    );
+    this.#unpublished = [renderCeremonyInvitation(invitation), line];
     await this.#flush();
   }
 
@@ -90,7 +96,7 @@ export class InvitationPublisher {
     const start = Date.now();
     const limit = state === 'complete' ? MAX_FAREWELL_WAIT_MS : MIN_FAREWELL_WAIT_MS;
     const haveAllLeft = (): boolean =>
-      [...this.#participants].every((name) => this.#farewells.has(buildFarewellMessage(key, name)));
+      [...this.#participants].every((name) => this.#farewells.has(buildFinalStatusAcknowledgement(key, name)));
     while (this.#hasMailboxUsers && Date.now() - start < (haveAllLeft() ? MIN_FAREWELL_WAIT_MS : limit)) {
       await sleep(POLL_INTERVAL_MS);
       await this.#poll();
@@ -107,7 +113,7 @@ export class InvitationPublisher {
     await this.#flush();
     for (const line of (await this.#mailbox?.collect()) ?? []) {
       this.#hasMailboxUsers = true;
-      if (isFarewellMessage(line)) this.#farewells.add(line);
+      if (isFinalStatusAcknowledgement(line)) this.#farewells.add(line);
       else this.#receipts.push(line);
     }
   }

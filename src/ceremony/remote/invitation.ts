@@ -3,8 +3,8 @@ import { QuorateError } from '../../core/errors.ts';
 import { canonicalJson, sha256 } from '../record/line-format.ts';
 import { digestToPgpWords } from '../record/pgp-word-list.ts';
 import { rosterSchema } from '../roster/schema.ts';
-import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './line-encoding.ts';
-import { hasValidSessionSignature, sessionSignatureSchema } from './session-key.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './line-encoding.ts';
+import { hasValidSessionSignature, ceremonySessionSignatureSchema } from './session-key.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
 import { custodianTaskSchema } from './custodian-task.ts';
 
@@ -43,30 +43,30 @@ const invitation = v.strictObject({
   /** Armoured OpenPGP messages, each with one custodian's ticket. */
   tickets: v.optional(v.array(v.strictObject({ holder: personNameSchema, ciphertext: v.string() }))),
   /** Missing in the invitations of versions whose `join` took part in one step only. */
-  session: v.optional(sessionSignatureSchema),
+  session: v.optional(ceremonySessionSignatureSchema),
 });
 
-export type Invitation = v.InferOutput<typeof invitation>;
+export type CeremonyInvitation = v.InferOutput<typeof invitation>;
 
 const KIND = 'quorate-invitation';
 /** 96 bits: more than anybody can search for, few enough to be read over a telephone. */
 const VERIFICATION_WORD_COUNT = 12;
 
 /** Returns the invitation as a custodian will parse it, so that its signature holds there. @throws QuorateError `bug`. */
-export function normaliseInvitation(one: Invitation): Invitation {
+export function normaliseCeremonyInvitation(one: CeremonyInvitation): CeremonyInvitation {
   const checked = v.safeParse(invitation, one);
   if (checked.success) return checked.output;
   throw new QuorateError('bug', 'a ceremony invitation does not match its schema');
 }
 
 /** The one line. @throws QuorateError `bug` when a field is not what it must be. */
-export function renderInvitation(one: Invitation): string {
-  return encodeMessageLine(KIND, canonicalJson(normaliseInvitation(one)));
+export function renderCeremonyInvitation(one: CeremonyInvitation): string {
+  return encodePasteableMessage(KIND, canonicalJson(normaliseCeremonyInvitation(one)));
 }
 
 /** @throws QuorateError `invitation-invalid`; nothing of the line is quoted, for it could be a share. */
-export function parseInvitation(line: string): Invitation {
-  const checked = v.safeParse(invitation, parseJsonOrUndefined(decodeMessageLine(KIND, line)));
+export function parseCeremonyInvitation(line: string): CeremonyInvitation {
+  const checked = v.safeParse(invitation, parseJsonOrUndefined(decodePasteableMessage(KIND, line)));
   if (checked.success) {
     const { session } = checked.output;
     if (session === undefined || hasValidSessionSignature('invitation', { ...checked.output, session }))
@@ -81,13 +81,13 @@ export function parseInvitation(line: string): Invitation {
 }
 
 /** The SHA-256 of all that an invitation says. */
-export function hashInvitation(one: Invitation): string {
+export function hashCeremonyInvitation(one: CeremonyInvitation): string {
   return sha256(canonicalJson(one));
 }
 
 /** The digest of the parts that all invitations of one session share: the ceremony, its script and the signing key. */
-export function hashInvitationSession(one: Invitation): string {
-  if (one.session === undefined) return hashInvitation(one);
+export function hashInvitationSessionFields(one: CeremonyInvitation): string {
+  if (one.session === undefined) return hashCeremonyInvitation(one);
   const { ceremony, administrator = '', rehearsal, session } = one;
   return sha256(
     canonicalJson([ceremony, hashInvitationScript(one), administrator, rehearsal, session.key, session.started]),
@@ -95,12 +95,12 @@ export function hashInvitationSession(one: Invitation): string {
 }
 
 /** The words that the administrator and the custodian compare over the telephone, once for a session. */
-export function deriveVerificationWords(one: Invitation): readonly string[] {
-  return digestToPgpWords(hashInvitationSession(one)).slice(0, VERIFICATION_WORD_COUNT);
+export function deriveVerificationWords(one: CeremonyInvitation): readonly string[] {
+  return digestToPgpWords(hashInvitationSessionFields(one)).slice(0, VERIFICATION_WORD_COUNT);
 }
 
 /** Whether what a person typed names all of the words. */
-export function matchesVerificationWords(said: string, one: Invitation): boolean {
+export function matchesVerificationWords(said: string, one: CeremonyInvitation): boolean {
   return (
     said
       .trim()
@@ -110,6 +110,6 @@ export function matchesVerificationWords(said: string, one: Invitation): boolean
   );
 }
 
-export function hashInvitationScript(one: Pick<Invitation, 'script'>): string {
+export function hashInvitationScript(one: Pick<CeremonyInvitation, 'script'>): string {
   return sha256(one.script);
 }

@@ -8,12 +8,12 @@ const MAX_DECODED_BYTES = 1 << 20;
  * One line of text that people paste and send as a file: `KIND:` and the packed text in base64url, which no chat
  * program breaks or beautifies.
  */
-export function encodeMessageLine(kind: string, text: string): string {
+export function encodePasteableMessage(kind: string, text: string): string {
   return `${kind}:${deflateRawSync(Buffer.from(text)).toString('base64url')}`;
 }
 
 /** The text of a line, blanks and line breaks from a paste left out; undefined when it is no such line. */
-export function decodeMessageLine(kind: string, line: string): string | undefined {
+export function decodePasteableMessage(kind: string, line: string): string | undefined {
   if (line.length > MAX_LINE_CHARACTERS) return undefined;
   const [, packed] = new RegExp(`^${kind}:([A-Za-z0-9_-]+)$`).exec(line.replaceAll(/\s/g, '')) ?? [];
   if (packed === undefined) return undefined;

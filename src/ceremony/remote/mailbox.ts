@@ -12,7 +12,7 @@ const REQUEST_TIMEOUT_MS = 3000;
 
 type Login = (peer: Peer) => Promise<PeerSession>;
 
-export class KvMailbox {
+export class CeremonyKvMailbox {
   readonly #ceremony: string;
   readonly #peers: Peer[];
   readonly #login: Login;
@@ -111,10 +111,10 @@ export class KvMailbox {
 }
 
 /** The message with which a custodian confirms the final status, after which their ticket can be revoked. */
-export const buildFarewellMessage = (sessionKey: string, custodian: string): string =>
+export const buildFinalStatusAcknowledgement = (sessionKey: string, custodian: string): string =>
   `quorate-farewell:${sha256(`${sessionKey} ${custodian}`).slice(-32)}`;
 
-export const isFarewellMessage = (line: string): boolean => line.startsWith('quorate-farewell:');
+export const isFinalStatusAcknowledgement = (line: string): boolean => line.startsWith('quorate-farewell:');
 
 function strings(value: unknown): readonly string[] {
   return Array.isArray(value) ? value.filter((item): item is string => typeof item === 'string') : [];

@@ -1,5 +1,5 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
-import type { EndpointPurpose } from '../../vault/cluster/server-product.ts';
+import type { ProductSpecificEndpointName } from '../../vault/cluster/server-product.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
@@ -8,16 +8,20 @@ import { withPeerSession } from '../cluster/active-node.ts';
 import { listScriptCustodians } from '../engine/load-script.ts';
 import type { ParticipantInteraction } from '../people/interaction.ts';
 import { checkNewCustodiansHaveSshKeys, checkQuorumHasSshKeys } from '../rotation/preflight.ts';
-import type { CommonScript, Custodian } from '../engine/script-schema.ts';
+import type { BaseCeremonyScript, Custodian } from '../engine/script-schema.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
-import { findTicketEncryptionKeys } from './ticket-keys.ts';
-import { TICKET_SETUP_HINT, findTicketRoleProblem, type TicketProblem } from './ticket-role-check.ts';
+import { findCustodianTokenEncryptionKeys } from './ticket-keys.ts';
+import {
+  CUSTODIAN_TOKEN_SETUP_HINT,
+  findCustodianTokenRoleProblem,
+  type CustodianTokenSetupProblem,
+} from './ticket-role-check.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
 
 const SSH_KEYS_FINDING_CODE = 'ssh-keys';
-export const TICKETS_FINDING_CODE = 'tickets';
+export const CUSTODIAN_TOKENS_FINDING_CODE = 'tickets';
 
 const ADD_KEYS_HINT =
   "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
@@ -26,14 +30,14 @@ const MANUAL_TICKETS_HINT =
 
 interface RemoteCheck {
   readonly kind: CeremonyKind;
-  readonly script: CommonScript;
+  readonly script: BaseCeremonyScript;
   /** The findings of the kind's own preflight. */
   readonly findings: readonly PreflightFinding[];
 }
 
 /**
  * Returns the findings that `--remote` adds. Changes nothing. If tickets cannot be issued, the finding with the code
- * `tickets` fails; the caller passes it to `downgradeTicketFailures` or `confirmWithoutTickets`, because custodians may have logins.
+ * `tickets` fails; the caller passes it to `downgradeCustodianTokenFailures` or `confirmProceedWithoutCustodianTokens`, because custodians may have logins.
  */
 export async function checkRemoteCustodians(
   run: PreflightContext,
@@ -53,7 +57,7 @@ export async function checkRemoteCustodians(
   if (run.cluster.namespace !== undefined) {
     const problem =
       'a namespace accepts shares only with a Vault token, and quorate issues these tokens (tickets) automatically only for a cluster';
-    return [...signing, failedCheck(TICKETS_FINDING_CODE, problem, MANUAL_TICKETS_HINT)];
+    return [...signing, failedCheck(CUSTODIAN_TOKENS_FINDING_CODE, problem, MANUAL_TICKETS_HINT)];
   }
   if (needs.operation === undefined) return signing;
   const active = surveys.find(({ state }) => state === 'active')?.peer;
@@ -62,7 +66,7 @@ export async function checkRemoteCustodians(
     return [
       ...signing,
       preflightNotice(
-        TICKETS_FINDING_CODE,
+        CUSTODIAN_TOKENS_FINDING_CODE,
         'Tickets (Vault tokens for custodians) were not checked: that needs an active node and working credentials.',
       ),
     ];
@@ -89,23 +93,26 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
 async function checkTickets(
   run: PreflightContext,
   active: Peer,
-  operation: EndpointPurpose,
+  operation: ProductSpecificEndpointName,
   custodians: readonly Custodian[],
 ): Promise<PreflightFinding> {
-  let role: TicketProblem | undefined;
+  let role: CustodianTokenSetupProblem | undefined;
   try {
     if (await allowsUnauthenticatedAccess(active, operation, run.signal)) {
-      return passedCheck(TICKETS_FINDING_CODE, 'custodians need no token: the server accepts their shares without one');
+      return passedCheck(
+        CUSTODIAN_TOKENS_FINDING_CODE,
+        'custodians need no token: the server accepts their shares without one',
+      );
     }
-    role = await withPeerSession(run, active, (session) => findTicketRoleProblem(session, run.signal));
+    role = await withPeerSession(run, active, (session) => findCustodianTokenRoleProblem(session, run.signal));
   } catch (error) {
     rethrowUnexpected(error);
     role = {
       problem: `the token role for custodians' tickets could not be checked: ${error.message}`,
-      fix: TICKET_SETUP_HINT,
+      fix: CUSTODIAN_TOKEN_SETUP_HINT,
     };
   }
-  const keys = await findTicketEncryptionKeys(run, custodians);
+  const keys = await findCustodianTokenEncryptionKeys(run, custodians);
   const { shares = [], threshold = 1 } = run.roster ?? {};
   const names = new Set([...shares.map(({ holder }) => holder), ...custodians.map(({ name }) => name)]);
   const without = [...names].filter((name) => !keys.has(name));
@@ -121,18 +128,18 @@ async function checkTickets(
   const problems = [...(role === undefined ? [] : [role]), ...(able < threshold ? [keyProblem] : [])];
   if (problems.length === 0)
     return passedCheck(
-      TICKETS_FINDING_CODE,
+      CUSTODIAN_TOKENS_FINDING_CODE,
       `${keys.size} of ${names.size} custodians can get a ticket (Vault token)${missing}`,
     );
   return failedCheck(
-    TICKETS_FINDING_CODE,
+    CUSTODIAN_TOKENS_FINDING_CODE,
     problems.map(({ problem }) => problem).join('; '),
     problems.map(({ fix }) => fix).join(' '),
   );
 }
 
 const isTicketProblem = ({ code, severity }: PreflightFinding): boolean =>
-  code === TICKETS_FINDING_CODE && severity === 'error';
+  code === CUSTODIAN_TOKENS_FINDING_CODE && severity === 'error';
 
 const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly string[] => [
   `Tickets (Vault tokens) cannot be issued automatically to remote custodians: ${finding}.`,
@@ -140,18 +147,18 @@ const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly str
 ];
 
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
-export function downgradeTicketFailures(findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
+export function downgradeCustodianTokenFailures(findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
   const unchecked =
     'Not checked whether the custodians have their own credentials, or will get tickets (Vault tokens) by hand.';
   return findings.flatMap((one) =>
     isTicketProblem(one)
-      ? [...explain(one), unchecked].map((line) => preflightNotice(TICKETS_FINDING_CODE, line))
+      ? [...explain(one), unchecked].map((line) => preflightNotice(CUSTODIAN_TOKENS_FINDING_CODE, line))
       : [one],
   );
 }
 
 /** Lets a failed ticket finding pass if the administrator confirms that the custodians authenticate in another way. */
-export async function confirmWithoutTickets(
+export async function confirmProceedWithoutCustodianTokens(
   findings: readonly PreflightFinding[],
   people: Pick<ParticipantInteraction, 'say'>,
   confirm: (question: string) => Promise<boolean>,
@@ -161,5 +168,5 @@ export async function confirmWithoutTickets(
   for (const line of explain(problem)) people.say(line);
   if (!(await confirm('Do they have their own credentials, or will you issue tickets by hand?'))) return findings;
   const confirmed = `the administrator confirmed that custodians have their own credentials or get tickets by hand (${problem.message})`;
-  return findings.map((one) => (one === problem ? passedCheck(TICKETS_FINDING_CODE, confirmed) : one));
+  return findings.map((one) => (one === problem ? passedCheck(CUSTODIAN_TOKENS_FINDING_CODE, confirmed) : one));
 }

@@ -5,15 +5,19 @@ import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, replaceFile } from '../../core/files/files.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { sha256 } from '../record/line-format.ts';
-import { toSignerName } from '../record/participants.ts';
-import { countFailedShareRounds } from './create-invitation.ts';
-import { isExpectedOldShareRejection, type Receipt, type ReceiptBody } from './receipt.ts';
+import { toSignatureFileStem } from '../record/participants.ts';
+import { countRejectedShareSets } from './create-invitation.ts';
+import { isExpectedOldShareRejection, type CustodianReceipt, type CustodianReceiptBody } from './receipt.ts';
 
 /** Below the ceremony's folder. */
 const RECEIPTS_FOLDER = 'receipts';
 
 /** Puts a checked receipt and its signature beside the record, as they were handed over, and records what it says. */
-export async function saveReceipt(run: CeremonyContext, receipt: Receipt, ssh: string): Promise<void> {
+export async function saveCustodianReceipt(
+  run: CeremonyContext,
+  receipt: CustodianReceipt,
+  ssh: string,
+): Promise<void> {
   const { body } = receipt;
   await writeReceipt(run, receipt, ssh, summariseResponses(body));
   for (const { peer, request, answer, progress, nonce } of body.said) {
@@ -33,18 +37,22 @@ export async function saveReceipt(run: CeremonyContext, receipt: Receipt, ssh: s
 }
 
 /** The same for one that counts no more. */
-export async function saveLateReceipt(run: CeremonyContext, receipt: Receipt, ssh: string): Promise<void> {
+export async function saveLateCustodianReceipt(
+  run: CeremonyContext,
+  receipt: CustodianReceipt,
+  ssh: string,
+): Promise<void> {
   await writeReceipt(run, receipt, ssh, `late; ${summariseResponses(receipt.body)}`);
 }
 
 async function writeReceipt(
   run: CeremonyContext,
-  { body, bytes, signature }: Receipt,
+  { body, bytes, signature }: CustodianReceipt,
   ssh: string,
   answer: string,
 ): Promise<void> {
   const number = run.events.filter(({ event }) => event === 'receipt').length + 1;
-  const file = `${RECEIPTS_FOLDER}/${number.toString().padStart(3, '0')}-${toSignerName(body.custodian)}.json`;
+  const file = `${RECEIPTS_FOLDER}/${number.toString().padStart(3, '0')}-${toSignatureFileStem(body.custodian)}.json`;
   await mkdir(join(run.folder, RECEIPTS_FOLDER), { recursive: true, mode: 0o700 });
   await replaceFile(join(run.folder, `${file}.sig`), signature);
   await replaceFile(join(run.folder, file), bytes);
@@ -52,10 +60,10 @@ async function writeReceipt(
 }
 
 /** What this ceremony has taken so far, sessions before an interruption included. @throws QuorateError `record-invalid`. */
-export async function loadSavedReceipts(
+export async function loadCustodianReceiptsFromRecord(
   run: Pick<CeremonyContext, 'events' | 'folder'>,
-): Promise<readonly ReceiptBody[]> {
-  const kept: ReceiptBody[] = [];
+): Promise<readonly CustodianReceiptBody[]> {
+  const kept: CustodianReceiptBody[] = [];
   for (const one of run.events) {
     if (one.event !== 'receipt') continue;
     const bytes = await readFileWithLimit(join(run.folder, one.file));
@@ -69,7 +77,7 @@ export async function loadSavedReceipts(
       );
     }
     // It was checked when it was taken.
-    kept.push(JSON.parse(new TextDecoder().decode(bytes)) as ReceiptBody);
+    kept.push(JSON.parse(new TextDecoder().decode(bytes)) as CustodianReceiptBody);
   }
   return kept;
 }
@@ -78,13 +86,16 @@ export async function loadSavedReceipts(
  * The receipts for shares given to this rotation since its set last turned out wrong, of all sessions.
  * @throws QuorateError `record-invalid`.
  */
-export async function loadRotationReceipts(run: CeremonyContext, nonce: string): Promise<readonly ReceiptBody[]> {
-  const round = countFailedShareRounds(run);
-  const kept = await loadSavedReceipts(run);
+export async function loadCustodianReceiptsForRotation(
+  run: CeremonyContext,
+  nonce: string,
+): Promise<readonly CustodianReceiptBody[]> {
+  const round = countRejectedShareSets(run);
+  const kept = await loadCustodianReceiptsFromRecord(run);
   return kept.filter((one) => one.give === 'rotation' && one.nonce === nonce && one.round === round);
 }
 
-function summariseResponses(body: ReceiptBody): string {
+function summariseResponses(body: CustodianReceiptBody): string {
   return body.said
     .map(({ peer, answer, progress }) => {
       const word = isExpectedOldShareRejection(body, answer) ? 'refused, as expected' : answer;

@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { canonicalJson, sha256 } from '../record/line-format.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
-import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './line-encoding.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './line-encoding.ts';
 import { custodianTaskSchema } from './custodian-task.ts';
 
 /**
@@ -68,12 +68,12 @@ const body = v.strictObject({
   piece: v.optional(v.strictObject({ enc: base64, ciphertext: base64 })),
 });
 
-export type ReceiptBody = v.InferOutput<typeof body>;
-export type ReceiptPeerResponse = v.InferOutput<typeof said>;
+export type CustodianReceiptBody = v.InferOutput<typeof body>;
+export type CustodianReceiptPeerResponse = v.InferOutput<typeof said>;
 
 /** A receipt as it was handed over; the signature is not checked yet. */
-export interface Receipt {
-  readonly body: ReceiptBody;
+export interface CustodianReceipt {
+  readonly body: CustodianReceiptBody;
   /** The signed bytes: canonical JSON and a newline. */
   readonly bytes: Uint8Array;
   /** In the armour of ssh-keygen. */
@@ -84,20 +84,20 @@ const KIND = 'quorate-receipt';
 const ARMOUR = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+-----END SSH SIGNATURE-----\n$/;
 
 /** The bytes that a custodian signs. @throws QuorateError `bug` when a field is not what it must be. */
-export function serialiseReceiptBody(one: ReceiptBody): Uint8Array {
+export function serialiseCustodianReceiptBody(one: CustodianReceiptBody): Uint8Array {
   if (!v.is(body, one)) throw new QuorateError('bug', "a custodian's receipt does not match its schema");
   return new TextEncoder().encode(`${canonicalJson(one)}\n`);
 }
 
 /** The one line. */
-export function renderReceipt({ bytes, signature }: Pick<Receipt, 'bytes' | 'signature'>): string {
+export function renderCustodianReceipt({ bytes, signature }: Pick<CustodianReceipt, 'bytes' | 'signature'>): string {
   const decode = (some: Uint8Array): string => new TextDecoder().decode(some);
-  return encodeMessageLine(KIND, JSON.stringify([decode(bytes), decode(signature)]));
+  return encodePasteableMessage(KIND, JSON.stringify([decode(bytes), decode(signature)]));
 }
 
 /** @throws QuorateError `receipt-invalid`; nothing of the line is quoted, for it could be a share. */
-export function parseReceipt(line: string): Receipt {
-  const parts = parseJsonOrUndefined(decodeMessageLine(KIND, line));
+export function parseCustodianReceipt(line: string): CustodianReceipt {
+  const parts = parseJsonOrUndefined(decodePasteableMessage(KIND, line));
   const [text, signature] = Array.isArray(parts) ? (parts as unknown[]) : [];
   if (typeof text === 'string' && typeof signature === 'string' && ARMOUR.test(signature)) {
     const checked = v.safeParse(body, parseJsonOrUndefined(text));
@@ -112,7 +112,7 @@ export function parseReceipt(line: string): Receipt {
 }
 
 /** A share that all servers have refused is none of those that they count. */
-export function mayCountTowardThreshold({ said }: ReceiptBody): boolean {
+export function mayCountTowardThreshold({ said }: CustodianReceiptBody): boolean {
   return said.some(({ answer }) => answer !== 'refused');
 }
 
@@ -120,17 +120,17 @@ export function mayCountTowardThreshold({ said }: ReceiptBody): boolean {
 export const RETIRE_OLD_SHARES_STEP = 'retire';
 
 export function isExpectedOldShareRejection(
-  { give, step }: Pick<ReceiptBody, 'give' | 'step'>,
-  answer: ReceiptPeerResponse['answer'],
+  { give, step }: Pick<CustodianReceiptBody, 'give' | 'step'>,
+  answer: CustodianReceiptPeerResponse['answer'],
 ): boolean {
   return answer === 'wrong set' && give === 'rotation' && step === RETIRE_OLD_SHARES_STEP;
 }
 
 /** Identifies a receipt in status messages, however its line was wrapped on the way. */
-export const hashReceiptLine = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
+export const hashCustodianReceiptLine = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
 
 /** What a receipt says, for people: one line a server. */
-export function formatReceiptResponses({ said, give, step }: ReceiptBody): readonly string[] {
+export function formatReceiptPeerResponses({ said, give, step }: CustodianReceiptBody): readonly string[] {
   return said.map(({ peer, answer, progress, why }) => {
     if (answer === 'elsewhere') {
       if (give === 'backup-piece') return `matches the backup manifest; encrypted to ${peer}`;

@@ -8,7 +8,7 @@ import { canonicalJson } from '../record/line-format.ts';
  * exists only in that process's memory: a resumed ceremony has a new key and new words.
  */
 
-export const sessionSignatureSchema = v.strictObject({
+export const ceremonySessionSignatureSchema = v.strictObject({
   key: v.pipe(v.string(), v.regex(/^[\w-]{43}$/)),
   /** Orders the sessions of one ceremony. */
   started: v.pipe(v.string(), v.isoTimestamp()),
@@ -17,16 +17,16 @@ export const sessionSignatureSchema = v.strictObject({
   signature: v.pipe(v.string(), v.regex(/^[\w-]{86}$/)),
 });
 
-export type SessionSignature = v.InferOutput<typeof sessionSignatureSchema>;
+export type CeremonySessionSignature = v.InferOutput<typeof ceremonySessionSignatureSchema>;
 
 type MessageKind = 'invitation' | 'status';
 
-export interface SessionSigningKey {
+export interface CeremonySessionSigningKey {
   /** Returns the message with the next sequence number and a signature. */
-  sign<T extends object>(kind: MessageKind, message: T): T & { readonly session: SessionSignature };
+  sign<T extends object>(kind: MessageKind, message: T): T & { readonly session: CeremonySessionSignature };
 }
 
-export function createSessionSigningKey(now = new Date()): SessionSigningKey {
+export function createCeremonySessionSigningKey(now = new Date()): CeremonySessionSigningKey {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
   const key = publicKey.export({ format: 'jwk' }).x ?? '';
   let sequence = 0;
@@ -41,7 +41,10 @@ export function createSessionSigningKey(now = new Date()): SessionSigningKey {
 }
 
 /** Checks a message's signature with the key that the message names. The caller decides whether to trust that key. */
-export function hasValidSessionSignature(kind: MessageKind, message: { readonly session: SessionSignature }): boolean {
+export function hasValidSessionSignature(
+  kind: MessageKind,
+  message: { readonly session: CeremonySessionSignature },
+): boolean {
   const { signature, ...session } = message.session;
   try {
     const key = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x: session.key }, format: 'jwk' });

@@ -5,11 +5,11 @@ import { toResponseError } from '../../vault/responses/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { withPeerSession } from '../cluster/active-node.ts';
 import { findRecordedChecks, getOpeningEvent, type RecordLine } from '../record/events.ts';
-import type { SessionTickets } from './custodians.ts';
-import { renderUnwrappedTicket } from './joining/ticket.ts';
-import { findTicketRoleProblem } from './ticket-role-check.ts';
-import { loadTicketEncryptionKeys } from './ticket-keys.ts';
-import { TICKET_ROLE, TICKET_TTL_SECONDS } from './ticket-role.ts';
+import type { EncryptedCustodianTokens } from './custodians.ts';
+import { renderUnwrappedCustodianToken } from './joining/ticket.ts';
+import { findCustodianTokenRoleProblem } from './ticket-role-check.ts';
+import { loadCustodianTokenEncryptionKeys } from './ticket-keys.ts';
+import { CUSTODIAN_TOKEN_ROLE, CUSTODIAN_TOKEN_TTL_SECONDS } from './ticket-role.ts';
 import { toAsciiRoleName } from './tickets.ts';
 
 /** Tickets of the fixed token role. They travel inside the invitations, each encrypted to its custodian's key. */
@@ -17,29 +17,33 @@ import { toAsciiRoleName } from './tickets.ts';
 /** The code of the record's entry for one ticket. */
 const TICKET_CHECK = 'ticket';
 /** Tickets are replaced an hour before they expire, so that none expires while an invitation is being answered. */
-const REISSUE_AFTER_MS = (TICKET_TTL_SECONDS - 3600) * 1000;
+const REISSUE_AFTER_MS = (CUSTODIAN_TOKEN_TTL_SECONDS - 3600) * 1000;
 const REVOKE_TIMEOUT_MS = 5000;
 
-export const shouldReissueTickets = ({ issuedAt }: SessionTickets): boolean => Date.now() - issuedAt > REISSUE_AFTER_MS;
+export const shouldReissueCustodianTokens = ({ issuedAt }: EncryptedCustodianTokens): boolean =>
+  Date.now() - issuedAt > REISSUE_AFTER_MS;
 
 /**
  * Issues a ticket to every custodian whose public key is found.
  * @returns undefined if the cluster has no ticket role that this login may use; the preflight has reported that.
  * @throws QuorateError `denied` if the role or its policy is not as quorate writes it.
  */
-export async function issueSessionTickets(run: CeremonyContext, active: Peer): Promise<SessionTickets | undefined> {
+export async function issueTokensToAllCustodians(
+  run: CeremonyContext,
+  active: Peer,
+): Promise<EncryptedCustodianTokens | undefined> {
   return withPeerSession(run, active, async (session) => {
-    const role = await session.request(...apiCall('getTokenRole', { role_name: TICKET_ROLE }));
+    const role = await session.request(...apiCall('getTokenRole', { role_name: CUSTODIAN_TOKEN_ROLE }));
     if (role.status !== 200) return undefined;
-    const changed = await findTicketRoleProblem(session, run.signal);
+    const changed = await findCustodianTokenRoleProblem(session, run.signal);
     if (changed !== undefined) throw new QuorateError('denied', changed.problem, { hint: changed.fix });
     const { id: ceremony } = getOpeningEvent(run.events);
-    const issued: SessionTickets = { issuedAt: Date.now(), tickets: [] };
-    for (const [holder, key] of await loadTicketEncryptionKeys(run)) {
+    const issued: EncryptedCustodianTokens = { issuedAt: Date.now(), tickets: [] };
+    for (const [holder, key] of await loadCustodianTokenEncryptionKeys(run)) {
       const { token, accessor } = await createToken(session, ceremony, holder);
       const finding = `a ticket was issued to ${holder}, encrypted to their OpenPGP key`;
       await run.record({ event: 'check', code: TICKET_CHECK, ok: true, finding, facts: { holder, accessor } });
-      const plaintext = Buffer.from(renderUnwrappedTicket({ ceremony, holder, token }));
+      const plaintext = Buffer.from(renderUnwrappedCustodianToken({ ceremony, holder, token }));
       const ciphertext = await run.tools.encryptToKey(plaintext, key).finally(() => plaintext.fill(0));
       issued.tickets.push({ holder, ciphertext });
     }
@@ -52,10 +56,10 @@ async function createToken(
   ceremony: string,
   holder: string,
 ): Promise<{ readonly token: string; readonly accessor: string }> {
-  const [method, path] = apiCall('tokenCreateRole', { role_name: TICKET_ROLE });
+  const [method, path] = apiCall('tokenCreateRole', { role_name: CUSTODIAN_TOKEN_ROLE });
   const reply = await session.request(method, path, {
-    policies: [TICKET_ROLE],
-    ttl: `${TICKET_TTL_SECONDS}s`,
+    policies: [CUSTODIAN_TOKEN_ROLE],
+    ttl: `${CUSTODIAN_TOKEN_TTL_SECONDS}s`,
     display_name: toAsciiRoleName(holder),
     meta: { ceremony, custodian: holder },
   });
@@ -66,12 +70,12 @@ async function createToken(
 }
 
 /** Returns the accessors of all tickets in a record, including those of sessions that were killed. */
-export function listTicketAccessors(events: readonly RecordLine[]): readonly string[] {
+export function listCustodianTokenAccessors(events: readonly RecordLine[]): readonly string[] {
   return findRecordedChecks(events, TICKET_CHECK).map(({ facts }) => String(facts?.['accessor'] ?? ''));
 }
 
 /** Revokes tickets and looks each one up again. @returns the accessors that are not known to be revoked. */
-export async function revokeSessionTickets(
+export async function revokeCustodianTokensByAccessor(
   session: PeerSession,
   accessors: readonly string[],
 ): Promise<readonly string[]> {

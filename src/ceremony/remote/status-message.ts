@@ -2,15 +2,15 @@ import * as v from 'valibot';
 import { canonicalJson } from '../record/line-format.ts';
 import { rosterSchema } from '../roster/schema.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
-import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from './line-encoding.ts';
-import { hasValidSessionSignature, sessionSignatureSchema } from './session-key.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './line-encoding.ts';
+import { hasValidSessionSignature, ceremonySessionSignatureSchema } from './session-key.ts';
 
 /** The administrator's signed message that tells an open `ceremony join` how the latest invitation stands. */
 
 const statusSchema = v.strictObject({
   status: v.literal(1),
   ceremony: v.string(),
-  session: sessionSignatureSchema,
+  session: ceremonySessionSignatureSchema,
   /** The sequence number of the latest invitation. */
   invitation: v.number(),
   /** `collecting` while that invitation wants shares, `working` between invitations. */
@@ -30,12 +30,12 @@ export type CeremonyStatusMessage = v.InferOutput<typeof statusSchema>;
 const KIND = 'quorate-status';
 
 export function renderStatusMessage(status: CeremonyStatusMessage): string {
-  return encodeMessageLine(KIND, canonicalJson(status));
+  return encodePasteableMessage(KIND, canonicalJson(status));
 }
 
 /** Returns undefined unless the line is a status message with a valid signature. */
 export function parseStatusMessage(line: string): CeremonyStatusMessage | undefined {
-  const parsed = parseJsonOrUndefined(decodeMessageLine(KIND, line));
+  const parsed = parseJsonOrUndefined(decodePasteableMessage(KIND, line));
   const checked = v.safeParse(statusSchema, parsed);
   return checked.success && hasValidSessionSignature('status', parsed as CeremonyStatusMessage)
     ? checked.output
@@ -45,4 +45,4 @@ export function parseStatusMessage(line: string): CeremonyStatusMessage | undefi
 export const isFinalStatusMessage = ({ state }: CeremonyStatusMessage): boolean =>
   state === 'complete' || state === 'stopped';
 
-export const buildStatusFileName = (ceremony: string): string => `${ceremony}.status`;
+export const buildCeremonyStatusFileName = (ceremony: string): string => `${ceremony}.status`;

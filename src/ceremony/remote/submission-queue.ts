@@ -1,5 +1,5 @@
 import { sha256 } from '../record/line-format.ts';
-import type { Invitation } from './invitation.ts';
+import type { CeremonyInvitation } from './invitation.ts';
 
 /**
  * Lets only as many custodians send a share as the threshold needs, when more agree at the same moment. A Raft peer
@@ -9,25 +9,25 @@ import type { Invitation } from './invitation.ts';
 
 const PREFIX = 'quorate-ready:';
 /** The ending of a request's file in a shared folder. */
-export const TURN_REQUEST_FILE_SUFFIX = '.ready';
+export const SUBMISSION_TURN_REQUEST_FILE_SUFFIX = '.ready';
 /** A turn without a receipt passes to the next custodian after this long. */
 const TURN_TIMEOUT_MS = 20_000;
 /** A custodian who gets no turn for this long sends the share anyway: the channel may have failed. */
-export const MAX_TURN_WAIT_MS = 30_000;
+export const MAX_SUBMISSION_TURN_WAIT_MS = 30_000;
 
-export function buildTurnRequest({ session }: Invitation, custodian: string): string {
+export function buildShareSubmissionTurnRequest({ session }: CeremonyInvitation, custodian: string): string {
   return `${PREFIX}${sha256(`${session?.signature ?? ''} ${custodian}`).slice(-32)}`;
 }
 
-export const isTurnRequest = (line: string): boolean => line.startsWith(PREFIX);
+export const isShareSubmissionTurnRequest = (line: string): boolean => line.startsWith(PREFIX);
 
 export class ShareSubmissionQueue {
   readonly #custodians: ReadonlyMap<string, string>;
   readonly #waiting = new Set<string>();
   readonly #grantedAt = new Map<string, number>();
 
-  constructor(invitation: Invitation, custodians: readonly string[]) {
-    this.#custodians = new Map(custodians.map((name) => [buildTurnRequest(invitation, name), name]));
+  constructor(invitation: CeremonyInvitation, custodians: readonly string[]) {
+    this.#custodians = new Map(custodians.map((name) => [buildShareSubmissionTurnRequest(invitation, name), name]));
   }
 
   get granted(): string[] {

@@ -2,7 +2,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import * as v from 'valibot';
 import { parseYamlDocument } from '../../core/documents/yaml.ts';
-import { rethrowBug } from '../../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { isFileSystemError } from '../../core/files/file-errors.ts';
 import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
@@ -25,21 +25,21 @@ const scriptCustodians = v.looseObject({ custodians: v.optional(v.array(custodia
  * Returns the keys of the roster's holders and of the script's custodians, by name. A missing or unusable key is left out.
  * @throws QuorateError `file-missing`, `document-invalid` if the record's copy of the script cannot be read.
  */
-export async function loadTicketEncryptionKeys(
+export async function loadCustodianTokenEncryptionKeys(
   run: KeySearchContext & Pick<CeremonyContext, 'folder'>,
 ): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
   const file = join(run.folder, SCRIPT_FILE);
-  return findTicketEncryptionKeys(
+  return findCustodianTokenEncryptionKeys(
     run,
     parseYamlDocument(await readTextFile(file), scriptCustodians, { file }).custodians,
   );
 }
 
 /**
- * Does the same as `loadTicketEncryptionKeys` before there is a record. The script's key wins over the roster's, because a rotation
+ * Does the same as `loadCustodianTokenEncryptionKeys` before there is a record. The script's key wins over the roster's, because a rotation
  * may be replacing a key that was lost or stolen.
  */
-export async function findTicketEncryptionKeys(
+export async function findCustodianTokenEncryptionKeys(
   { cluster, roster, scriptFolder, tools }: KeySearchContext,
   custodians: readonly Custodian[],
 ): Promise<ReadonlyMap<string, PgpPublicKeyInfo>> {
@@ -51,11 +51,11 @@ export async function findTicketEncryptionKeys(
   ]);
   const wanted = [...fingerprints].filter(([holder]) => !keys.has(holder)).map(([holder, pgp]) => ({ holder, pgp }));
   const folders = [scriptFolder, ...(cluster.configFolders ?? [])].map((folder) => resolve(folder, 'keys'));
-  return new Map([...(await findCustodianKeys(folders, wanted, tools)), ...keys]);
+  return new Map([...(await findCustodianKeysByFingerprint(folders, wanted, tools)), ...keys]);
 }
 
 /** Finds usable public keys by their full fingerprints. File names do not matter; other files and subfolders are ignored. */
-export async function findCustodianKeys(
+export async function findCustodianKeysByFingerprint(
   folders: readonly string[],
   wanted: readonly { readonly holder: string; readonly pgp: string | undefined }[],
   tools: Pick<CeremonyDependencies, 'checkPublicKey' | 'now'>,
@@ -94,7 +94,7 @@ async function readPublicKey(
     bytes = await readFileWithLimit(file);
     return await tools.checkPublicKey(bytes, { now: tools.now(), minimumValidityDays: 0 });
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return undefined;
   } finally {
     // The folder may also hold private keys.

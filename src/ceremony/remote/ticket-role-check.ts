@@ -5,14 +5,14 @@ import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
-import { missingRules } from '../../vault/auth/capabilities.ts';
-import { REMOTE_CEREMONY_POLICY, TICKET_ROLE, buildTicketRoleWrites } from './ticket-role.ts';
+import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
+import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE, buildCustodianTokenRoleWrites } from './ticket-role.ts';
 
-export const TICKET_SETUP_HINT =
+export const CUSTODIAN_TOKEN_SETUP_HINT =
   'To set up tickets (Vault tokens for custodians), run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
   '`quorate ceremony new remote-custodians` writes.';
 
-export interface TicketProblem {
+export interface CustodianTokenSetupProblem {
   readonly problem: string;
   readonly fix: string;
 }
@@ -22,32 +22,37 @@ export interface TicketProblem {
  * @returns undefined if tickets can be issued.
  * @throws QuorateError `denied`, `server-error`, or as a request does.
  */
-export async function findTicketRoleProblem(
+export async function findCustodianTokenRoleProblem(
   login: PeerSession,
   signal: AbortSignal,
-): Promise<TicketProblem | undefined> {
+): Promise<CustodianTokenSetupProblem | undefined> {
   const session = login.inNamespace('');
   const { mount } = CEREMONY_LOCK_LOCATION;
   const rules: readonly PolicyRule[] = [
-    [endpointPath('tokenCreateRole', { role_name: TICKET_ROLE }), 'update'],
-    [endpointPath('getTokenRole', { role_name: TICKET_ROLE }), 'read'],
+    [endpointPath('tokenCreateRole', { role_name: CUSTODIAN_TOKEN_ROLE }), 'update'],
+    [endpointPath('getTokenRole', { role_name: CUSTODIAN_TOKEN_ROLE }), 'read'],
     [`${mount}/data/remote/ceremony/invitation`, 'create', 'read', 'update'],
     [`${mount}/metadata/remote/ceremony/receipts/`, 'list', 'read', 'delete'],
   ];
-  const isAllowed = (await missingRules(session, rules, { reading: false, signal })).length === 0;
+  const isAllowed = (await fetchMissingCapabilities(session, rules, { reading: false, signal })).length === 0;
   // The login's capabilities are checked instead of its policy, which may have any name.
-  for (const { path, data } of buildTicketRoleWrites(mount).filter((one) => one.path.endsWith(`/${TICKET_ROLE}`))) {
+  for (const { path, data } of buildCustodianTokenRoleWrites(mount).filter((one) =>
+    one.path.endsWith(`/${CUSTODIAN_TOKEN_ROLE}`),
+  )) {
     const reply = await session.request('GET', path, undefined, { signal });
-    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: TICKET_SETUP_HINT };
+    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: CUSTODIAN_TOKEN_SETUP_HINT };
     if (reply.status === 403 && !isAllowed) break;
     if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
     const different = listDifferences(data, getResponseData(reply)).join(', ');
     if (different !== '')
-      return { problem: `${path} differs from the expected definition in ${different}`, fix: TICKET_SETUP_HINT };
+      return {
+        problem: `${path} differs from the expected definition in ${different}`,
+        fix: CUSTODIAN_TOKEN_SETUP_HINT,
+      };
   }
   return isAllowed
     ? undefined
-    : { problem: `the ceremony's token lacks the policy ${REMOTE_CEREMONY_POLICY}`, fix: TICKET_SETUP_HINT };
+    : { problem: `the ceremony's token lacks the policy ${REMOTE_CEREMONY_POLICY}`, fix: CUSTODIAN_TOKEN_SETUP_HINT };
 }
 
 function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {

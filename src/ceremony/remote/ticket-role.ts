@@ -4,25 +4,27 @@
  */
 
 /** The name of the token role, and of the only policy that its tokens have. */
-export const TICKET_ROLE = 'quorate-custodian';
+export const CUSTODIAN_TOKEN_ROLE = 'quorate-custodian';
 
 /** The policy that lets the ceremony login issue tickets and exchange messages with custodians. */
 export const REMOTE_CEREMONY_POLICY = 'ceremony-remote';
 
-export const TICKET_TTL_SECONDS = 8 * 60 * 60;
+export const CUSTODIAN_TOKEN_TTL_SECONDS = 8 * 60 * 60;
 
 /**
  * Returns the writes of the two policies and the role, in order.
  * @param mount the KV version 2 mount of the ceremony lock.
  */
-export function buildTicketRoleWrites(mount: string): readonly { path: string; data: Record<string, unknown> }[] {
+export function buildCustodianTokenRoleWrites(
+  mount: string,
+): readonly { path: string; data: Record<string, unknown> }[] {
   return [
-    { path: `sys/policies/acl/${TICKET_ROLE}`, data: { policy: custodianPolicy(mount) } },
+    { path: `sys/policies/acl/${CUSTODIAN_TOKEN_ROLE}`, data: { policy: custodianPolicy(mount) } },
     { path: `sys/policies/acl/${REMOTE_CEREMONY_POLICY}`, data: { policy: remotePolicy(mount) } },
     {
-      path: `auth/token/roles/${TICKET_ROLE}`,
+      path: `auth/token/roles/${CUSTODIAN_TOKEN_ROLE}`,
       data: {
-        allowed_policies: [TICKET_ROLE],
+        allowed_policies: [CUSTODIAN_TOKEN_ROLE],
         // Either list could add policies to a ticket. A write that leaves them out keeps what an existing role has.
         allowed_policies_glob: [],
         allowed_entity_aliases: [],
@@ -32,7 +34,7 @@ export function buildTicketRoleWrites(mount: string): readonly { path: string; d
         renewable: false,
         token_type: 'service',
         // Uses are unlimited by default. Servers do not return `token_num_uses: 0`, so it could not be read back.
-        token_explicit_max_ttl: TICKET_TTL_SECONDS,
+        token_explicit_max_ttl: CUSTODIAN_TOKEN_TTL_SECONDS,
       },
     },
   ];
@@ -59,8 +61,8 @@ function custodianPolicy(mount: string): string {
 function remotePolicy(mount: string): string {
   return [
     '# The ceremony login: issue tickets, send invitations and read receipts.',
-    rule(`auth/token/create/${TICKET_ROLE}`, ['create', 'update']),
-    rule(`auth/token/roles/${TICKET_ROLE}`, ['read']),
+    rule(`auth/token/create/${CUSTODIAN_TOKEN_ROLE}`, ['create', 'update']),
+    rule(`auth/token/roles/${CUSTODIAN_TOKEN_ROLE}`, ['read']),
     rule(`${mount}/data/remote/*`, ['create', 'read', 'update']),
     rule(`${mount}/metadata/remote/*`, ['list', 'read', 'delete']),
     '',

@@ -4,10 +4,10 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
-import { recordSetup } from '../../vault/setup/setup-record.ts';
+import { writeSetupChangeRecord } from '../../vault/setup/setup-record.ts';
 import { slugifyPersonName } from '../engine/script-schema.ts';
-import type { Invitation } from './invitation.ts';
-import { getTaskPurpose } from './custodian-task.ts';
+import type { CeremonyInvitation } from './invitation.ts';
+import { getCustodianTaskPurpose } from './custodian-task.ts';
 import { isLegacyEndpoint } from '../../vault/cluster/server-product.ts';
 
 /**
@@ -29,7 +29,7 @@ interface TicketTerms {
 }
 
 /** What the custodian gets: it is opened once, by their own machine. */
-export interface WrappedTicket {
+export interface WrappedCustodianToken {
   readonly ceremony: string;
   readonly holder: string;
   /** Good for one opening. */
@@ -39,17 +39,17 @@ export interface WrappedTicket {
 }
 
 /** The login that writes the policy and the roles of tickets. */
-export interface TicketIssuer {
+export interface CustodianTokenIssuer {
   readonly session: PeerSession;
   /** Tells `quorate watch` the paths that are about to change, so that it raises no alert for them. */
   announce(paths: readonly string[]): Promise<void>;
 }
 
 /** For a ceremony, whose record is in `folder`. An announcement that fails costs an alert, and stops nothing. */
-export const createTicketIssuer = (session: PeerSession, folder: string): TicketIssuer => ({
+export const createCustodianTokenIssuer = (session: PeerSession, folder: string): CustodianTokenIssuer => ({
   session,
   async announce(paths) {
-    await recordSetup(dirname(folder), session, { command: 'quorate ceremony', paths: [...paths] }).catch(
+    await writeSetupChangeRecord(dirname(folder), session, { command: 'quorate ceremony', paths: [...paths] }).catch(
       rethrowUnexpected,
     );
   },
@@ -59,7 +59,7 @@ export const createTicketIssuer = (session: PeerSession, folder: string): Ticket
 const MAX_TICKET_USES = 200;
 
 const policyName = (ceremony: string): string => `quorate-ticket-${ceremony}`;
-export const buildTicketRoleName = (ceremony: string, holder: string): string =>
+export const buildCustodianTokenRoleName = (ceremony: string, holder: string): string =>
   `quorate-ticket-${ceremony}-${toAsciiRoleName(holder)}`;
 
 /**
@@ -80,9 +80,9 @@ export function toAsciiRoleName(holder: string): string {
  * @param endpoint where this server has the operation.
  * @throws QuorateError `usage` where the invitation is to a namespace that is not in `home`.
  */
-export function renderTicketPolicy(
+export function renderCustodianTokenPolicy(
   ceremony: string,
-  invitation?: Pick<Invitation, 'task' | 'step' | 'namespace'>,
+  invitation?: Pick<CeremonyInvitation, 'task' | 'step' | 'namespace'>,
   home = '',
   endpoint = '',
 ): string {
@@ -95,7 +95,7 @@ export function renderTicketPolicy(
 }
 
 function buildTicketRules(
-  { task, namespace }: Pick<Invitation, 'task' | 'namespace'>,
+  { task, namespace }: Pick<CeremonyInvitation, 'task' | 'namespace'>,
   home: string,
   endpoint: string,
 ): readonly string[] {
@@ -181,32 +181,32 @@ function renderUnsealRule(path: string): string {
  * @returns whether there are; undefined when this login may not look.
  * @throws QuorateError `denied` when there are tickets and this login may not bind them.
  */
-export async function bindTicketsToInvitation(
-  login: TicketIssuer,
-  invitation: Invitation,
+export async function restrictCustodianTokensToInvitation(
+  login: CustodianTokenIssuer,
+  invitation: CeremonyInvitation,
   home: string,
 ): Promise<boolean | undefined> {
   const { ceremony } = invitation;
   const found = await login.session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
   if (found.status === 403) return undefined;
   if (found.status === 404) return false;
-  await writeTicketPolicy(login, ceremony, invitation, home);
+  await writeCustodianTokenPolicy(login, ceremony, invitation, home);
   return true;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
-export async function writeTicketPolicy(
-  login: TicketIssuer,
+export async function writeCustodianTokenPolicy(
+  login: CustodianTokenIssuer,
   ceremony: string,
-  invitation: Invitation | undefined,
+  invitation: CeremonyInvitation | undefined,
   home: string,
 ): Promise<void> {
   const name = policyName(ceremony);
   const [method, path] = apiCall('putAclPolicy', { name });
   const { session } = login;
-  const purpose = invitation === undefined ? undefined : getTaskPurpose(invitation.task);
+  const purpose = invitation === undefined ? undefined : getCustodianTaskPurpose(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
-  const policy = renderTicketPolicy(ceremony, invitation, home, endpoint);
+  const policy = renderCustodianTokenPolicy(ceremony, invitation, home, endpoint);
   await login.announce([path]);
   await requestOrThrow(session, method, path, { policy });
   const written = (await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null;
@@ -222,10 +222,13 @@ export async function writeTicketPolicy(
  * a token role of their own, which names their networks.
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
-export async function issueTicket(login: TicketIssuer, terms: TicketTerms): Promise<WrappedTicket> {
+export async function issueWrappedCustodianToken(
+  login: CustodianTokenIssuer,
+  terms: TicketTerms,
+): Promise<WrappedCustodianToken> {
   const { session } = login;
   const { ceremony, holder, cidrs, ttl, wrapTtl } = terms;
-  const role = buildTicketRoleName(ceremony, holder);
+  const role = buildCustodianTokenRoleName(ceremony, holder);
   const [roleMethod, rolePath] = apiCall('addTokenRole', { role_name: role });
   await login.announce([rolePath]);
   await requestOrThrow(session, roleMethod, rolePath, {
@@ -269,7 +272,10 @@ export async function issueTicket(login: TicketIssuer, terms: TicketTerms): Prom
  * Ends all tickets of a ceremony: without the policy they open nothing, and no role makes another.
  * @returns whether there were any, as far as this login may look.
  */
-export async function deleteTicketPolicyAndRoles(login: TicketIssuer, ceremony: string): Promise<boolean> {
+export async function deleteCustodianTokenPolicyAndRoles(
+  login: CustodianTokenIssuer,
+  ceremony: string,
+): Promise<boolean> {
   const { session } = login;
   const [method, path] = apiCall('deleteAclPolicy', { name: policyName(ceremony) });
   const found = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));

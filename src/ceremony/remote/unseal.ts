@@ -19,9 +19,9 @@ import {
 import { RAFT_JOIN_STALLED_MESSAGE, RAFT_JOIN_TIMEOUT_MS } from '../unseal/wait-for-peers.ts';
 import type { RemoteCustodians } from './custodians.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
-import { findReusableNonce } from './create-invitation.ts';
-import { loadSavedReceipts } from './receipt-store.ts';
-import { mayCountTowardThreshold, type ReceiptBody } from './receipt.ts';
+import { findResumableOperationNonce } from './create-invitation.ts';
+import { loadCustodianReceiptsFromRecord } from './receipt-store.ts';
+import { mayCountTowardThreshold, type CustodianReceiptBody } from './receipt.ts';
 
 const POLL_INTERVAL_MS = 500;
 
@@ -95,10 +95,12 @@ async function reportSurplusShares(run: CeremonyContext, surveys: readonly PeerS
 
 /** That of an invitation from before an interruption, where the servers still count all the shares in its receipts. */
 async function chooseUnsealNonce(run: CeremonyContext, sealed: readonly PeerStatus[]): Promise<string> {
-  const standing = findReusableNonce(run, 'unseal');
+  const standing = findResumableOperationNonce(run, 'unseal');
   const counted = Math.max(...sealed.map(({ seal }) => seal?.progress ?? 0));
   if (standing !== undefined && counted > 0) {
-    const kept = (await loadSavedReceipts(run)).filter((one) => one.nonce === standing && mayCountTowardThreshold(one));
+    const kept = (await loadCustodianReceiptsFromRecord(run)).filter(
+      (one) => one.nonce === standing && mayCountTowardThreshold(one),
+    );
     if (kept.length <= counted) return standing;
     run.people.say(
       '  The peers have fewer shares than the custodians reported. All shares must be submitted again to the sealed peers.',
@@ -127,7 +129,7 @@ export function createUnsealProgressPoller(
   survey: () => Promise<readonly PeerStatus[]>,
   names: readonly string[],
   patience: number,
-): (held: readonly ReceiptBody[]) => Promise<ShareCollectionStatus> {
+): (held: readonly CustodianReceiptBody[]) => Promise<ShareCollectionStatus> {
   let [top, receipts, last] = [0, 0, Date.now()];
   return async (held) => {
     const asked = (await survey()).filter(({ peer }) => names.includes(peer.name));

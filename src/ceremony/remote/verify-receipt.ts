@@ -1,12 +1,12 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { sha256 } from '../record/line-format.ts';
-import { listSentInvitations } from './sent-invitations.ts';
-import { type Invitation, hashInvitationScript } from './invitation.ts';
-import type { Receipt, ReceiptBody } from './receipt.ts';
+import { listSentCeremonyInvitations } from './sent-invitations.ts';
+import { type CeremonyInvitation, hashInvitationScript } from './invitation.ts';
+import type { CustodianReceipt, CustodianReceiptBody } from './receipt.ts';
 
 /** Someone whose receipt counts, and what is known of their share. */
-export interface ReceiptSigner {
+export interface AuthorisedReceiptSigner {
   readonly holder: string;
   /** The fingerprint of their SSH key, `SHA256:...`. */
   readonly ssh?: string | undefined;
@@ -20,14 +20,14 @@ export interface ReceiptSigner {
  * @param key the key that signed, as the signature's check told; undefined when it did not hold.
  * @throws QuorateError `signature-invalid`, `receipt-mismatch`, `receipt-duplicate`.
  */
-export function checkReceipt(
+export function verifyCustodianReceipt(
   run: Pick<CeremonyContext, 'events' | 'cluster'>,
-  invitation: Invitation,
-  signers: readonly ReceiptSigner[],
-  held: readonly ReceiptBody[],
-  { body }: Receipt,
+  invitation: CeremonyInvitation,
+  signers: readonly AuthorisedReceiptSigner[],
+  held: readonly CustodianReceiptBody[],
+  { body }: CustodianReceipt,
   key: string | undefined,
-): ReceiptSigner {
+): AuthorisedReceiptSigner {
   const signer = signers.find(({ ssh }) => ssh !== undefined && ssh === key);
   if (key === undefined || signer?.holder !== body.custodian) {
     const whose = signer === undefined ? 'a key that belongs to no custodian of this ceremony' : signer.holder;
@@ -63,11 +63,11 @@ export function checkReceipt(
  * Whether a receipt is for an invitation of this ceremony that is over, signed by whom it names, and not kept yet:
  * whoever ran the ceremony was away when it came. It tells what happened, and counts for nothing any more.
  */
-export function isLateReceipt(
+export function isLateCustodianReceipt(
   run: Pick<CeremonyContext, 'events'>,
-  { task, round, ...invitation }: Invitation,
-  signers: readonly ReceiptSigner[],
-  { body, bytes }: Receipt,
+  { task, round, ...invitation }: CeremonyInvitation,
+  signers: readonly AuthorisedReceiptSigner[],
+  { body, bytes }: CustodianReceipt,
   key: string | undefined,
 ): boolean {
   const now = body.nonce === task.nonce && body.round === round;
@@ -81,17 +81,17 @@ export function isLateReceipt(
 /** Whether the receipt says of its invitation what was recorded when that was handed out. */
 function matchesSentInvitation(
   { events }: Pick<CeremonyContext, 'events'>,
-  { invitation, give, step, nonce }: ReceiptBody,
+  { invitation, give, step, nonce }: CustodianReceiptBody,
 ): boolean {
-  return listSentInvitations(events).some(
+  return listSentCeremonyInvitations(events).some(
     (one) => one.digest === invitation && one.give === give && one.step === step && one.nonce === nonce,
   );
 }
 
 function findFirstMismatch(
   run: Pick<CeremonyContext, 'events' | 'cluster'>,
-  { task, round, ...invitation }: Invitation,
-  body: ReceiptBody,
+  { task, round, ...invitation }: CeremonyInvitation,
+  body: CustodianReceiptBody,
 ): string | undefined {
   if (body.ceremony !== invitation.ceremony) return 'ceremony';
   if (body.script !== hashInvitationScript(invitation)) return 'script';

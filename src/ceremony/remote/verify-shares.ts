@@ -3,10 +3,10 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { sha256 } from '../record/line-format.ts';
 import type { RemoteCustodians } from './custodians.ts';
-import type { ReceiptSigner } from './verify-receipt.ts';
+import type { AuthorisedReceiptSigner } from './verify-receipt.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
-import { findReusableNonce } from './create-invitation.ts';
-import type { ReceiptBody } from './receipt.ts';
+import { findResumableOperationNonce } from './create-invitation.ts';
+import type { CustodianReceiptBody } from './receipt.ts';
 
 /** Shares that no server sees: each is looked at on its holder's machine, and the receipt says what was found. */
 
@@ -26,25 +26,25 @@ export async function verifySharesRemotely(
 }
 
 /** An issued share, and the message that it is in. */
-interface EncryptedShareToVerify extends Omit<ShareAwaitingProof, 'taken'> {
+interface EncryptedShareToVerify extends Omit<ShareAwaitingDecryptionTest, 'taken'> {
   readonly ciphertext: Uint8Array;
   /** The fingerprint of the custodian's SSH key. */
   readonly ssh?: string | undefined;
 }
 
 /** All of these custodians decrypt their share; each receipt that is a right proof is given to `accept`. */
-export async function collectRemoteShareProofs(
+export async function collectRemoteDecryptionProofs(
   run: CeremonyContext,
   remote: RemoteCustodians,
   issued: readonly EncryptedShareToVerify[],
-  accept: (proof: ReceiptBody & { readonly proof: object }) => Promise<void>,
+  accept: (proof: CustodianReceiptBody & { readonly proof: object }) => Promise<void>,
 ): Promise<void> {
   const left = new Map(issued.map((one) => [one.name, one]));
   // A receipt names the message that was decrypted: one for an invitation from before an interruption counts.
-  let standing = findReusableNonce(run, 'proof');
+  let standing = findResumableOperationNonce(run, 'proof');
   while (left.size > 0) {
     const open = [...left.values()];
-    const signers: readonly ReceiptSigner[] = open.map(({ name, ssh }) => ({ holder: name, ssh }));
+    const signers: readonly AuthorisedReceiptSigner[] = open.map(({ name, ssh }) => ({ holder: name, ssh }));
     const seen = new Set<string>();
     const nonce = standing ?? randomBytes(16).toString('hex');
     standing = undefined;
@@ -83,12 +83,12 @@ export async function collectRemoteShareProofs(
   }
 }
 
-function countReceipts(held: readonly ReceiptBody[], needed: number): ShareCollectionStatus {
+function countReceipts(held: readonly CustodianReceiptBody[], needed: number): ShareCollectionStatus {
   return { counted: held.length, needed, over: held.length >= needed, peers: [] };
 }
 
 /** An issued share whose holder is to prove that they can read it. */
-export interface ShareAwaitingProof {
+export interface ShareAwaitingDecryptionTest {
   readonly name: string;
   /** Below the ceremony's folder. */
   readonly file: string;

@@ -6,17 +6,17 @@ import { toResponseError } from '../../vault/responses/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import {
-  isAlreadyInProgress,
-  type OperationStatus,
-  parseOperationStatus,
-  requestOperationStart,
+  isKeyOperationAlreadyInProgress,
+  type KeyOperationStatus,
+  parseKeyOperationStatus,
+  requestKeyOperationStart,
 } from '../quorum/server-responses.ts';
 import { cancelKeyOperation } from '../quorum/server-operation.ts';
-import { wasStartedByCeremony, recordOperationStart } from '../quorum/operation-ownership.ts';
-import { recordResponseAuditHashes } from '../record/audit/audit-hmacs.ts';
+import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/operation-ownership.ts';
+import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
 
 /** `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */
-export interface RootGenerationStatus extends OperationStatus {
+export interface RootGenerationStatus extends KeyOperationStatus {
   readonly otpLength: number;
 }
 
@@ -38,14 +38,15 @@ export async function startRootGeneration(
   otp: Secret,
 ): Promise<RootGenerationStatus> {
   const path = await attemptPath(session);
-  const reply = await recordOperationStart(run, 'root-token', async () => {
-    const answer = await requestOperationStart(session, path, { otp }).catch(async (error: unknown) => {
+  const reply = await recordKeyOperationStart(run, 'root-token', async () => {
+    const answer = await requestKeyOperationStart(session, path, { otp }).catch(async (error: unknown) => {
       if (!isQuorateError(error)) throw error;
       const { started, nonce, progress } = await readRootGenerationStatus(session);
-      if (started && wasStartedByCeremony(run.events, nonce, progress)) await cancelRootGeneration(session, nonce);
+      if (started && wasKeyOperationStartedByCeremony(run.events, nonce, progress))
+        await cancelRootGeneration(session, nonce);
       throw error;
     });
-    if (isAlreadyInProgress(answer)) throw createRootGenerationConflictError();
+    if (isKeyOperationAlreadyInProgress(answer)) throw createRootGenerationConflictError();
     return answer;
   });
   const status = parseAttemptStatus(session, path, reply);
@@ -59,7 +60,7 @@ export async function startRootGeneration(
     actual: { started: status.started, nonce: status.nonce, required: status.required },
   });
   if (ours) {
-    await recordResponseAuditHashes(run, session, {
+    await recordResponseAuditHmacs(run, session, {
       purpose: 'generate-root',
       nonce: status.nonce,
       replyText: reply.text,
@@ -103,5 +104,5 @@ function parseAttemptStatus(session: PeerSession, path: string, reply: VaultResp
   }
   if (reply.status !== 200) throw toResponseError(session.peer.name, path, reply);
   const { otp_length: length } = getResponseData(reply);
-  return { ...parseOperationStatus(reply), otpLength: typeof length === 'number' ? length : 26 };
+  return { ...parseKeyOperationStatus(reply), otpLength: typeof length === 'number' ? length : 26 };
 }

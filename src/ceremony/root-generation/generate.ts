@@ -6,13 +6,13 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { parseTokenLookup } from '../../vault/responses/parse.ts';
-import { type ActiveNodeSession, withLeaderTracking, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
-import { storeNonceInLock, withoutAbortSignal } from '../cluster/lock-steps.ts';
-import { recordAuditHashes } from '../record/audit/audit-hmacs.ts';
+import { type ActiveNodeSession, withActiveNodeChangeDetection, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
+import { storeNonceInCeremonyLock, createUninterruptibleContext } from '../cluster/lock-steps.ts';
+import { recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
 import { ServerKeyOperation } from '../quorum/server-operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { wasStartedByCeremony } from '../quorum/operation-ownership.ts';
+import { wasKeyOperationStartedByCeremony } from '../quorum/operation-ownership.ts';
 import {
   type RootGenerationStatus,
   cancelRootGeneration,
@@ -26,7 +26,7 @@ import { decodeRootToken, generateOtp } from './otp.ts';
 import {
   getBaselineRootAccessors,
   mayHaveUnrevokedRootToken,
-  recordLastRootShare,
+  recordFinalGenerateRootShare,
   recordNoRootTokenLeft,
 } from './tokens.ts';
 import { isUnauthenticatedCeremony } from './unauthenticated.ts';
@@ -44,7 +44,7 @@ const MAX_RESTARTS = 5;
 export async function generateRootToken(run: CeremonyContext, options: SharePromptOptions): Promise<ActiveRootToken> {
   await revokeOrphanedRootTokens(run);
   for (let restarts = 0; restarts <= MAX_RESTARTS; restarts += 1) {
-    const result = await withLeaderTracking(run, (leadership) => tryOnce(run, leadership, options));
+    const result = await withActiveNodeChangeDetection(run, (leadership) => tryOnce(run, leadership, options));
     if ('accessor' in result) return result;
     await reportRestart(run, result.why);
     await revokeOrphanedRootTokens(run);
@@ -64,7 +64,7 @@ async function announceAndCollect(
   nonce: string,
   options: SharePromptOptions,
 ): ReturnType<typeof collect> {
-  if (!isUnauthenticatedCeremony(run)) await storeNonceInLock(run, leadership, nonce);
+  if (!isUnauthenticatedCeremony(run)) await storeNonceInCeremonyLock(run, leadership, nonce);
   run.people.say(`Generating a root token on ${leadership.peer.name}. Nonce: ${nonce}`);
   return collect(run, leadership, nonce, options);
 }
@@ -107,7 +107,7 @@ export async function cancelLeftoverRootGeneration(
   session: PeerSession,
   left: RootGenerationStatus,
 ): Promise<void> {
-  const own = wasStartedByCeremony(run.events, left.nonce, left.progress);
+  const own = wasKeyOperationStartedByCeremony(run.events, left.nonce, left.progress);
   if (!own) {
     const held = { peer: session.peer, what: 'a root token generation', ...left };
     if (!(await confirmCancelOperation(run, held))) throw createRootGenerationConflictError(left);
@@ -131,7 +131,7 @@ async function collect(
     task: () => ({ give: 'root-token', nonce }),
     unlistedShare,
     awaits: 'encoded',
-    last: { sending: () => recordLastRootShare(run) },
+    last: { sending: () => recordFinalGenerateRootShare(run) },
   });
   const encoded = collected.kind === 'complete' ? collected.made.encoded : undefined;
   return encoded === undefined
@@ -164,7 +164,7 @@ async function receive(
     }
     await run.record({ event: 'note', text: `generated a root token with accessor ${accessor}` });
     // Now, and not when it is revoked: whoever watches the logs meanwhile knows whose it is.
-    await recordAuditHashes(run, { accessor }, () => session.at(session.peer));
+    await recordAuditHmacs(run, { accessor }, () => session.at(session.peer));
     return { session, accessor };
   } catch (error) {
     // Its accessor is not known for sure: it goes by itself, or is swept by the list.
@@ -180,7 +180,7 @@ async function cleanUpAttempt(
   nonce: string,
   sweep: boolean,
 ): Promise<void> {
-  const run = withoutAbortSignal(interrupted);
+  const run = createUninterruptibleContext(interrupted);
   try {
     const cancelled = await cancelRootGeneration(leadership.session, nonce);
     // A peer that has stopped leading answers for another, and not for itself.

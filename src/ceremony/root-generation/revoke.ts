@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { withoutAbortSignal } from '../cluster/lock-steps.ts';
+import { createUninterruptibleContext } from '../cluster/lock-steps.ts';
 import { withActivePeerSession } from '../cluster/active-node.ts';
 import { revokeTokenAndVerify } from '../kinds/init/break-glass.ts';
 import {
@@ -36,7 +36,7 @@ export async function revokeRootToken(
   interrupted: CeremonyContext,
   { session, accessor }: ActiveRootToken,
 ): Promise<void> {
-  const run = withoutAbortSignal(interrupted);
+  const run = createUninterruptibleContext(interrupted);
   let last: unknown;
   try {
     for (let tries = 0; tries < MAX_REVOKE_ATTEMPTS; tries += 1) {
@@ -72,7 +72,7 @@ export async function revokeRootToken(
 export async function revokeOrphanedRootTokens(interrupted: CeremonyContext): Promise<void> {
   // Without a login, only the next root token can list the others.
   if (!mayHaveUnrevokedRootToken(interrupted) || isUnauthenticatedCeremony(interrupted)) return;
-  const run = withoutAbortSignal(interrupted);
+  const run = createUninterruptibleContext(interrupted);
   const before = getBaselineRootAccessors(run);
   await withActivePeerSession(run, async (session) => {
     if (before === undefined) {

@@ -1,7 +1,7 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import type { RecordLine } from '../record/events.ts';
-import { getStartedNonce } from '../quorum/operation-ownership.ts';
+import { getStartedKeyOperationNonce } from '../quorum/operation-ownership.ts';
 
 /** An attempt of this ceremony whose end its peer was not seen to know. */
 interface StaleAttempt {
@@ -22,7 +22,7 @@ export function findStaleRootGenerations(events: readonly RecordLine[]): readonl
     if (event.event === 'token.revoked') open = open.filter(({ nonce }) => nonce !== last);
     if (event.event === 'operation.gone')
       open = open.filter(({ peer, nonce }) => peer !== event.peer || nonce !== event.nonce);
-    const nonce = getStartedNonce(event, 'root-token');
+    const nonce = getStartedKeyOperationNonce(event, 'root-token');
     if (nonce === undefined || event.event !== 'request') continue;
     open.push({ peer: event.peer, nonce });
     last = nonce;

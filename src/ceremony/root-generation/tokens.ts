@@ -165,22 +165,22 @@ export async function revokeByAccessor(run: CeremonyContext, session: PeerSessio
   });
 }
 
-export const isLastRootShareEvent = (one: RecordLine): boolean =>
+export const isFinalGenerateRootShareEvent = (one: RecordLine): boolean =>
   one.event === 'last-share.sending' && one.operation === 'root-token';
 
 /** Before the share that may make the token, so that a lost reply is known after a crash as well. */
-export async function recordLastRootShare(run: CeremonyContext): Promise<void> {
+export async function recordFinalGenerateRootShare(run: CeremonyContext): Promise<void> {
   await run.record({ event: 'last-share.sending', operation: 'root-token' });
 }
 
 /** Whether a share was given in this ceremony that may have made a token, whatever became of it. */
-export function wasLastRootShareSubmitted(run: Pick<CeremonyContext, 'events'>): boolean {
-  return run.events.some(isLastRootShareEvent);
+export function wasFinalGenerateRootShareSubmitted(run: Pick<CeremonyContext, 'events'>): boolean {
+  return run.events.some(isFinalGenerateRootShareEvent);
 }
 
 /** Whether a last share was given after which no token has been revoked: one may be alive. */
 export function mayHaveUnrevokedRootToken(run: Pick<CeremonyContext, 'events'>): boolean {
-  const given = run.events.findLastIndex(isLastRootShareEvent);
+  const given = run.events.findLastIndex(isFinalGenerateRootShareEvent);
   const settled = run.events.findLastIndex(
     (one) => one.event === 'token.revoked' || (one.event === 'last-share.void' && one.operation === 'root-token'),
   );

@@ -65,7 +65,7 @@ export function identifyShare(roster: Roster, share: Share): Identity {
  * @throws QuorateError `roster-invalid` when today's roster has unlisted shares that nobody would recognise later
  *   and `options.leaveUnlisted` is not set, or when the new shares break a rule.
  */
-export function createNextRosterGeneration(
+export function createRosterForNewShares(
   roster: Roster,
   shares: readonly RosterEntry[],
   options: { readonly threshold: number; readonly leaveUnlisted?: boolean },

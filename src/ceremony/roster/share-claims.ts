@@ -28,7 +28,7 @@ const claim = v.strictObject({
 type Claim = v.InferOutput<typeof claim>;
 
 /** A claim on `share`. The share is not kept. */
-export function createShareClaim(
+export function createEnrollmentClaim(
   share: Share,
   who: {
     readonly cluster: string;
@@ -52,11 +52,11 @@ export function createShareClaim(
 }
 
 /** @throws QuorateError `document-invalid`; `file` is the name that messages use. */
-export function parseShareClaim(text: string, file: string): Claim {
+export function parseEnrollmentClaimFile(text: string, file: string): Claim {
   return parseYamlDocument(text, claim, { file });
 }
 
-export function renderShareClaim(one: Claim): string {
+export function renderEnrollmentClaimFile(one: Claim): string {
   return renderYaml(one, {
     comment: 'A claimed share, for `quorate custodian enroll --merge`. Nothing here is secret.',
   });
@@ -68,7 +68,7 @@ export function renderShareClaim(one: Claim): string {
  * @throws QuorateError `cluster-mismatch`; `share-duplicate` (two claims on one x, or a holder with two shares);
  *   `roster-invalid` when there are more claims than shares left to list.
  */
-export function mergeShareClaims(roster: Roster, claims: readonly Claim[]): Roster {
+export function mergeEnrollmentsIntoRoster(roster: Roster, claims: readonly Claim[]): Roster {
   const shares: RosterEntry[] = [...roster.shares];
   for (const { cluster, 'cluster-id': id, share } of claims) {
     const otherId = id !== undefined && roster['cluster-id'] !== undefined && id !== roster['cluster-id'];
@@ -103,8 +103,8 @@ export function mergeShareClaims(roster: Roster, claims: readonly Claim[]): Rost
   return merged;
 }
 
-/** A roster of a living cluster that has none yet, from the first claims. @throws QuorateError as `mergeShareClaims`. */
-export function createRosterFromClaims(
+/** A roster of a living cluster that has none yet, from the first claims. @throws QuorateError as `mergeEnrollmentsIntoRoster`. */
+export function createRosterFromEnrollments(
   claims: readonly Claim[],
   cluster: { readonly shares: number; readonly threshold: number; readonly seal: Roster['seal'] },
 ): Roster {
@@ -114,7 +114,7 @@ export function createRosterFromClaims(
       hint: 'Pass the files that the custodians created with quorate custodian enroll.',
     });
   const id = claims.find((one) => one['cluster-id'] !== undefined)?.['cluster-id'];
-  return mergeShareClaims(
+  return mergeEnrollmentsIntoRoster(
     {
       cluster: first.cluster,
       ...omitUndefined({ 'cluster-id': id }),

@@ -1,7 +1,7 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { readFileWithLimit, syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { readFileWithLimit, syncFolder, writeNewFile } from '../../core/files/files.ts';
 import type { SshKeygen, SshSigner } from '../../core/programs/ssh-keygen.ts';
 import { slugifyPersonName } from '../engine/script-schema.ts';
 import { decodeText } from '../../core/text-encoding.ts';
@@ -38,7 +38,7 @@ export async function signRoster(
   const folder = getRosterSignatureFolder(path, generation);
   await mkdir(folder, { recursive: true });
   const file = join(folder, `${slugifyPersonName(options.who)}.sig`);
-  await writeExclusive(file, signature);
+  await writeNewFile(file, signature);
   await syncFolder(dirname(folder));
   return file;
 }

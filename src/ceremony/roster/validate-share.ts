@@ -8,7 +8,7 @@ const NEWER_ROSTER =
   'If the shares were rotated, this roster is out of date: use the roster.yaml in the record of that rotation.';
 
 /** Whose share it is. Without a roster, or when it is let through unlisted, only that nothing speaks against it. */
-export interface ShareIdentity {
+export interface ShareRosterMatch {
   readonly holder?: string;
   /** SHA-256 as the roster has it: 64 hexadecimal digits. */
   readonly fingerprint?: string;
@@ -37,7 +37,7 @@ export interface ShareValidationOptions {
  * @throws QuorateError `cluster-mismatch` (another cluster's), `share-unknown` (in no generation of the roster),
  *   `share-generation` (an older one's), `share-owner` (somebody else's than was said), `share-duplicate`.
  */
-export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareIdentity {
+export function validateShareAgainstRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
   const admission =
     options.roster === undefined ? withoutRoster(share, options) : byRoster(options.roster, share, options);
   const { holder } = admission;
@@ -55,7 +55,7 @@ export function validateShareAgainstRoster(share: Share, options: ShareValidatio
   return admission;
 }
 
-function byRoster(roster: Roster, share: Share, options: ShareValidationOptions): ShareIdentity {
+function byRoster(roster: Roster, share: Share, options: ShareValidationOptions): ShareRosterMatch {
   const identity = identifyShare(roster, share);
   if (identity.kind === 'current') {
     const { holder, fingerprint } = identity.entry;
@@ -82,7 +82,7 @@ function byRoster(roster: Roster, share: Share, options: ShareValidationOptions)
   );
 }
 
-function withoutRoster(share: Share, options: ShareValidationOptions): ShareIdentity {
+function withoutRoster(share: Share, options: ShareValidationOptions): ShareRosterMatch {
   assertNotFromOtherCluster(share, undefined, options);
   return { generation: 0 };
 }
@@ -123,9 +123,9 @@ export type RejectedShareFingerprints = ReadonlySet<string>;
  * @param set what is known of each share that the server counted in that attempt.
  * @returns their fingerprints; none when one of the set may have been mistyped.
  */
-export function findRejectedFingerprints(
+export function findRejectedShareFingerprints(
   roster: Roster | undefined,
-  set: readonly (ShareIdentity | undefined)[],
+  set: readonly (ShareRosterMatch | undefined)[],
   threshold: number,
 ): RejectedShareFingerprints {
   const listed = set.flatMap((one) =>
@@ -143,7 +143,7 @@ export function createOutdatedRosterError(peers: string): QuorateError {
 
 /** @throws QuorateError `share-generation` for a share that cost an attempt before. */
 export function assertShareNotRejected(
-  { holder, fingerprint }: ShareIdentity,
+  { holder, fingerprint }: ShareRosterMatch,
   dead: RejectedShareFingerprints | undefined,
 ): void {
   if (fingerprint === undefined || dead?.has(fingerprint) !== true) return;

@@ -2,7 +2,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { findRecordedChecks, type RecordLine } from '../record/events.ts';
 import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
-import { getStartedNonce } from '../quorum/operation-ownership.ts';
+import { getStartedKeyOperationNonce } from '../quorum/operation-ownership.ts';
 
 /**
  * How far a rotation got, from its record. The servers say what is; the record says which of it is ours, and which
@@ -39,7 +39,9 @@ const NO_LIVE_SET = 'no-live-set';
 
 /** The rotation that counts: the newest one, unless it was found to have changed nothing. */
 export function getCurrentRotationAttempt(events: readonly RecordLine[]): RotationAttempt | undefined {
-  const starts = events.flatMap((event, index) => (getStartedNonce(event, 'rotation') === undefined ? [] : [index]));
+  const starts = events.flatMap((event, index) =>
+    getStartedKeyOperationNonce(event, 'rotation') === undefined ? [] : [index],
+  );
   const last = starts.at(-1);
   const first = last === undefined ? undefined : events[last];
   if (last === undefined || first === undefined) return undefined;
@@ -50,7 +52,7 @@ export function getCurrentRotationAttempt(events: readonly RecordLine[]): Rotati
   const followsPartlyWritten = mayBePartlyWritten(events.slice(0, last));
   return {
     number: starts.length,
-    nonce: getStartedNonce(first, 'rotation') ?? '',
+    nonce: getStartedKeyOperationNonce(first, 'rotation') ?? '',
     events: own,
     lastCallSent,
     live,
@@ -68,7 +70,9 @@ function mayBePartlyWritten(events: readonly RecordLine[]): boolean {
       event.event === 'quorum.unproved',
   );
   const since = events.slice(whole + 1);
-  const starts = since.flatMap((event, index) => (getStartedNonce(event, 'rotation') === undefined ? [] : [index]));
+  const starts = since.flatMap((event, index) =>
+    getStartedKeyOperationNonce(event, 'rotation') === undefined ? [] : [index],
+  );
   return [0, ...starts].some((start, index) => wasLastCallSent(since.slice(start, starts[index])));
 }
 
@@ -102,7 +106,7 @@ export function wasLastShareEnteredLocally(attempt: RotationAttempt): boolean {
  * Whether the last call went to the very leadership that there is now. What it had begun it has ended then: nothing
  * of it can be missing.
  */
-export function hasSameLeaderSinceFinalRequest(attempt: RotationAttempt, { term }: ActiveNodeSession): boolean {
+export function hasSameLeaderSinceLastShare(attempt: RotationAttempt, { term }: ActiveNodeSession): boolean {
   return term !== undefined && lastCallFacts(attempt)?.['leader'] === term;
 }
 
@@ -115,7 +119,7 @@ export async function recordNoValidShares(run: CeremonyContext, finding: string)
 }
 
 /** Whether a rotation ended there: then its snapshot is the way back, even while a peer still serves from memory. */
-export function foundNoValidShares(events: readonly RecordLine[]): boolean {
+export function didRotationLeaveNoValidShares(events: readonly RecordLine[]): boolean {
   const last = events.findLast(
     (event) => event.event === 'check' && (event.code === NO_LIVE_SET || event.code === VALID_SHARES_CHECK_CODE),
   );

@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
 import { mayCountTowardThreshold } from '../remote/receipt.ts';
-import { loadRotationReceipts } from '../remote/receipt-store.ts';
+import { loadCustodianReceiptsForRotation } from '../remote/receipt-store.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
@@ -9,21 +9,21 @@ import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt-state.ts';
 import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './restart-check.ts';
 import { collectCurrentShares } from './collect-shares.ts';
-import { type ActiveNodeRunner, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
+import { type RunOnActiveNode, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
 import { RotationOperation } from './operation.ts';
 import { awaitAutoUnsealAfterCrash, restartAndAwaitAutoUnseal } from './wait-for-auto-unseal.ts';
 import { requireRotationAttempt, type RotationPlan } from './plan.ts';
 import {
   recordValidShareSet,
-  retryUntilOutcomeKnown,
-  warnOutcomeUnknown,
+  retryUntilRotationOutcomeKnown,
+  warnRotationOutcomeUnknown,
   runWhenLeaderElected,
 } from './resolve-outcome.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { ensureRecentSnapshot } from './snapshot.ts';
-import { withLockRelease, createRotationLockStep } from './steps.ts';
-import { cancelStaleOperations } from './cancel-stale.ts';
-import { assertReadyForFinalRequest } from './verify-step.ts';
+import { withLockReleaseOnFailure, createRotationLockStep } from './steps.ts';
+import { cancelStaleKeyOperations } from './cancel-stale.ts';
+import { assertReadyToCompleteRotation } from './verify-step.ts';
 import { cancelOwnRotation, withRotationOperation } from './run-operation.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
@@ -44,7 +44,7 @@ const LIMITS = [
 
 /** The steps, in the order in which they are printed and run. */
 export function createAutoUnsealRotationSteps(plan: AutoPlan): readonly CeremonyStep[] {
-  return withLockRelease([
+  return withLockReleaseOnFailure([
     createRotationLockStep(),
     rotateStep(plan),
     settleStep(plan),
@@ -80,7 +80,7 @@ async function rotate(run: CeremonyContext, plan: AutoPlan): Promise<void> {
       last: {
         decides: true,
         prepare: async () => {
-          await assertReadyForFinalRequest(run, leadership, CANCELLED);
+          await assertReadyToCompleteRotation(run, leadership, CANCELLED);
           await ensureRecentSnapshot(run, plan);
         },
         sending: () => recordFinalRotationRequest(run, leadership),
@@ -119,13 +119,13 @@ function settleStep(plan: AutoPlan): CeremonyStep {
 async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
   const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
-  warnOutcomeUnknown(run, attempt.events);
-  const leading: ActiveNodeRunner = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
+  warnRotationOutcomeUnknown(run, attempt.events);
+  const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => awaitAutoUnsealAfterCrash(run));
   const look = async (): Promise<'repaired' | 'given again' | undefined> => {
     if (await leading((leadership) => isWithdrawn(run, leadership))) {
       run.people.say('  The last recovery share was not submitted, so nothing has taken effect. Starting again.');
     } else if ((await leading((leadership) => rotateRootKeyWithoutShares(run, leadership))) === 'done') {
-      await cancelStaleOperations(run, { tolerate: true });
+      await cancelStaleKeyOperations(run, { tolerate: true });
       if (await isAuthorised(run)) return 'repaired';
       run.people.say(
         "  the root key was rotated again, but the custodians' signed receipts do not confirm a quorum: submit the recovery shares again",
@@ -137,7 +137,7 @@ async function settle(run: CeremonyContext, plan: AutoPlan): Promise<void> {
     return getCurrentRotationAttempt(run.events)?.live === undefined ? undefined : 'given again';
   };
   const again = { say: 'Retrying; do not restart or seal any peer.', note: 'retrying' };
-  if ((await retryUntilOutcomeKnown(run, look, again)) === 'given again') return;
+  if ((await retryUntilRotationOutcomeKnown(run, look, again)) === 'given again') return;
   run.people.say('  repaired: the root key was rotated again, and is in effect');
   await recordValidShareSet(
     run,
@@ -155,7 +155,7 @@ async function isWithdrawn(run: CeremonyContext, leadership: ActiveNodeSession):
 async function isAuthorised(run: CeremonyContext): Promise<boolean> {
   const attempt = requireRotationAttempt(run);
   if (wasLastShareEnteredLocally(attempt)) return true;
-  const receipts = await loadRotationReceipts(run, attempt.nonce);
+  const receipts = await loadCustodianReceiptsForRotation(run, attempt.nonce);
   const givers = new Set(receipts.filter(mayCountTowardThreshold).map(({ custodian }) => custodian));
   return givers.size >= (run.roster?.threshold ?? 1);
 }
@@ -184,7 +184,7 @@ function finishStep(): CeremonyStep {
     done: () => false,
     async run(run) {
       await waitForRaftReplication(run, true);
-      await cancelStaleOperations(run);
+      await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       for (const text of LIMITS) await recordAndShowNote(run, text);
     },

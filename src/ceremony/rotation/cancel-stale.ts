@@ -2,9 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { RecordLine } from '../record/events.ts';
-import { fetchOperationStatus } from '../quorum/server-responses.ts';
+import { fetchKeyOperationStatus } from '../quorum/server-responses.ts';
 import { formatCancelCommand, cancelKeyOperation } from '../quorum/server-operation.ts';
-import { wasStartedByCeremony } from '../quorum/operation-ownership.ts';
+import { wasKeyOperationStartedByCeremony } from '../quorum/operation-ownership.ts';
 import {
   type PendingOperationScan,
   OPERATION_STATUS_TIMEOUT_MS,
@@ -30,14 +30,14 @@ interface SweepOptions {
  * @returns the peers that could not be asked, with `tolerate`.
  * @throws QuorateError `ceremony-locked` when one stays; `not-ready` when a peer cannot be asked.
  */
-export async function cancelStaleOperations(
+export async function cancelStaleKeyOperations(
   run: CeremonyContext,
   options: SweepOptions = {},
 ): Promise<readonly string[]> {
   const { underWay, unknown } = await lookUntilAllAnswer(run);
   for (const one of underWay) {
     if (options.keep?.has(one.nonce) === true) continue;
-    if (options.ownOnly === true && !wasStartedByCeremony(run.events, one.nonce, one.progress)) continue;
+    if (options.ownOnly === true && !wasKeyOperationStartedByCeremony(run.events, one.nonce, one.progress)) continue;
     await cancelOne(run, one);
   }
   if (unknown.length === 0) return [];
@@ -75,7 +75,7 @@ async function lookUntilAllAnswer(run: CeremonyContext): Promise<PendingOperatio
 }
 
 async function cancelOne(run: CeremonyContext, one: PendingKeyOperation): Promise<void> {
-  const own = wasStartedByCeremony(run.events, one.nonce, one.progress);
+  const own = wasKeyOperationStartedByCeremony(run.events, one.nonce, one.progress);
   if (!own && !(await confirmCancelOperation(run, one))) {
     throw new QuorateError(
       'ceremony-locked',
@@ -112,7 +112,7 @@ async function cancel(
 ): Promise<void> {
   const cancelled = await withRotationSession(run, peer, async (session) => {
     if ((await cancelKeyOperation(session, path, nonce, OPERATION_STATUS_TIMEOUT_MS)) !== undefined) return true;
-    if ((await fetchOperationStatus(session, path, OPERATION_STATUS_TIMEOUT_MS)) === undefined) return false;
+    if ((await fetchKeyOperationStatus(session, path, OPERATION_STATUS_TIMEOUT_MS)) === undefined) return false;
     throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${peer.name}`, {
       hint: 'That operation was not cancelled. Find out who started it, and run the ceremony again when it has finished.',
     });
@@ -128,9 +128,10 @@ async function cancel(
 }
 
 /** Cancels what another ceremony left, by its record, without asking. */
-export async function cancelOperationsInRecord(run: CeremonyContext, events: readonly RecordLine[]): Promise<void> {
+export async function cancelRecordedKeyOperations(run: CeremonyContext, events: readonly RecordLine[]): Promise<void> {
   const { underWay } = await findPendingOperations(run);
-  for (const one of underWay) if (wasStartedByCeremony(events, one.nonce, one.progress)) await cancel(run, one, 'left');
+  for (const one of underWay)
+    if (wasKeyOperationStartedByCeremony(events, one.nonce, one.progress)) await cancel(run, one, 'left');
 }
 
 /**
@@ -138,7 +139,7 @@ export async function cancelOperationsInRecord(run: CeremonyContext, events: rea
  * the memory of a peer that lost the leadership in one.
  * @returns whether all of it was cancelled. @throws QuorateError `ceremony-locked` when something new was started.
  */
-export async function offerToCancelOperations(run: CeremonyContext): Promise<boolean> {
+export async function offerToCancelKeyOperations(run: CeremonyContext): Promise<boolean> {
   const { underWay } = await findPendingOperations(run);
   for (const one of underWay) {
     if (!(await confirmCancelOperation(run, one))) return false;

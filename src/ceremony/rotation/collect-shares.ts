@@ -7,12 +7,12 @@ import { ServerKeyOperation } from '../quorum/server-operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import type { KeyOperationPurpose } from '../quorum/operation-ownership.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest } from './attempt-state.ts';
-import type { RotationOperation, RotationPurpose } from './operation.ts';
+import type { RotationOperation, KeyRotationKind } from './operation.ts';
 
 /** A rotation that this ceremony has started, for whatever use. */
 export interface StartedRotation {
   readonly use: Exclude<KeyOperationPurpose, 'root-token'>;
-  readonly purpose: RotationPurpose;
+  readonly purpose: KeyRotationKind;
   readonly leadership: ActiveNodeSession;
   readonly operation: RotationOperation;
   readonly nonce: string;
@@ -49,7 +49,7 @@ const NON_SERVER_ERROR_CODES = new Set<string>([
  */
 export async function collectNewShares(
   run: CeremonyContext,
-  purpose: RotationPurpose,
+  purpose: KeyRotationKind,
   leadership: ActiveNodeSession,
   set: ShareSet,
   prepare: () => Promise<void> = () => Promise.resolve(),

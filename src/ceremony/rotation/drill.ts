@@ -1,9 +1,9 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { collectCurrentShares, type StartedRotation } from './collect-shares.ts';
-import type { RotationPurpose } from './operation.ts';
+import type { KeyRotationKind } from './operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { cancelStaleOperations } from './cancel-stale.ts';
+import { cancelStaleKeyOperations } from './cancel-stale.ts';
 import { withRotationOperation } from './run-operation.ts';
 
 interface DrillResult {
@@ -19,7 +19,7 @@ interface DrillResult {
  */
 export async function runShareDrill(
   run: CeremonyContext,
-  purpose: RotationPurpose,
+  purpose: KeyRotationKind,
   set: ShareSet,
   options: { readonly refusalIsAnswer?: boolean; readonly tolerate?: boolean } = {},
 ): Promise<DrillResult> {
@@ -41,6 +41,6 @@ export async function runShareDrill(
   };
   const tolerate = options.tolerate ?? false;
   const drilled = await withRotationOperation(run, purpose, 'drill', request, attempt, { tolerate });
-  await cancelStaleOperations(run, { tolerate });
+  await cancelStaleKeyOperations(run, { tolerate });
   return drilled;
 }

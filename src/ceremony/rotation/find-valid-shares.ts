@@ -1,7 +1,7 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
-import { type ValidShareSet, recordNoValidShares, hasSameLeaderSinceFinalRequest } from './attempt-state.ts';
+import { type ValidShareSet, recordNoValidShares, hasSameLeaderSinceLastShare } from './attempt-state.ts';
 import { runShareDrill } from './drill.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet, type ShareSet } from '../quorum/share-set.ts';
@@ -26,7 +26,7 @@ import { toResponseError } from '../../vault/responses/errors.ts';
  */
 
 /** Does some work on the peer that leads. */
-export type ActiveNodeRunner = <T>(work: (leadership: ActiveNodeSession) => Promise<T>) => Promise<T>;
+export type RunOnActiveNode = <T>(work: (leadership: ActiveNodeSession) => Promise<T>) => Promise<T>;
 
 /**
  * Finds out by drills which shares are live, once no leader holds the verification any more: drills cancel nothing
@@ -36,7 +36,7 @@ export type ActiveNodeRunner = <T>(work: (leadership: ActiveNodeSession) => Prom
 export async function findValidShareSet(
   run: CeremonyContext,
   plan: RotationPlan,
-  leading: ActiveNodeRunner,
+  leading: RunOnActiveNode,
 ): Promise<ValidShareSet> {
   run.people.say(
     '  The active node no longer has the pending verification of the new shares. Running a drill to find out which shares are valid.',
@@ -81,15 +81,14 @@ export async function findValidShareSet(
 async function confirm(
   run: CeremonyContext,
   plan: RotationPlan,
-  leading: ActiveNodeRunner,
+  leading: RunOnActiveNode,
   fresh: ShareSet,
   old: ShareSet,
 ): Promise<ValidShareSet> {
   const byDrill: ValidShareSet = { set: 'new', by: 'a share drill' };
   if (plan.purpose !== 'rotate-root-key') return byDrill;
   const attempt = requireRotationAttempt(run);
-  if (await leading((leadership) => Promise.resolve(hasSameLeaderSinceFinalRequest(attempt, leadership))))
-    return byDrill;
+  if (await leading((leadership) => Promise.resolve(hasSameLeaderSinceLastShare(attempt, leadership)))) return byDrill;
   run.people.say(
     '  The leader changed during the final request, so the stored unseal key may be out of date. Rotating the root key again, then repeating the drill.',
   );

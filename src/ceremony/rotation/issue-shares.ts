@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLeaderTracking } from '../cluster/active-node.ts';
-import { collectDecryptionProofs } from '../shares/collect-proofs.ts';
+import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
+import { collectShareDecryptionProofs } from '../shares/collect-proofs.ts';
 import { slugifyPersonName } from '../engine/script-schema.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
 import { collectCurrentShares } from './collect-shares.ts';
@@ -10,13 +10,13 @@ import { RotationOperation } from './operation.ts';
 import {
   listCustodianKeys,
   requireRotationAttempt,
-  getNextGenerationNumber,
+  getNextShareGenerationNumber,
   type RotationPlan,
-  getNewShareProofs,
+  getNewShareVerifications,
 } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { withRotationOperation } from './run-operation.ts';
-import { decodeEncryptedShare, placeIssued } from '../shares/save-issued.ts';
+import { decodeEncryptedShare, writeIssuedShareFiles } from '../shares/save-issued.ts';
 
 const SHARES_KNOWN =
   'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
@@ -36,7 +36,7 @@ export function createCollectSharesStep(plan: RotationPlan): CeremonyStep {
       const attempt = getCurrentRotationAttempt(run.events);
       if (attempt === undefined) return false;
       if (attempt.lastCallSent) return true;
-      return withLeaderTracking(run, async ({ session }) =>
+      return withActiveNodeChangeDetection(run, async ({ session }) =>
         (await RotationOperation.on(session, plan.purpose)).holds(attempt.nonce),
       );
     },
@@ -84,7 +84,7 @@ export function createSaveSharesStep(plan: RotationPlan): CeremonyStep {
 export async function fetchSharesFromBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   if (isIssued(run, plan)) return;
   const attempt = requireRotationAttempt(run);
-  return withLeaderTracking(run, async (leadership) => {
+  return withActiveNodeChangeDetection(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     const backup = await operation.backup();
     if (backup?.nonce !== attempt.nonce) {
@@ -123,7 +123,7 @@ async function saveIssuedShares(run: CeremonyContext, plan: RotationPlan, shares
     file: issuedFile(attempt, name),
     content: decodeEncryptedShare(shares[index] ?? '', name, SHARES_KNOWN),
   }));
-  await placeIssued(run, issued);
+  await writeIssuedShareFiles(run, issued);
 }
 
 /** All n custodians read their new share, before the rotation can take effect. */
@@ -134,7 +134,7 @@ export function createDecryptionCheckStep(plan: RotationPlan): CeremonyStep {
     who: 'custodians',
     done: (run) => {
       const attempt = getCurrentRotationAttempt(run.events);
-      return attempt !== undefined && getNewShareProofs(attempt).size === plan.custodians.length;
+      return attempt !== undefined && getNewShareVerifications(attempt).size === plan.custodians.length;
     },
     run: (run) => verifyCustodiansCanDecrypt(run, plan),
   };
@@ -147,7 +147,7 @@ export async function verifyCustodiansCanDecrypt(run: CeremonyContext, plan: Rot
     ssh: ssh?.fingerprint,
     file: issuedFile(attempt, name),
     single: plan.shares === 1,
-    generation: getNextGenerationNumber(run),
+    generation: getNextShareGenerationNumber(run),
   }));
-  await collectDecryptionProofs(run, issued, () => getNewShareProofs(requireRotationAttempt(run)));
+  await collectShareDecryptionProofs(run, issued, () => getNewShareVerifications(requireRotationAttempt(run)));
 }

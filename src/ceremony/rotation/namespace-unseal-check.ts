@@ -5,7 +5,7 @@ import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from
 import { withActivePeerSession } from '../cluster/active-node.ts';
 import type { ShareInput } from '../people/interaction.ts';
 import { encodeShareAsHex } from '../shares/share.ts';
-import { selectUnsealTargets, waitForNamespaceStandbys } from '../unseal/select-targets.ts';
+import { selectPeersToUnseal, waitForNamespaceStandbys } from '../unseal/select-targets.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
 import { isNewKeyVerified, recordNewKeyVerified } from './restart-check.ts';
@@ -40,7 +40,7 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan, namespace: s
   const held: SubmittedShare[] = [];
   try {
     // Sealed already: an interruption of this step.
-    if ((await selectUnsealTargets(run, await fetchClusterStatus(run))).sealed.length === 0) {
+    if ((await selectPeersToUnseal(run, await fetchClusterStatus(run))).sealed.length === 0) {
       await waitForRaftReplication(run, true);
       // Remote custodians keep theirs: what the drill takes from them is at hand.
       const isRoom = run.remote === undefined;
@@ -101,7 +101,7 @@ async function seal(run: CeremonyContext, namespace: string): Promise<void> {
 }
 
 async function unseal(run: CeremonyContext, set: ShareSet, plan: RotationPlan, namespace: string): Promise<void> {
-  const { sealed, away } = await selectUnsealTargets(run, await fetchClusterStatus(run));
+  const { sealed, away } = await selectPeersToUnseal(run, await fetchClusterStatus(run));
   for (const { seal: wants } of sealed) {
     if (wants.threshold === plan.threshold && wants.shares === plan.shares) continue;
     const numbers = `${wants.threshold} of ${wants.shares}`;

@@ -4,15 +4,15 @@ import type { HttpMethod, VaultResponse, PeerSession } from '../../vault/cluster
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import {
-  isAlreadyInProgress,
-  fetchOperationStatus,
-  type OperationStatus,
-  parseOperationStatus,
-  requestOperationStart,
+  isKeyOperationAlreadyInProgress,
+  fetchKeyOperationStatus,
+  type KeyOperationStatus,
+  parseKeyOperationStatus,
+  requestKeyOperationStart,
 } from '../quorum/server-responses.ts';
 import { cancelKeyOperation } from '../quorum/server-operation.ts';
 
-export type RotationPurpose = 'rotate-root-key' | 'rotate-recovery-key';
+export type KeyRotationKind = 'rotate-root-key' | 'rotate-recovery-key';
 
 export interface RotationRequest {
   readonly shares: number;
@@ -38,16 +38,16 @@ interface Backup {
  */
 export class RotationOperation {
   readonly session: PeerSession;
-  readonly purpose: RotationPurpose;
+  readonly purpose: KeyRotationKind;
   readonly path: string;
 
-  private constructor(session: PeerSession, purpose: RotationPurpose, path: string) {
+  private constructor(session: PeerSession, purpose: KeyRotationKind, path: string) {
     this.purpose = purpose;
     this.session = session;
     this.path = path;
   }
 
-  static async on(session: PeerSession, purpose: RotationPurpose): Promise<RotationOperation> {
+  static async on(session: PeerSession, purpose: KeyRotationKind): Promise<RotationOperation> {
     return new RotationOperation(session, purpose, await session.peer.endpoint(purpose));
   }
 
@@ -56,30 +56,30 @@ export class RotationOperation {
   }
 
   /** @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares). */
-  async status(): Promise<OperationStatus> {
-    return parseOperationStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
+  async status(): Promise<KeyOperationStatus> {
+    return parseKeyOperationStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
   }
 
   /**
    * @throws QuorateError as `status`, and what a lost reply throws: then `status` tells; `ceremony-locked` where one is
    *   under way already, and nothing was started.
    */
-  async start(request: RotationRequest): Promise<OperationStatus & { readonly replyText: string }> {
+  async start(request: RotationRequest): Promise<KeyOperationStatus & { readonly replyText: string }> {
     const { shares, threshold, pgpKeys, backup, issuesNothing } = request;
     const issuing = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
     const body = { secret_shares: shares, secret_threshold: threshold, ...issuing };
     const path = readPath('readRotationStatus', { operation: this.path });
-    const reply = await requestOperationStart(this.session, path, body);
-    if (isAlreadyInProgress(reply)) {
+    const reply = await requestKeyOperationStart(this.session, path, body);
+    if (isKeyOperationAlreadyInProgress(reply)) {
       throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${this.peer}`, {
         hint: 'That operation was not cancelled. Find out who started it, and resume the ceremony when it has finished.',
       });
     }
-    return { ...parseOperationStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
+    return { ...parseKeyOperationStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
   }
 
   /** As `cancelKeyOperation`, its verification included; the old shares stay valid. */
-  cancel(nonce: string): Promise<OperationStatus | undefined> {
+  cancel(nonce: string): Promise<KeyOperationStatus | undefined> {
     return cancelKeyOperation(this.session, readPath('readRotationStatus', { operation: this.path }), nonce);
   }
 
@@ -90,8 +90,8 @@ export class RotationOperation {
   }
 
   /** The verification under way, or undefined where the server holds none. */
-  verification(): Promise<OperationStatus | undefined> {
-    return fetchOperationStatus(this.session, readPath('readVerificationStatus', { operation: this.path }));
+  verification(): Promise<KeyOperationStatus | undefined> {
+    return fetchKeyOperationStatus(this.session, readPath('readVerificationStatus', { operation: this.path }));
   }
 
   /** Undefined where there is none. */

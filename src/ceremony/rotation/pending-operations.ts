@@ -6,7 +6,7 @@ import { isNoActiveNodeResponse, toResponseError } from '../../vault/responses/e
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { tryFetchSealStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import { parseOperationStatus } from '../quorum/server-responses.ts';
+import { parseKeyOperationStatus } from '../quorum/server-responses.ts';
 import { formatCancelCommand } from '../quorum/server-operation.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import { getActiveDurationMs, LEADER_STABILITY_MS, withPeerSession } from '../cluster/active-node.ts';
@@ -190,7 +190,7 @@ async function statusOf(
   session: PeerSession,
   path: string,
   optional: boolean,
-): Promise<ReturnType<typeof parseOperationStatus> | undefined> {
+): Promise<ReturnType<typeof parseKeyOperationStatus> | undefined> {
   let reply;
   try {
     // A standby forwards this request, and may not know the new active node yet.
@@ -204,7 +204,7 @@ async function statusOf(
     if (isQuorateError(error, 'server-redirect')) return undefined;
     throw error;
   }
-  if (reply.status === 200) return parseOperationStatus(reply);
+  if (reply.status === 200) return parseKeyOperationStatus(reply);
   if (optional && [400, 404, 405].includes(reply.status)) return undefined;
   throw toResponseError(session.peer.name, `GET ${path}`, reply);
 }

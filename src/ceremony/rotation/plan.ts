@@ -1,31 +1,35 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { type PgpKeysByHolder, requirePgpKey } from '../shares/pgp-keys.ts';
+import { type PgpKeysByOwner, requirePgpKey } from '../shares/pgp-keys.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { buildRosterEntries, type RecordedShareProof, readRecordedShareProofs } from '../shares/collect-proofs.ts';
-import { createNextRosterGeneration } from '../roster/roster.ts';
+import {
+  buildRosterEntries,
+  type RecordedShareDecryption,
+  readRecordedShareDecryptions,
+} from '../shares/collect-proofs.ts';
+import { createRosterForNewShares } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
 import {
   COMMON_SCRIPT_FIELDS,
   type Custodian,
   custodianSchema,
   scriptFilePathSchema,
-  textLineSchema,
+  singleLineTextSchema,
   validateParticipants,
   validateShareCounts,
 } from '../engine/script-schema.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
-import type { RotationPurpose } from './operation.ts';
+import type { KeyRotationKind } from './operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 
 /** What a rotation is to do, from its script. */
 export interface RotationPlan {
-  readonly purpose: RotationPurpose;
+  readonly purpose: KeyRotationKind;
   readonly shares: number;
   readonly threshold: number;
   readonly custodians: readonly Custodian[];
-  readonly keys: PgpKeysByHolder;
+  readonly keys: PgpKeysByOwner;
   /** Where snapshots go (default: beside the record), and what the script says of them. */
   readonly snapshot?: { readonly folder?: string | undefined; readonly kept: string; readonly destroyed: string };
   /** The peer that is restarted; by default a standby. */
@@ -47,12 +51,12 @@ export function listCustodianKeys(plan: RotationPlan): readonly (PgpPublicKeyInf
 }
 
 /** The proofs of this attempt's shares, the latest of each custodian. */
-export function getNewShareProofs(attempt: RotationAttempt): ReadonlyMap<string, RecordedShareProof> {
-  return readRecordedShareProofs(attempt.events);
+export function getNewShareVerifications(attempt: RotationAttempt): ReadonlyMap<string, RecordedShareDecryption> {
+  return readRecordedShareDecryptions(attempt.events);
 }
 
 /** The generation that the new shares are of. */
-export function getNextGenerationNumber(run: Pick<CeremonyContext, 'roster'>): number {
+export function getNextShareGenerationNumber(run: Pick<CeremonyContext, 'roster'>): number {
   return (run.roster?.generation ?? 0) + 1;
 }
 
@@ -61,10 +65,10 @@ export function buildRotatedRoster(
   run: Pick<CeremonyContext, 'roster' | 'cluster' | 'events'>,
   plan: RotationPlan,
 ): Roster {
-  const entries = buildRosterEntries(plan.custodians, getNewShareProofs(requireRotationAttempt(run)));
+  const entries = buildRosterEntries(plan.custodians, getNewShareVerifications(requireRotationAttempt(run)));
   // The preflight has named unlisted shares; whoever accepted that goes on.
   if (run.roster !== undefined)
-    return createNextRosterGeneration(run.roster, entries, { threshold: plan.threshold, leaveUnlisted: true });
+    return createRosterForNewShares(run.roster, entries, { threshold: plan.threshold, leaveUnlisted: true });
   return {
     cluster: run.cluster.name,
     generation: 1,
@@ -95,7 +99,11 @@ export const ROTATION_SCRIPT_FIELDS = {
   custodians: v.pipe(v.array(custodianSchema), v.minLength(1)),
   /** Where the snapshot from right before the last call goes, and what becomes of it. */
   snapshot: v.optional(
-    v.strictObject({ folder: v.optional(scriptFilePathSchema), kept: textLineSchema, destroyed: textLineSchema }),
+    v.strictObject({
+      folder: v.optional(scriptFilePathSchema),
+      kept: singleLineTextSchema,
+      destroyed: singleLineTextSchema,
+    }),
   ),
 } as const;
 
@@ -117,8 +125,8 @@ export function validateRotationScript(script: RotationScript): readonly string[
 
 export function createRotationPlan(
   script: RotationScript,
-  purpose: RotationPurpose,
-  keys: PgpKeysByHolder,
+  purpose: KeyRotationKind,
+  keys: PgpKeysByOwner,
 ): RotationPlan {
   const { shares, threshold, custodians, snapshot, cold, namespace } = script;
   return {

@@ -14,31 +14,31 @@ import {
 import { countShares } from '../roster/schema.ts';
 import { formatRemovedPeerHint } from '../cluster/diagnosis.ts';
 import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
-import { RotationOperation, type RotationPurpose } from './operation.ts';
+import { RotationOperation, type KeyRotationKind } from './operation.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import type { OperationStatus } from '../quorum/server-responses.ts';
+import type { KeyOperationStatus } from '../quorum/server-responses.ts';
 import { checkSealCanEncrypt } from './seal-encryption-check.ts';
 import { checkRaftVoters } from './raft-voters.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
-import { lackedRules } from '../../vault/auth/capabilities.ts';
+import { computeMissingCapabilities } from '../../vault/auth/capabilities.ts';
 import type { Custodian } from '../engine/script-schema.ts';
 import type { RotationScript } from './plan.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 /** Which key's shares a cluster has: those of the root key, or under an auto-unseal seal those of the recovery key. */
-export function detectRotationPurpose(surveys: readonly PeerStatus[]): RotationPurpose {
+export function detectKeyRotationKind(surveys: readonly PeerStatus[]): KeyRotationKind {
   const seal = surveys.find((one) => one.seal !== undefined)?.seal;
   return seal !== undefined && seal.type !== 'shamir' ? 'rotate-recovery-key' : 'rotate-root-key';
 }
 
 interface RotationPreflight {
   /** Undefined: whichever the cluster's shares are of. */
-  readonly purpose?: RotationPurpose;
+  readonly purpose?: KeyRotationKind;
   /** A rotation that takes effect needs more rights than a drill. */
   readonly takesEffect: boolean;
   /** Whose shares authorise it, where they are not of the key itself: the root key under an auto-unseal seal. */
-  readonly shares?: RotationPurpose;
+  readonly shares?: KeyRotationKind;
   /** What the login must be allowed beside it. */
   readonly also?: readonly PolicyRule[];
 }
@@ -56,9 +56,9 @@ export async function runRotationPreflight(
     ...checkClockSkew(surveys, run.policy),
     ...(await checkSingleLeader(run)),
   ];
-  const purpose = options.purpose ?? detectRotationPurpose(surveys);
+  const purpose = options.purpose ?? detectKeyRotationKind(surveys);
   const shares = options.shares ?? purpose;
-  if (shares !== detectRotationPurpose(surveys)) {
+  if (shares !== detectKeyRotationKind(surveys)) {
     findings.push({
       code: 'seal',
       severity: 'error',
@@ -87,7 +87,7 @@ export async function runRotationPreflight(
       ...(await checkCapabilities(session, listRequiredCapabilities(operation.path, options, surveys))),
       ...(await checkRaftVoters(run, session)),
       ...(await audit(session)),
-      ...(options.takesEffect && detectRotationPurpose(surveys) === 'rotate-recovery-key'
+      ...(options.takesEffect && detectKeyRotationKind(surveys) === 'rotate-recovery-key'
         ? [await checkSealCanEncrypt(session)]
         : []),
       ...(fits ? [rosterFits(run, shares, status, seal.shares), ...unlistedNotice(run)] : []),
@@ -147,7 +147,7 @@ async function checkCapabilities(session: PeerSession, wanted: readonly PolicyRu
     const finding = `cannot check the token's capabilities (status ${reply.status})`;
     return [failedCheck('rights', finding, "Grant the token's policy update on sys/capabilities-self.")];
   }
-  const missing = lackedRules(has, wanted).map(([path, ...lacks]) => `${lacks.join(', ')} on ${path}`);
+  const missing = computeMissingCapabilities(has, wanted).map(([path, ...lacks]) => `${lacks.join(', ')} on ${path}`);
   if (missing.length === 0) return [passedCheck('rights', 'the token has all required capabilities')];
   return missing.map((what) =>
     failedCheck('rights', `the token lacks ${what}`, "Add the missing capabilities to the ceremony token's policy."),
@@ -175,8 +175,8 @@ async function audit(session: PeerSession): Promise<PreflightFinding[]> {
 
 function rosterFits(
   run: PreflightContext,
-  purpose: RotationPurpose,
-  status: OperationStatus,
+  purpose: KeyRotationKind,
+  status: KeyOperationStatus,
   shares: number,
 ): PreflightFinding {
   const { roster } = run;
@@ -226,7 +226,7 @@ const FINDING = 'ssh-keys';
 export async function runShareRotationPreflight(
   run: PreflightContext,
   { shares, threshold, custodians }: Pick<RotationScript, 'shares' | 'threshold' | 'custodians'>,
-  purpose: RotationPurpose,
+  purpose: KeyRotationKind,
 ): Promise<readonly PreflightFinding[]> {
   return [
     ...checkThresholdPolicy(shares, threshold, run.policy),

@@ -5,12 +5,12 @@ import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
 import { getCurrentRotationAttempt, type ValidShareSet, recordNoValidShares } from './attempt-state.ts';
-import { findValidShareSet, type ActiveNodeRunner, createNoValidSharesError } from './find-valid-shares.ts';
+import { findValidShareSet, type RunOnActiveNode, createNoValidSharesError } from './find-valid-shares.ts';
 import { RotationOperation } from './operation.ts';
 import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
 import { areEnoughPeersUnsealed, tryShareSetsOnSealedPeers, unsealAfterCrash } from './unseal-after-crash.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { cancelStaleOperations } from './cancel-stale.ts';
+import { cancelStaleKeyOperations } from './cancel-stale.ts';
 import { collectNewShares } from './collect-shares.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
@@ -30,7 +30,7 @@ const TRANSIENT_ERROR_CODES = new Set([
 ]);
 
 /** What happened is told by the server's 200 alone; without it, by looking, and then it is repaired. */
-export function createResolveOutcomeStep(plan: RotationPlan): CeremonyStep {
+export function createResolveRotationOutcomeStep(plan: RotationPlan): CeremonyStep {
   return {
     id: 'settle',
     title: 'determine which shares are valid, and repair the cluster if neither set is',
@@ -53,9 +53,9 @@ export async function recordValidShareSet(run: CeremonyContext, live: ValidShare
 async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   const attempt = requireRotationAttempt(run);
   if (attempt.live !== undefined) return;
-  warnOutcomeUnknown(run, attempt.events);
+  warnRotationOutcomeUnknown(run, attempt.events);
   const live = await repair(run, plan);
-  const away = new Set(await cancelStaleOperations(run, { tolerate: true }));
+  const away = new Set(await cancelStaleKeyOperations(run, { tolerate: true }));
   for (const name of await leftSealed(run, plan, live)) away.add(name);
   for (const peer of away) {
     const text = `${peer} is unavailable, and may need either the old or the new shares. If it accepts neither, remove it from Raft (remove-peer), wipe its data and let it join again.`;
@@ -91,7 +91,7 @@ async function leftSealed(run: CeremonyContext, plan: RotationPlan, live: ValidS
  * @param look undefined where it must begin anew.
  * @param again what is said after a fault that passes, and what the record says.
  */
-export async function retryUntilOutcomeKnown<T>(
+export async function retryUntilRotationOutcomeKnown<T>(
   run: CeremonyContext,
   look: () => Promise<T | undefined>,
   again: { readonly say: string; readonly note: string },
@@ -112,7 +112,7 @@ export async function retryUntilOutcomeKnown<T>(
   }
 }
 
-export function warnOutcomeUnknown(
+export function warnRotationOutcomeUnknown(
   run: CeremonyContext,
   events: ReturnType<typeof requireRotationAttempt>['events'],
 ): void {
@@ -128,7 +128,7 @@ export function warnOutcomeUnknown(
 /** Says which set is live. Each outcome is recorded as it comes. */
 function repair(run: CeremonyContext, plan: RotationPlan): Promise<ValidShareSet> {
   const opened = { without: 0 };
-  const leading: ActiveNodeRunner = (work) => runWhenLeaderElected(run, work, () => openAgain(run, plan, opened));
+  const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => openAgain(run, plan, opened));
   let isJustResumed =
     run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
   const look = async (): Promise<ValidShareSet> => {
@@ -142,7 +142,10 @@ function repair(run: CeremonyContext, plan: RotationPlan): Promise<ValidShareSet
     });
     return given ?? findValidShareSet(run, plan, leading);
   };
-  return retryUntilOutcomeKnown(run, look, { say: 'Checking again; nothing was cancelled.', note: 'checking again' });
+  return retryUntilRotationOutcomeKnown(run, look, {
+    say: 'Checking again; nothing was cancelled.',
+    note: 'checking again',
+  });
 }
 
 /** Repair 1: where the leader still holds the verification, the new shares given there again settle everything. */

@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLeaderTracking } from '../cluster/active-node.ts';
+import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
 import { saveRosterWithRecord } from '../roster/save.ts';
 import { type Roster, countShares } from '../roster/schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
@@ -14,7 +14,7 @@ import { buildRotatedRoster, type RotationPlan } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../remote/receipt.ts';
-import { cancelStaleOperations } from './cancel-stale.ts';
+import { cancelStaleKeyOperations } from './cancel-stale.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
 const OLD_SHARES_CHECK_CODE = 'old-shares';
@@ -41,7 +41,7 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
       );
       await verifyOldSharesRejected(run, plan);
       await deleteBackup(run, plan);
-      await cancelStaleOperations(run);
+      await cancelStaleKeyOperations(run);
       await assertSameClusterId(run, run.cluster.peers, run.roster?.['cluster-id']);
       for (const text of LIMITS) await recordAndShowNote(run, text);
       await warnToRotateClusterRootKey(run);
@@ -111,7 +111,7 @@ async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan)
 }
 
 async function deleteBackup(run: CeremonyContext, plan: RotationPlan): Promise<void> {
-  return withLeaderTracking(run, async (leadership) => {
+  return withActiveNodeChangeDetection(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     await operation.deleteBackup();
     if ((await operation.backup()) !== undefined) {

@@ -1,21 +1,21 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { loadRotationReceipts } from '../remote/receipt-store.ts';
+import { loadCustodianReceiptsForRotation } from '../remote/receipt-store.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
-import { storeNonceInLock } from '../cluster/lock-steps.ts';
+import { storeNonceInCeremonyLock } from '../cluster/lock-steps.ts';
 import {
   type RotationAttempt,
   getCurrentRotationAttempt,
-  hasSameLeaderSinceFinalRequest,
+  hasSameLeaderSinceLastShare,
   wasLastShareEnteredLocally,
 } from './attempt-state.ts';
-import { RotationOperation, type RotationPurpose, type RotationRequest } from './operation.ts';
-import type { OperationStatus } from '../quorum/server-responses.ts';
-import { wasStartedByCeremony, recordOperationStart } from '../quorum/operation-ownership.ts';
-import { cancelStaleOperations } from './cancel-stale.ts';
+import { RotationOperation, type KeyRotationKind, type RotationRequest } from './operation.ts';
+import type { KeyOperationStatus } from '../quorum/server-responses.ts';
+import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/operation-ownership.ts';
+import { cancelStaleKeyOperations } from './cancel-stale.ts';
 import type { StartedRotation } from './collect-shares.ts';
-import { recordResponseAuditHashes } from '../record/audit/audit-hmacs.ts';
+import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
 
 const MAX_ATTEMPTS = 4;
 const LEADER_CHANGE_DELAY_MS = 2000;
@@ -27,21 +27,21 @@ const LEADER_CHANGE_DELAY_MS = 2000;
  */
 export async function withRotationOperation<T>(
   run: CeremonyContext,
-  purpose: RotationPurpose,
+  purpose: KeyRotationKind,
   use: StartedRotation['use'],
   request: RotationRequest,
   work: (started: StartedRotation) => Promise<T>,
   options: { readonly tolerate?: boolean } = {},
 ): Promise<T> {
   for (let tries = 1; ; tries += 1) {
-    await cancelStaleOperations(run, { tolerate: options.tolerate === true || tries > 1 });
+    await cancelStaleKeyOperations(run, { tolerate: options.tolerate === true || tries > 1 });
     let leadership: ActiveNodeSession | undefined;
     let operation: RotationOperation | undefined;
     try {
       leadership = await ActiveNodeSession.find(run);
       operation = await RotationOperation.on(leadership.session, purpose);
       const nonce = await start(run, leadership, operation, use, request);
-      await storeNonceInLock(run, leadership, nonce);
+      await storeNonceInCeremonyLock(run, leadership, nonce);
       return await work({ use, purpose, leadership, operation, nonce });
     } catch (error) {
       // An operation without an owner only stands in the way, or comes alive later.
@@ -77,7 +77,7 @@ export async function cancelOwnRotation(
   operation: RotationOperation,
 ): Promise<boolean> {
   const { started, nonce, progress } = await operation.status();
-  if (!started || !wasStartedByCeremony(run.events, nonce, progress)) return false;
+  if (!started || !wasKeyOperationStartedByCeremony(run.events, nonce, progress)) return false;
   const before = await operation.cancel(nonce);
   const attempt = getCurrentRotationAttempt(run.events);
   if (before === undefined || attempt?.nonce !== nonce || !attempt.lastCallSent) return false;
@@ -94,15 +94,15 @@ async function wasNotGiven(
   run: CeremonyContext,
   leadership: ActiveNodeSession,
   attempt: RotationAttempt,
-  { progress, required }: OperationStatus,
+  { progress, required }: KeyOperationStatus,
 ): Promise<boolean> {
   // In the room all but the last were counted when the last was in hand.
   if (wasLastShareEnteredLocally(attempt)) return required > 1 && progress === required - 1;
   // Otherwise writes fail with the leadership, or whose share was the last was told of it.
-  if (!hasSameLeaderSinceFinalRequest(attempt, leadership)) return false;
+  if (!hasSameLeaderSinceLastShare(attempt, leadership)) return false;
   const { signal } = new AbortController(); // also after Ctrl-C
   await leadership.check({ signal });
-  const receipts = await loadRotationReceipts(run, attempt.nonce);
+  const receipts = await loadCustodianReceiptsForRotation(run, attempt.nonce);
   const counted = receipts.every(({ said }) => said.every(({ answer }) => ['counted', 'again'].includes(answer)));
   return counted && progress < required;
 }
@@ -115,7 +115,9 @@ async function start(
   request: RotationRequest,
 ): Promise<string> {
   await leadership.check(run);
-  const { nonce, shares, threshold, replyText } = await recordOperationStart(run, use, () => operation.start(request));
+  const { nonce, shares, threshold, replyText } = await recordKeyOperationStart(run, use, () =>
+    operation.start(request),
+  );
   if (nonce === '' || shares !== request.shares || threshold !== request.threshold) {
     throw new QuorateError(
       'server-response',
@@ -129,6 +131,6 @@ async function start(
     expected: { started: true, shares: request.shares, threshold: request.threshold },
     actual: { started: true, shares, threshold, nonce, for: use },
   });
-  await recordResponseAuditHashes(run, operation.session, { purpose: operation.purpose, nonce, replyText });
+  await recordResponseAuditHmacs(run, operation.session, { purpose: operation.purpose, nonce, replyText });
   return nonce;
 }

@@ -1,9 +1,9 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLeaderTracking } from '../cluster/active-node.ts';
+import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
 import type { RecordLine } from '../record/events.ts';
-import type { TransferDigest, PeerSession } from '../../vault/cluster/peer.ts';
+import type { FileTransferDigest, PeerSession } from '../../vault/cluster/peer.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { requireRotationAttempt, type RotationPlan } from './plan.ts';
 import { performManualStep, recordAndShowNote } from '../engine/manual-steps.ts';
@@ -64,7 +64,7 @@ function isSnapshot(event: RecordLine): boolean {
  *   what a lost server does.
  */
 export async function takeCeremonySnapshot(run: CeremonyContext, plan: SnapshotPlan): Promise<void> {
-  return withLeaderTracking(run, async (leadership) => {
+  return withActiveNodeChangeDetection(run, async (leadership) => {
     const { storageType } = await leadership.peer.sealStatus({ signal: run.signal });
     if (storageType !== '' && storageType !== 'raft') {
       await run.record({
@@ -96,7 +96,7 @@ async function download(
   run: CeremonyContext,
   plan: SnapshotPlan,
   session: PeerSession,
-): Promise<TransferDigest & { readonly path: string }> {
+): Promise<FileTransferDigest & { readonly path: string }> {
   const folder = plan.snapshot?.folder;
   const place = folder === undefined ? dirname(run.folder) : resolve(run.scriptFolder, folder);
   for (let number = 1; ; number += 1) {

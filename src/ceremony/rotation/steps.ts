@@ -1,5 +1,10 @@
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLockReleaseOnError, listBusyPeers, acquireAndRecordLock, releaseLockStep } from '../cluster/lock-steps.ts';
+import {
+  withLockReleaseOnError,
+  listPeersWithKeyOperations,
+  acquireAndRecordLock,
+  releaseLockStep,
+} from '../cluster/lock-steps.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { createRestartCheckStep, createNewShareDrillStep, unsealPeersWithNewShares } from './restart-check.ts';
@@ -7,9 +12,9 @@ import { createNamespaceUnsealCheckStep } from './namespace-unseal-check.ts';
 import { createCollectSharesStep, createSaveSharesStep, createDecryptionCheckStep } from './issue-shares.ts';
 import type { RotationPlan } from './plan.ts';
 import { createRetireOldSharesStep } from './retire-old-shares.ts';
-import { createResolveOutcomeStep } from './resolve-outcome.ts';
+import { createResolveRotationOutcomeStep } from './resolve-outcome.ts';
 import { createRotationSnapshotStep } from './snapshot.ts';
-import { cancelStaleOperations } from './cancel-stale.ts';
+import { cancelStaleKeyOperations } from './cancel-stale.ts';
 import { createVerifyNewSharesStep } from './verify-step.ts';
 
 /** The steps of a rotation that issues shares, in the order in which they are printed and run. */
@@ -21,11 +26,11 @@ export function createRotationSteps(plan: RotationPlan): readonly CeremonyStep[]
     createDecryptionCheckStep(plan),
     createRotationSnapshotStep(plan),
     createVerifyNewSharesStep(plan),
-    createResolveOutcomeStep(plan),
+    createResolveRotationOutcomeStep(plan),
     proofStep(plan),
     createRetireOldSharesStep(plan),
   ];
-  return withLockRelease(steps);
+  return withLockReleaseOnFailure(steps);
 }
 
 function proofStep(plan: RotationPlan): CeremonyStep {
@@ -36,13 +41,15 @@ function proofStep(plan: RotationPlan): CeremonyStep {
 }
 
 /** The steps with the lock around them, freed where one fails and leaves nothing. */
-export function withLockRelease(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
+export function withLockReleaseOnFailure(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
   return [...steps.map((step) => withLockReleaseOnError(step, leavesNothing)), releaseLockStep];
 }
 
 /** Whether others may run a ceremony before this one is resumed. */
 async function leavesNothing(run: CeremonyContext): Promise<boolean> {
-  return getCurrentRotationAttempt(run.events)?.keepsLock !== true && (await listBusyPeers(run)).length === 0;
+  return (
+    getCurrentRotationAttempt(run.events)?.keepsLock !== true && (await listPeersWithKeyOperations(run)).length === 0
+  );
 }
 
 async function isClusterSealed(run: CeremonyContext): Promise<boolean> {
@@ -64,7 +71,7 @@ export function createRotationLockStep(plan?: RotationPlan): CeremonyStep {
       // Sealed for its proof by a session that was interrupted, and locked still: the proof opens it.
       if (run.cluster.namespace !== undefined && attempt?.live !== undefined && (await isClusterSealed(run))) return;
       await acquireAndRecordLock(run);
-      await cancelStaleOperations(run, attempt === undefined ? {} : { keep: new Set([attempt.nonce]) });
+      await cancelStaleKeyOperations(run, attempt === undefined ? {} : { keep: new Set([attempt.nonce]) });
     },
   };
 }

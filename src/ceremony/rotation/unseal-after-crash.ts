@@ -1,5 +1,5 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { promptUntilDone } from '../cluster/manual-restart.ts';
+import { promptUntilManualStepVerified } from '../cluster/manual-restart.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../engine/ceremony-kind.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { prefixWithPeerName, type SealedPeer } from '../unseal/target-state.ts';
@@ -81,7 +81,7 @@ async function startThoseThatAreDown(run: CeremonyContext): Promise<void> {
   const down = mute(await look(run));
   if (down.length === 0) return;
   const names = down.map(({ peer }) => peer.name).join(', ');
-  await promptUntilDone(run, {
+  await promptUntilManualStepVerified(run, {
     say: `Start the servers that are down, with their existing data: ${names}. Do not touch running servers.`,
     async why() {
       const left = mute(await look(run));

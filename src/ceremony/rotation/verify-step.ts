@@ -1,6 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { type ActiveNodeSession, withLeaderTracking } from '../cluster/active-node.ts';
+import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../cluster/peer-status.ts';
 import { getCurrentRotationAttempt } from './attempt-state.ts';
 import { requestNewShares, fetchSharesFromBackup, verifyCustodiansCanDecrypt } from './issue-shares.ts';
@@ -10,7 +10,7 @@ import { recordValidShareSet } from './resolve-outcome.ts';
 import { ensureRecentSnapshot, takeCeremonySnapshot } from './snapshot.ts';
 import { collectNewShares } from './collect-shares.ts';
 import { checkRaftVoters } from './raft-voters.ts';
-import { readAcceptedFindings, failedCheck, toErrorDetails, toCheckFields } from '../preflight/findings.ts';
+import { readAcceptedFindings, failedCheck, toErrorDetails, serialisePreflightFinding } from '../preflight/findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const MAX_ATTEMPTS = 3;
@@ -46,7 +46,7 @@ export function createVerifyNewSharesStep(plan: RotationPlan): CeremonyStep {
 
 async function verify(run: CeremonyContext, plan: RotationPlan): Promise<void> {
   const { nonce } = requireRotationAttempt(run);
-  return withLeaderTracking(run, async (leadership) => {
+  return withActiveNodeChangeDetection(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     if (!(await operation.holds(nonce))) {
       throw new QuorateError(
@@ -55,9 +55,9 @@ async function verify(run: CeremonyContext, plan: RotationPlan): Promise<void> {
       );
     }
     // Remote custodians may give the last share from their invitation on: it is looked at right before that.
-    if (run.remote === undefined) await assertReadyForFinalRequest(run, leadership, ROTATION_PENDING_HINT);
+    if (run.remote === undefined) await assertReadyToCompleteRotation(run, leadership, ROTATION_PENDING_HINT);
     const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan), async () => {
-      await assertReadyForFinalRequest(run, leadership, ROTATION_PENDING_HINT);
+      await assertReadyToCompleteRotation(run, leadership, ROTATION_PENDING_HINT);
       await ensureRecentSnapshot(run, plan);
     });
     if (outcome.kind === 'complete') {
@@ -76,7 +76,7 @@ async function verify(run: CeremonyContext, plan: RotationPlan): Promise<void> {
  * @param hint what becomes of the rotation otherwise, and what people do.
  * @throws QuorateError `preflight-failed`; `leader-changed` where another peer leads, whatever else there is.
  */
-export async function assertReadyForFinalRequest(
+export async function assertReadyToCompleteRotation(
   run: CeremonyContext,
   leadership: ActiveNodeSession,
   hint: string,
@@ -90,7 +90,7 @@ export async function assertReadyForFinalRequest(
     );
   const voters = sealed.length > 0 ? [] : await checkRaftVoters(run, leadership.session);
   for (const finding of [...sealed, ...voters]) {
-    await run.record({ event: 'check', ...toCheckFields(finding) });
+    await run.record({ event: 'check', ...serialisePreflightFinding(finding) });
   }
   const accepted = readAcceptedFindings(run.events);
   const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));

@@ -1,14 +1,14 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
-import { collectRemoteShareProofs, type ShareAwaitingProof } from '../remote/verify-shares.ts';
+import { collectRemoteDecryptionProofs, type ShareAwaitingDecryptionTest } from '../remote/verify-shares.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { NamedRecordLine, RecordLine } from '../record/events.ts';
+import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
 import type { RosterEntry } from '../roster/schema.ts';
 import type { Custodian } from '../engine/script-schema.ts';
 
 /** That a custodian has read their share, as the record has it. */
-export type RecordedShareProof = NamedRecordLine<'share.proved'>;
+export type RecordedShareDecryption = RecordLineByEventName<'share.proved'>;
 
 function wrongOwnerError(name: string, other: string): QuorateError {
   return new QuorateError('share-owner', `${name} submitted the fingerprint of ${other}'s share`, {
@@ -22,7 +22,7 @@ function wrongOwnerError(name: string, other: string): QuorateError {
  */
 async function proveShare(
   run: CeremonyContext,
-  { name, file, single, taken, generation }: ShareAwaitingProof,
+  { name, file, single, taken, generation }: ShareAwaitingDecryptionTest,
   canGoRemote: boolean,
 ): Promise<void> {
   const proof = await run.people.prove({
@@ -49,11 +49,11 @@ async function proveShare(
 }
 
 /** Has each of these prove their share: one after the other in the room, in any order when they are remote. */
-export async function collectDecryptionProofs(
+export async function collectShareDecryptionProofs(
   run: CeremonyContext,
-  issued: readonly (Omit<ShareAwaitingProof, 'taken'> & { readonly ssh?: string | undefined })[],
+  issued: readonly (Omit<ShareAwaitingDecryptionTest, 'taken'> & { readonly ssh?: string | undefined })[],
   /** The proofs so far. */
-  proofs: () => ReadonlyMap<string, RecordedShareProof>,
+  proofs: () => ReadonlyMap<string, RecordedShareDecryption>,
 ): Promise<void> {
   const taken = (): ReadonlyMap<string, string> => new Map([...proofs()].map(([who, { x }]) => [x, who]));
   const left = issued.filter(({ name }) => !proofs().has(name));
@@ -65,7 +65,7 @@ export async function collectDecryptionProofs(
   const messages = await Promise.all(
     left.map(async (one) => ({ ...one, ciphertext: await readFileWithLimit(join(run.folder, one.file)) })),
   );
-  await collectRemoteShareProofs(run, run.remote, messages, async ({ custodian, x, fingerprint, proof }) => {
+  await collectRemoteDecryptionProofs(run, run.remote, messages, async ({ custodian, x, fingerprint, proof }) => {
     const other = taken().get(x);
     if (other !== undefined) throw wrongOwnerError(custodian, other);
     const generation = left[0]?.generation ?? 0;
@@ -83,8 +83,10 @@ export async function collectDecryptionProofs(
 }
 
 /** The proofs of a ceremony so far, the latest of each custodian. */
-export function readRecordedShareProofs(events: readonly RecordLine[]): ReadonlyMap<string, RecordedShareProof> {
-  const proofs = new Map<string, RecordedShareProof>();
+export function readRecordedShareDecryptions(
+  events: readonly RecordLine[],
+): ReadonlyMap<string, RecordedShareDecryption> {
+  const proofs = new Map<string, RecordedShareDecryption>();
   for (const event of events) {
     if (event.event === 'share.proved' && event.who !== undefined) proofs.set(event.who, event);
   }
@@ -94,7 +96,7 @@ export function readRecordedShareProofs(events: readonly RecordLine[]): Readonly
 /** The roster's entries of custodians who have all proved their share. @throws QuorateError `bug` when one has not. */
 export function buildRosterEntries(
   custodians: readonly Custodian[],
-  proofs: ReadonlyMap<string, RecordedShareProof>,
+  proofs: ReadonlyMap<string, RecordedShareDecryption>,
 ): readonly RosterEntry[] {
   return custodians.map(({ name, pgp, ssh }): RosterEntry => {
     const proof = proofs.get(name);

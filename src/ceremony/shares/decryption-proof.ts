@@ -26,7 +26,7 @@ type Proof = v.InferOutput<typeof proof>;
 const MAX_PROOF_CHARS = 2000;
 
 /** A proof for `share`, which was in `ciphertext` (binary). */
-export function createDecryptionProof(
+export function createShareDecryptionProof(
   share: Share,
   ciphertext: Uint8Array,
   who: { readonly holder?: string | undefined; readonly ceremony?: string | undefined } = {},
@@ -43,7 +43,7 @@ export function createDecryptionProof(
 }
 
 /** The one line that a custodian hands over. */
-export function serialiseDecryptionProof(one: Proof): string {
+export function serialiseShareDecryptionProof(one: Proof): string {
   return JSON.stringify(one);
 }
 
@@ -52,7 +52,7 @@ export function serialiseDecryptionProof(one: Proof): string {
  * @throws QuorateError `share-invalid` (no proof; nothing of it is quoted, for it could be the share itself),
  *   `share-owner` (for another file, holder or ceremony).
  */
-export function parseDecryptionProof(
+export function parseShareDecryptionProof(
   text: string,
   issued: { readonly holder: string; readonly ciphertext: Uint8Array; readonly ceremony?: string },
 ): Proof {

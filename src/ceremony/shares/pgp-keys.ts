@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { QuorateError, rethrowBug } from '../../core/errors.ts';
+import { QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
 import type { CeremonyDependencies } from '../engine/dependencies.ts';
@@ -12,7 +12,7 @@ export interface PgpKeyReference {
 }
 
 /** The public keys that a script names and that are usable, by holder. */
-export type PgpKeysByHolder = ReadonlyMap<string, PgpPublicKeyInfo>;
+export type PgpKeysByOwner = ReadonlyMap<string, PgpPublicKeyInfo>;
 
 /**
  * Reads every key file of a script (relative to `folder`), trial-encrypts to each key, and compares it with the
@@ -24,7 +24,7 @@ export async function loadPgpKeys(
   folder: string,
   tools: CeremonyDependencies,
   minimumValidityDays: number,
-): Promise<{ readonly keys: PgpKeysByHolder; readonly findings: readonly PreflightFinding[] }> {
+): Promise<{ readonly keys: PgpKeysByOwner; readonly findings: readonly PreflightFinding[] }> {
   const keys = new Map<string, PgpPublicKeyInfo>();
   const findings: PreflightFinding[] = [];
   const fail = (holder: string, finding: string, mend: string): void => {
@@ -42,7 +42,7 @@ export async function loadPgpKeys(
           "Confirm the fingerprint with the key's owner.",
         );
     } catch (error) {
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       fail(holder, error.message, error.hint ?? `Ask ${holder} for a new export of the public key.`);
     }
   }
@@ -55,7 +55,7 @@ export async function loadPgpKeys(
 }
 
 /** The key to which somebody's share is encrypted. @throws QuorateError `key-unusable` when there is none. */
-export function requirePgpKey(keys: PgpKeysByHolder, holder: string): PgpPublicKeyInfo {
+export function requirePgpKey(keys: PgpKeysByOwner, holder: string): PgpPublicKeyInfo {
   const key = keys.get(holder);
   if (key !== undefined) return key;
   throw new QuorateError('key-unusable', `${holder} has no usable OpenPGP key`, {

@@ -30,7 +30,7 @@ interface IssuedFile {
  * Puts what was issued into a file each, so that it can be handed over on its own, and then records it. Each is there whole
  * or not at all, whenever this process ends; what is there and recorded already stays.
  */
-export async function placeIssued(run: CeremonyContext, issued: readonly IssuedFile[]): Promise<void> {
+export async function writeIssuedShareFiles(run: CeremonyContext, issued: readonly IssuedFile[]): Promise<void> {
   for (const { file, content } of issued) {
     const path = join(run.folder, file);
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });

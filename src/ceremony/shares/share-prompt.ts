@@ -1,9 +1,9 @@
 import { isQuorateError, type QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ShareInput, ShareRequest } from '../people/interaction.ts';
+import type { ShareInput, SharePromptDetails } from '../people/interaction.ts';
 import {
   validateShareAgainstRoster,
-  type ShareIdentity,
+  type ShareRosterMatch,
   type RejectedShareFingerprints,
   assertShareNotRejected,
 } from '../roster/validate-share.ts';
@@ -23,10 +23,10 @@ export interface SharePromptOptions {
 /** A share that may be sent, and what the roster says of it. Whoever asked for it wipes it. */
 export interface SubmittedShare {
   readonly share: Share;
-  readonly admission: ShareIdentity;
+  readonly admission: ShareRosterMatch;
 }
 
-export interface SharePrompt extends Omit<ShareRequest, 'cluster'> {
+export interface SharePrompt extends Omit<SharePromptDetails, 'cluster'> {
   /** The only share of a 1 of 1 is expected, which has no x-coordinate. */
   readonly single: boolean;
   /** x-coordinates whose shares would add nothing: they were given before. */
@@ -78,7 +78,7 @@ async function admit(
   answer: ShareInput,
   taken: ReadonlySet<string>,
   { dead, roster, unlistedShare }: SharePromptOptions,
-): Promise<ShareIdentity> {
+): Promise<ShareRosterMatch> {
   const known = {
     roster,
     others: run.otherRosters,

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { writeExclusiveWith } from '../../core/files/files.ts';
+import { writeNewFileWithCallback } from '../../core/files/files.ts';
 import { endpointPath, readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { SEAL_UNAVAILABLE_HINT, trySealEncryption } from '../rotation/seal-encryption-check.ts';
@@ -19,7 +19,7 @@ export function downloadSnapshot<T>(
   check: (chunks: AsyncIterable<Uint8Array>) => Promise<T>,
   signal?: AbortSignal,
 ): Promise<{ readonly sha256: string; readonly size: number; readonly checked: T }> {
-  return writeExclusiveWith(path, async (handle) => {
+  return writeNewFileWithCallback(path, async (handle) => {
     const sink = async (chunk: Uint8Array): Promise<void> => {
       await handle.writeFile(chunk).catch((error: unknown) => {
         throw toFileError(path, error);

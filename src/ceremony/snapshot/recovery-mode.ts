@@ -8,7 +8,7 @@ import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts'
 import { requireSuccessStatus } from '../../vault/cluster/peer-session.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
-import { parseShareResponse, parseOperationStatus } from '../quorum/server-responses.ts';
+import { parseShareResponse, parseKeyOperationStatus } from '../quorum/server-responses.ts';
 import type { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { decodeRootToken, generateOtp } from '../root-generation/otp.ts';
@@ -16,9 +16,9 @@ import { encodeShareAsHex } from '../shares/share.ts';
 import { buildCustodianEvents } from '../people/participants.ts';
 import { waitForSnapshotApplied } from './wait-for-restore.ts';
 import type { SnapshotFile } from './load.ts';
-import { collectSnapshotShares, WRONG_GENERATION_HINT, recordSnapshotDecrypted } from './shares.ts';
-import type { TemporarySeal, TemporaryServer } from './temporary-server.ts';
-import { ThrowawayInitialisation, chooseThrowawayShareCount } from './throwaway-keys.ts';
+import { collectSnapshotShares, WRONG_SNAPSHOT_SHARES_HINT, recordSnapshotDecrypted } from './shares.ts';
+import type { TemporaryServerSealConfig, TemporaryServer } from './temporary-server.ts';
+import { PreRestoreInitialisation, choosePreRestoreShareCount } from './throwaway-keys.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
 
 /*
@@ -30,7 +30,7 @@ import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
 export interface OpenSnapshotRequest {
   readonly snapshot: SnapshotFile;
   readonly flavour: ServerProduct;
-  readonly seal?: TemporarySeal | undefined;
+  readonly seal?: TemporaryServerSealConfig | undefined;
   readonly set: ShareSet;
   /** Takes the shares, which the caller wipes. */
   readonly held: InMemoryShares;
@@ -72,9 +72,9 @@ export async function withOpenSnapshot<T>(
 }
 
 async function load(run: CeremonyContext, server: TemporaryServer, snapshot: SnapshotFile): Promise<void> {
-  const throwaway = new ThrowawayInitialisation();
+  const throwaway = new PreRestoreInitialisation();
   try {
-    const size = chooseThrowawayShareCount(snapshot.quorum);
+    const size = choosePreRestoreShareCount(snapshot.quorum);
     const held = await throwaway.initialise(run, server.peer, { size, opensItself: false });
     await uploadSnapshot(run, held.session, FORCE_RESTORE_PATH, snapshot);
     if (await waitForSnapshotApplied(run, server.peer, held, () => server.assertRunning())) return;
@@ -92,7 +92,7 @@ async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, he
     requireSuccessStatus(peer.name, method, path, await session.request(method, path, body, { signal }));
   const otp = generateOtp(Number(getResponseData(await attempt(apiCall('readRecoveryTokenAttempt')))['otp_length']));
   try {
-    const { nonce } = parseOperationStatus(await attempt(apiCall('startRecoveryTokenAttempt'), { otp }));
+    const { nonce } = parseKeyOperationStatus(await attempt(apiCall('startRecoveryTokenAttempt'), { otp }));
     for (const { share } of held.list) {
       const key = encodeShareAsHex(share);
       const [method, path] = apiCall('submitRecoveryTokenShare');
@@ -112,7 +112,7 @@ async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, he
       const said = reply.errors.join('; ');
       if (answer.kind === 'wrong set' && !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(said)) {
         throw new QuorateError('shares-wrong', 'the shares do not decrypt the snapshot', {
-          hint: WRONG_GENERATION_HINT,
+          hint: WRONG_SNAPSHOT_SHARES_HINT,
         });
       }
       throw new QuorateError('server-error', `the temporary server cannot open the snapshot: ${said}`.slice(0, 390), {

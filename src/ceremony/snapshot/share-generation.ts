@@ -13,7 +13,7 @@ export const rosterMatchesSnapshot = (roster: Roster, keys: Keys): boolean =>
   isSameQuorum({ shares: countShares(roster), threshold: roster.threshold }, keys.quorum);
 
 /** What is known about a snapshot's shares, the most reliable source first. */
-export interface ShareGenerationHints {
+export interface SnapshotRosterHints {
   /** The roster or the generation that the user named. */
   readonly named?: Roster | undefined;
   readonly generation?: number | undefined;
@@ -32,7 +32,7 @@ export interface ShareGenerationHints {
  */
 export function findSnapshotRoster(
   snapshot: Keys & Pick<SnapshotMetadata, 'taken'>,
-  clues: ShareGenerationHints,
+  clues: SnapshotRosterHints,
 ): Roster | undefined {
   const { named, generation, hasCurrentKeys, fromManifest, doubted, current } = clues;
   if (named !== undefined) {
@@ -45,13 +45,14 @@ export function findSnapshotRoster(
   const currentFit = candidates.find((one) => one.generation === current.generation);
   if (generation === undefined && hasCurrentKeys === true && currentFit !== undefined) return currentFit;
   // The current roster has the later proofs of the same shares.
-  if (saved !== undefined) return currentFit !== undefined && haveCommonShare(saved, current) ? currentFit : saved;
+  if (saved !== undefined)
+    return currentFit !== undefined && rostersHaveCommonShare(saved, current) ? currentFit : saved;
   if (generation !== undefined) {
     const chosen = candidates.find((one) => one.generation === generation);
     if (chosen !== undefined) return chosen;
     throw createRosterMismatchError(snapshot, `the roster has no matching share generation ${generation}`);
   }
-  const plausible = candidates.filter((one) => doubted === undefined || !haveCommonShare(one, doubted));
+  const plausible = candidates.filter((one) => doubted === undefined || !rostersHaveCommonShare(one, doubted));
   const [newest] = plausible;
   if (newest === undefined && candidates.length > 0) {
     throw new QuorateError(
@@ -99,7 +100,7 @@ function rebuildGeneration(current: Roster, generation: number, { quorum }: Keys
   };
 }
 
-export const haveCommonShare = (one: Roster, other: Roster): boolean =>
+export const rostersHaveCommonShare = (one: Roster, other: Roster): boolean =>
   one.shares.some(({ fingerprint }) => other.shares.some((entry) => entry.fingerprint.sha256 === fingerprint.sha256));
 
 /** A rotation proves its new shares shortly before they take effect, and takes a snapshot in between. */

@@ -8,7 +8,7 @@ import type { Roster } from '../roster/schema.ts';
 const SNAPSHOT_OPENS = 'snapshot-opens';
 
 /** What to do when quorate has taken the wrong roster for a snapshot. A resumed ceremony keeps its choice. */
-export const WRONG_GENERATION_HINT =
+export const WRONG_SNAPSHOT_SHARES_HINT =
   'A snapshot needs the shares that were valid when it was taken. To use other shares, start again with --generation N, or with --roster FILE from the record of their rotation.';
 
 /** Returns the snapshot's shares as custodians are asked for them. */
@@ -27,7 +27,7 @@ export function collectSnapshotShares(
   const refused: CeremonyContext['people']['refused'] = (error) => {
     if (error.code !== 'share-unknown' && error.code !== 'share-generation') return run.people.refused(error);
     const message = `this share is not from share generation ${set.roster?.generation ?? 0}, which quorate expects for this snapshot. Not sent.`;
-    return run.people.refused(new QuorateError(error.code, message, { hint: WRONG_GENERATION_HINT }));
+    return run.people.refused(new QuorateError(error.code, message, { hint: WRONG_SNAPSHOT_SHARES_HINT }));
   };
   return held.collect(overrideCeremonyContext(run, { people: { refused } }), set, threshold);
 }

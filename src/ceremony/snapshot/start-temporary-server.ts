@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { TemporarySeal, TemporaryServer, TemporaryServers } from './temporary-server.ts';
+import type { TemporaryServerSealConfig, TemporaryServer, TemporaryServers } from './temporary-server.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import type { ExternalPrograms } from '../../core/programs/programs.ts';
@@ -29,7 +29,7 @@ export function createTemporaryServers(surroundings: TemporaryServerContext): Te
 async function start(
   { findServer, env, signal }: TemporaryServerContext,
   flavour: ServerProduct,
-  seal?: TemporarySeal,
+  seal?: TemporaryServerSealConfig,
 ): Promise<TemporaryServer> {
   const recovery = {
     args: ['-recovery', ...(seal === undefined ? [] : [`-config=${seal.configFile}`])],

@@ -2,7 +2,7 @@ import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 
 /** The seal that a temporary server needs for the snapshot of an auto-unseal cluster. */
-export interface TemporarySeal {
+export interface TemporaryServerSealConfig {
   /** A file with the seal's stanzas, which the server reads itself. */
   readonly configFile: string;
   /** The names of the variables that are passed on to the server. It gets no others. */
@@ -27,5 +27,5 @@ export interface TemporaryServers {
    * @param seal the seal that the server gets in recovery mode, and only there.
    * @throws QuorateError `program-missing`, `program-failed`; `usage` for a variable that is not set.
    */
-  start(flavour: ServerProduct, seal?: TemporarySeal): Promise<TemporaryServer>;
+  start(flavour: ServerProduct, seal?: TemporaryServerSealConfig): Promise<TemporaryServer>;
 }

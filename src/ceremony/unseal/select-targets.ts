@@ -29,7 +29,7 @@ interface UnsealTargetSelection {
  * Those that take shares now, by what the peers have just said.
  * @param joining of a cluster also those that are not initialised: they join once another is unsealed.
  */
-export async function selectUnsealTargets(
+export async function selectPeersToUnseal(
   run: Pick<CeremonyContext, 'cluster' | 'signal'>,
   surveys: readonly PeerStatus[],
   { joining = false }: { readonly joining?: boolean } = {},

@@ -1,8 +1,8 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { submitShare } from '../quorum/submit-share.ts';
-import type { ShareResponse } from '../quorum/operation.ts';
-import { prefixWithPeerName, type UnsealTarget } from './target-state.ts';
+import type { ShareSubmissionResponse } from '../quorum/operation.ts';
+import { prefixWithPeerName, type PeerUnsealState } from './target-state.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
 
@@ -12,14 +12,14 @@ import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
  */
 export async function submitShareToPeer(
   run: CeremonyContext,
-  target: UnsealTarget,
+  target: PeerUnsealState,
   given: SubmittedShare,
 ): Promise<boolean> {
   const { unseal, counted } = target;
   const { share, admission } = given;
   if (counted.has(share.x) || target.dead.has(admission.fingerprint ?? '')) return false;
   const { nonce } = unseal.seal;
-  let answer: ShareResponse;
+  let answer: ShareSubmissionResponse;
   try {
     answer = await submitShare(run, unseal, unseal.standing, given);
   } catch (error) {
@@ -60,7 +60,7 @@ export async function submitShareToPeer(
   return false;
 }
 
-async function recordReset(run: CeremonyContext, { unseal, counted }: UnsealTarget): Promise<void> {
+async function recordReset(run: CeremonyContext, { unseal, counted }: PeerUnsealState): Promise<void> {
   counted.clear();
   const text = `the unseal attempt on ${unseal.peer} was reset by another client or by a restart`;
   run.people.say(`${text}; its shares must be submitted again.`);

@@ -3,17 +3,17 @@ import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import { recordInputTimeout } from '../engine/input-timeout.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { formatShareProgress } from '../quorum/collection-options.ts';
-import type { ShareIdentity, RejectedShareFingerprints } from '../roster/validate-share.ts';
+import type { ShareRosterMatch, RejectedShareFingerprints } from '../roster/validate-share.ts';
 import { PeerUnsealOperation, type UnsealProgress, type UnsealRequestOptions } from './unseal-operation.ts';
 import type { SharePromptOptions, SubmittedShare } from '../shares/share-prompt.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 
 /** What is known of one peer while shares are collected. */
-export interface UnsealTarget {
+export interface PeerUnsealState {
   readonly peer: Peer;
   readonly unseal: PeerUnsealOperation;
   /** What this peer has counted in the attempt under way, by x-coordinate. */
-  readonly counted: Map<string, ShareIdentity>;
+  readonly counted: Map<string, ShareRosterMatch>;
   /** Fingerprints of shares that it has refused though they match the roster. */
   dead: RejectedShareFingerprints;
   /**
@@ -43,25 +43,31 @@ export interface UnsealFailure {
   readonly cause?: 'seal-failure' | 'removed' | 'join-stalled' | undefined;
 }
 
-export function createUnsealTarget(peer: Peer, seal: UnsealProgress, options: UnsealRequestOptions): UnsealTarget {
+export function createPeerUnsealState(
+  peer: Peer,
+  seal: UnsealProgress,
+  options: UnsealRequestOptions,
+): PeerUnsealState {
   const state = !seal.sealed ? 'unsealed' : seal.initialised ? 'sealed' : 'joining';
   return { peer, unseal: new PeerUnsealOperation(peer, seal, options), counted: new Map(), dead: new Set(), state };
 }
 
 /** A word on where a peer stands. */
-export function describeUnsealTarget({ state, why = 'unreachable', unseal }: UnsealTarget): string {
+export function describePeerUnsealState({ state, why = 'unreachable', unseal }: PeerUnsealState): string {
   if (state === 'away') return why;
   return state === 'sealed' ? formatShareProgress(unseal.seal.progress, unseal.seal.threshold) : state;
 }
 
 /** What all of these peers have counted: whoever gave one of them gives nothing new. */
-export function findSharesAcceptedByAll(targets: readonly UnsealTarget[]): ReadonlyMap<string, ShareIdentity> {
+export function findSharesAcceptedByAllPeers(
+  targets: readonly PeerUnsealState[],
+): ReadonlyMap<string, ShareRosterMatch> {
   const [first, ...rest] = targets;
   return new Map([...(first?.counted ?? [])].filter(([x]) => rest.every(({ counted }) => counted.has(x))));
 }
 
 /** The shares that all of these peers have refused: nobody needs them again. */
-export function findSharesRejectedByAll(targets: readonly UnsealTarget[]): RejectedShareFingerprints {
+export function findSharesRejectedByAllPeers(targets: readonly PeerUnsealState[]): RejectedShareFingerprints {
   const [first, ...rest] = targets;
   return new Set([...(first?.dead ?? [])].filter((one) => rest.every(({ dead }) => dead.has(one))));
 }
@@ -82,7 +88,7 @@ export async function resetUnsealProgress(
   }
 }
 
-export function joinPeerNames(targets: readonly Pick<UnsealTarget, 'peer'>[]): string {
+export function joinPeerNames(targets: readonly Pick<PeerUnsealState, 'peer'>[]): string {
   return targets.map(({ peer }) => peer.name).join(', ');
 }
 

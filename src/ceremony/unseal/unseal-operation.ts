@@ -1,7 +1,7 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import type { ShareResponse, QuorumOperation, QuorumStatus } from '../quorum/operation.ts';
+import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from '../quorum/operation.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
 
 /** What counts of a peer's status. */
@@ -56,7 +56,7 @@ export class PeerUnsealOperation implements QuorumOperation {
     return { state, nonce, progress, required: threshold };
   }
 
-  async give(share: Share): Promise<ShareResponse> {
+  async give(share: Share): Promise<ShareSubmissionResponse> {
     const before = this.seal;
     const last = before.progress + 1 >= before.threshold;
     // With one share needed, its progress is 0 before as well.

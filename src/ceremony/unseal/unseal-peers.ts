@@ -5,27 +5,27 @@ import { formatShareProgress, createWrongSharesError } from '../quorum/collectio
 import { listAcceptedShares } from '../quorum/operation-ownership.ts';
 import { withShareSetPrompts } from '../quorum/share-set.ts';
 import { unsealRemotely } from '../remote/unseal.ts';
-import { findRejectedFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';
+import { findRejectedShareFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';
 import { submitShareToPeer } from './submit-share.ts';
 import { UNKNOWN_UNSEAL_PROGRESS } from './unseal-operation.ts';
 import {
-  findSharesAcceptedByAll,
-  describeUnsealTarget,
+  findSharesAcceptedByAllPeers,
+  describePeerUnsealState,
   resetUnsealProgress,
   type UnsealFailure,
   joinPeerNames,
-  createUnsealTarget,
-  findSharesRejectedByAll,
+  createPeerUnsealState,
+  findSharesRejectedByAllPeers,
   type SealedPeer,
-  type UnsealTarget,
+  type PeerUnsealState,
   type UnsealOptions,
 } from './target-state.ts';
-import { recheckUnreachablePeer, waitUntilPeersJoined, waitUntilPeersUnsealed } from './wait-for-peers.ts';
+import { recheckUnreachablePeer, waitUntilPeersJoinedRaft, waitUntilPeersUnsealed } from './wait-for-peers.ts';
 
 /** What one run of `unsealPeers` keeps while it goes on. */
 interface Attempt {
   readonly options: UnsealOptions;
-  readonly targets: readonly UnsealTarget[];
+  readonly targets: readonly PeerUnsealState[];
   readonly held: SubmittedShare[];
 }
 
@@ -45,9 +45,9 @@ export async function unsealPeers(
   const run = withShareSetPrompts(whole, set);
   const call = { migrate, signal: run.signal };
   const targets = [
-    ...peers.map(({ peer, seal }) => createUnsealTarget(peer, seal, call)),
-    ...absent.map(({ peer, ...why }): UnsealTarget => ({
-      ...createUnsealTarget(peer, UNKNOWN_UNSEAL_PROGRESS, call),
+    ...peers.map(({ peer, seal }) => createPeerUnsealState(peer, seal, call)),
+    ...absent.map(({ peer, ...why }): PeerUnsealState => ({
+      ...createPeerUnsealState(peer, UNKNOWN_UNSEAL_PROGRESS, call),
       ...why,
       state: 'away',
     })),
@@ -69,7 +69,7 @@ export async function unsealPeers(
     .filter(({ state }) => state !== 'unsealed')
     .map((one) => ({
       peer: one.peer.name,
-      why: one.why ?? `sealed ${describeUnsealTarget(one)}`,
+      why: one.why ?? `sealed ${describePeerUnsealState(one)}`,
       otherShares: one.otherShares,
       cause: one.cause,
     }));
@@ -77,7 +77,7 @@ export async function unsealPeers(
 
 async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
   const { targets, held, options } = attempt;
-  const giveHeld = async (to: readonly UnsealTarget[]): Promise<void> => {
+  const giveHeld = async (to: readonly PeerUnsealState[]): Promise<void> => {
     for (const given of [...held]) await giveToAll(run, attempt, to, given);
   };
   await giveHeld(targets);
@@ -91,14 +91,14 @@ async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
     if (waiting.length === 0) {
       const joining = targets.filter(({ state }) => state === 'joining');
       if (joining.length === 0) return;
-      await waitUntilPeersJoined(run, joining);
+      await waitUntilPeersJoinedRaft(run, joining);
       await giveHeld(joining);
       continue;
     }
     const given = await promptForShare(run, buildSharePrompt(run, targets, waiting), {
       unlistedShare: options.unlistedShare ?? false,
       roster: options.set.roster,
-      dead: findSharesRejectedByAll(waiting),
+      dead: findSharesRejectedByAllPeers(waiting),
     });
     if (given === null) return;
     held.push(given);
@@ -111,10 +111,10 @@ async function collect(run: CeremonyContext, attempt: Attempt): Promise<void> {
 /** What the next custodian is asked, while these peers wait for a share. */
 function buildSharePrompt(
   run: CeremonyContext,
-  targets: readonly UnsealTarget[],
-  waiting: readonly UnsealTarget[],
+  targets: readonly PeerUnsealState[],
+  waiting: readonly PeerUnsealState[],
 ): SharePrompt {
-  const taken = findSharesAcceptedByAll(waiting);
+  const taken = findSharesAcceptedByAllPeers(waiting);
   const seal = waiting[0]?.unseal.seal;
   const order = run.cluster.peers.map(({ name }) => name);
   return {
@@ -123,7 +123,7 @@ function buildSharePrompt(
     shares: seal?.shares ?? 0,
     present: [...taken].map(([x, { holder }]) => holder ?? `x ${x}`),
     peers: targets
-      .map((target) => ({ name: target.peer.name, status: describeUnsealTarget(target) }))
+      .map((target) => ({ name: target.peer.name, status: describePeerUnsealState(target) }))
       .sort((one, other) => order.indexOf(one.name) - order.indexOf(other.name)),
     single: seal?.shares === 1,
     taken: new Set(taken.keys()),
@@ -140,7 +140,7 @@ function acceptedLine({ share, admission }: SubmittedShare): string {
 async function giveToAll(
   run: CeremonyContext,
   attempt: Attempt,
-  waiting: readonly UnsealTarget[],
+  waiting: readonly PeerUnsealState[],
   given: SubmittedShare,
 ): Promise<void> {
   const { roster } = attempt.options.set;
@@ -156,7 +156,7 @@ async function giveToAll(
     if (refusals[index] !== true) continue;
     target.dead = new Set([
       ...target.dead,
-      ...findRejectedFingerprints(roster, sets[index] ?? [], target.unseal.seal.threshold),
+      ...findRejectedShareFingerprints(roster, sets[index] ?? [], target.unseal.seal.threshold),
     ]);
   }
   const listed = wrong.every(({ dead }) => dead.has(given.admission.fingerprint ?? ''));
@@ -166,7 +166,7 @@ async function giveToAll(
 }
 
 /** Shares that a peer had before: given by this ceremony, before it was interrupted, or by somebody else. */
-async function settleEarlierProgress(run: CeremonyContext, target: UnsealTarget): Promise<void> {
+async function settleEarlierProgress(run: CeremonyContext, target: PeerUnsealState): Promise<void> {
   const { counted, unseal } = target;
   const { progress, threshold, nonce } = unseal.seal;
   if (target.state !== 'sealed' || progress === 0) return;

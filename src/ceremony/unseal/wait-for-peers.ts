@@ -1,7 +1,7 @@
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { REMOVED_FROM_RAFT_MESSAGE, tryFetchSealStatus } from '../cluster/peer-status.ts';
-import { joinPeerNames, type UnsealTarget, type ShareCountCheck } from './target-state.ts';
+import { joinPeerNames, type PeerUnsealState, type ShareCountCheck } from './target-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 /** Milliseconds that a Raft peer may take to join once the first is unsealed; a slow disk may need them. */
@@ -20,7 +20,7 @@ export const RAFT_JOIN_STALLED_MESSAGE = `received its shares but is still seale
 /** Asks a peer again that was away. @returns whether it is there, sealed, and needs its shares from the start. */
 export async function recheckUnreachablePeer(
   run: CeremonyContext,
-  target: UnsealTarget,
+  target: PeerUnsealState,
   wants: ShareCountCheck = () => undefined,
 ): Promise<boolean> {
   const isStalled = target.cause === 'join-stalled';
@@ -58,7 +58,7 @@ export async function recheckUnreachablePeer(
 }
 
 /** Waits for the peers that had their last share. */
-export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: readonly UnsealTarget[]): Promise<void> {
+export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: readonly PeerUnsealState[]): Promise<void> {
   const opening = targets.filter(({ state }) => state === 'opening');
   if (opening.length === 0) return;
   const [verb, whose] = opening.length === 1 ? ['has', 'its'] : ['have', 'their'];
@@ -77,7 +77,7 @@ export async function waitUntilPeersUnsealed(run: CeremonyContext, targets: read
   );
 }
 
-function settleOpening(run: CeremonyContext, target: UnsealTarget, seal: SealStatus | undefined): void {
+function settleOpening(run: CeremonyContext, target: PeerUnsealState, seal: SealStatus | undefined): void {
   if (seal !== undefined) {
     target.unseal.seal = seal;
     target.state = 'unsealed';
@@ -96,7 +96,10 @@ function settleOpening(run: CeremonyContext, target: UnsealTarget, seal: SealSta
 }
 
 /** Waits until Raft peers have heard of the initialised cluster; each is `sealed` then, or `away` when that takes too long. */
-export async function waitUntilPeersJoined(run: CeremonyContext, targets: readonly UnsealTarget[]): Promise<void> {
+export async function waitUntilPeersJoinedRaft(
+  run: CeremonyContext,
+  targets: readonly PeerUnsealState[],
+): Promise<void> {
   await run.people.progress(`waiting for ${joinPeerNames(targets)} to join`, () =>
     Promise.all(
       targets.map(async (target) => {

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { expandPath, type ShellVariables } from './shell-path.ts';
-import type { ExpectedAnswer } from './terminal.ts';
+import type { ExpectedPromptInput } from './terminal.ts';
 
 /**
  * What of an answer may be seen. People paste shares, tokens and passwords one question too early or too late, so that
@@ -17,7 +17,10 @@ type SafePrefixMeasure = (text: string) => number;
 const MIN_PREFIX_LENGTH = 3;
 
 /** What is known of an answer to a question that expects this. */
-export function createSafePrefixMeasure(expected: ExpectedAnswer, env: ShellVariables = {}): SafePrefixMeasure {
+export function createVisibleInputLengthCheck(
+  expected: ExpectedPromptInput,
+  env: ShellVariables = {},
+): SafePrefixMeasure {
   if (expected === 'words') return plainWords;
   if ('path' in expected) return shellPathFrom(expected.path, env);
   const fits =

@@ -12,7 +12,7 @@ interface Terminal {
   readonly output: CommandOutput;
 }
 
-export interface KeyPromptSubject {
+export interface PassphrasePromptDetails {
   /** The key's owner. Default: the person at the terminal. */
   readonly owner?: string | undefined;
   /** The object that is decrypted or signed, such as `the root token`. */
@@ -25,7 +25,7 @@ function announce({ prompts, output }: Terminal, text: string): void {
   if (prompts.interactive) printIndented(output, text);
 }
 
-export function announceGpgPrompt(terminal: Terminal, { owner, object }: KeyPromptSubject): void {
+export function announceGpgPrompt(terminal: Terminal, { owner, object }: PassphrasePromptDetails): void {
   announce(
     terminal,
     `To decrypt ${object}, gpg may ask for the passphrase or PIN of ${possessive(owner)} OpenPGP key.`,
@@ -39,7 +39,7 @@ export function showRecoverableError({ output }: Pick<Terminal, 'output'>, error
 }
 
 /** Repeats `work` after a slip if the person agrees. It never repeats by itself: a card locks after a few wrong PINs. */
-export async function retryOnConfirmation<T>(
+export async function retryIfUserConfirms<T>(
   terminal: Terminal,
   isSlip: (error: QuorateError) => boolean,
   work: () => Promise<T>,
@@ -59,12 +59,12 @@ export async function retryOnConfirmation<T>(
 export function withSigningPrompts(
   terminal: Terminal & { readonly cwd: string },
   sshKeygen: SshKeygen,
-  { owner, object }: KeyPromptSubject,
+  { owner, object }: PassphrasePromptDetails,
 ): SshKeygen {
   return {
     ...sshKeygen,
     sign: (request) =>
-      retryOnConfirmation(
+      retryIfUserConfirms(
         terminal,
         ({ code }) => code === 'key-unusable' && existsSync(request.key),
         () => {

@@ -5,11 +5,11 @@ import { PromptCancelledError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 import { createPasteReader, type PasteReader } from './paste-reader.ts';
-import { findTypedPath, type ShellVariables } from './shell-path.ts';
-import type { ExpectedAnswer, PromptOptions, Prompts } from './terminal.ts';
+import { resolveUserEnteredPath, type ShellVariables } from './shell-path.ts';
+import type { ExpectedPromptInput, PromptOptions, Prompts } from './terminal.ts';
 import {
   createHiddenAnswerHistory,
-  createSafePrefixMeasure,
+  createVisibleInputLengthCheck,
   looksLikePassword,
   checkAnswerForSecret,
   maskInput,
@@ -83,11 +83,11 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
   /** A question whose answer is seen, save what may be a secret. `final` is what stands there once it is given. */
   function visible(
     message: string,
-    expected: ExpectedAnswer,
+    expected: ExpectedPromptInput,
     check: (text: string) => true | string = () => true,
     final?: (text: string) => string,
   ): Question {
-    const known = createSafePrefixMeasure(expected, env);
+    const known = createVisibleInputLengthCheck(expected, env);
     const done = final ?? (expected === 'words' ? String : (text: string) => maskInput(text, known));
     let doubted: string | undefined;
     const doubt = (text: string): string | undefined => {
@@ -137,7 +137,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       const { initial, check, expects = 'words' } = options;
       const folder = typeof expects === 'object' && 'path' in expects ? expects.path : undefined;
       const findPath = (text: string): string | undefined =>
-        folder === undefined ? undefined : findTypedPath(text, folder, env);
+        folder === undefined ? undefined : resolveUserEnteredPath(text, folder, env);
       const question = visible(message, expects, (text) => {
         const path = findPath(text);
         // A share that is pasted in place of its file is left to the caller.

@@ -29,7 +29,7 @@ export function expandPath(text: string, env: ShellVariables): string {
  * The existing file that an answer names, relative to `folder` or absolute. The literal name comes first, so that
  * `O'Neill.pgp` needs no quotes. A final `#2`, which selects a share in the file, is kept.
  */
-export function findTypedPath(text: string, folder: string, env: ShellVariables): string | undefined {
+export function resolveUserEnteredPath(text: string, folder: string, env: ShellVariables): string | undefined {
   const exists = (path: string): boolean => path !== '' && existsSync(resolve(folder, path));
   return [text.trim(), expandPath(text, env)].find((path) => exists(path) || exists(path.replace(/#\d+$/, '')));
 }

@@ -54,7 +54,7 @@ export interface Prompts {
       readonly initial?: string;
       readonly check?: (text: string) => true | string;
       /** Default: words. */
-      readonly expects?: ExpectedAnswer;
+      readonly expects?: ExpectedPromptInput;
     },
   ): Promise<string>;
   confirm(question: string, options?: PromptOptions): Promise<boolean>;
@@ -84,7 +84,7 @@ export interface Prompts {
  * or one of some answers, of which there may be none. A path is read as a shell would read it and returned expanded; the
  * prompt asks again until the file exists or the answer is empty.
  */
-export type ExpectedAnswer =
+export type ExpectedPromptInput =
   | 'words'
   | { readonly path: string }
   | { readonly start: string }

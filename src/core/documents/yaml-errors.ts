@@ -126,7 +126,10 @@ const WITHOUT_BLANK = /^ *(?:- +)?[A-Za-z_][\w.-]*(?::(?=[^\s/])| *=)/;
  * The faults, with those of a line put down to their cause where a character in it only looks like one that YAML knows.
  * The text must have faults: the same characters are fine in a title.
  */
-export function explainLookalikeErrors(text: string, faults: readonly DocumentIssue[]): readonly DocumentIssue[] {
+export function explainLookalikeCharacterErrors(
+  text: string,
+  faults: readonly DocumentIssue[],
+): readonly DocumentIssue[] {
   const lines = text.split(/\r\n|\n|\r/);
   const causes = new Map<number, DocumentIssue | undefined>();
   for (const { line = 1 } of faults) {

@@ -7,7 +7,7 @@ import {
   isUnknownKey,
   quoteKeyForMessage,
   describeInvalidNumber,
-  explainLookalikeErrors,
+  explainLookalikeCharacterErrors,
   YAML_ERROR_MESSAGES,
 } from './yaml-errors.ts';
 import { type DocumentIssue, QuorateError } from '../errors.ts';
@@ -78,13 +78,13 @@ export function parseYamlDocument<S extends v.GenericSchema>(
   const place = (node: unknown): SourcePosition | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
   inspect(document.contents, 0, place, fault);
   // What could not be read as meant cannot be checked against the schema either.
-  if (faults.length > 0) throw invalid(options.file, explainLookalikeErrors(text, faults));
+  if (faults.length > 0) throw invalid(options.file, explainLookalikeCharacterErrors(text, faults));
 
   const checked = check(schema, document.toJS({ maxAliasCount: 0 }));
   if (checked.issues === undefined) return checked.output;
   for (const issue of checked.issues)
     fault(describeSchemaIssue(issue), place(locate(document.contents, issue)) ?? { line: 1, column: 1 });
-  throw invalid(options.file, explainLookalikeErrors(text, faults));
+  throw invalid(options.file, explainLookalikeCharacterErrors(text, faults));
 }
 
 /**

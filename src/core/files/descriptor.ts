@@ -7,7 +7,7 @@ const PIPE_POLL_INTERVAL_MS = 25;
 const firstBytes = new Map<number, Buffer>();
 
 /** The pipes that `waitForPipe` has opened, by path. A pipe cannot be opened again once its writer has exited. */
-export const openPipes = new Map<string, FileHandle>();
+export const openPipeHandlesByPath = new Map<string, FileHandle>();
 
 /** Reads into `buffer` from `offset` on, and waits for a slow writer. Returns the number of bytes, 0 at the end. */
 export async function readDescriptor(descriptor: number, buffer: Buffer, offset: number): Promise<number> {
@@ -46,9 +46,9 @@ export async function waitForInput(descriptor: number): Promise<void> {
 /** Waits in the same way if `path` is a pipe, such as a FIFO or a shell's `<(command)`. */
 export async function waitForPipe(path: string): Promise<void> {
   try {
-    if (openPipes.has(path) || !statSync(path).isFIFO()) return;
+    if (openPipeHandlesByPath.has(path) || !statSync(path).isFIFO()) return;
     const handle = await promises.open(path, 'r');
-    openPipes.set(path, handle);
+    openPipeHandlesByPath.set(path, handle);
     await waitForInput(handle.fd);
   } catch {
     // The command reports a file that cannot be read.

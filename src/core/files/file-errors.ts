@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { omitUndefined } from '../omit-undefined.ts';
 import { QuorateError } from '../errors.ts';
-import { detectContentAsPath } from '../secret-detection.ts';
+import { detectFileContentGivenAsPath } from '../secret-detection.ts';
 
 /** What people can do about the most frequent things that file systems say. */
 const ERRNO_MESSAGES: Readonly<Record<string, readonly [message: string, hint: string]>> = {
@@ -40,8 +40,8 @@ const NOT_THERE = ['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'];
 export function toFileError(path: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
-  const content = NOT_THERE.includes(code) ? detectContentAsPath(path) : undefined;
-  if (content !== undefined) return createContentAsPathError(content);
+  const content = NOT_THERE.includes(code) ? detectFileContentGivenAsPath(path) : undefined;
+  if (content !== undefined) return createFileContentGivenAsPathError(content);
   switch (code) {
     case 'ENOENT':
     case 'ENOTDIR':
@@ -63,13 +63,13 @@ export function toFileError(path: string, error: unknown): QuorateError {
  * For a path that goes on to another program, whose arguments and errors would show it.
  * @throws QuorateError `file-missing` where it is the content of a file.
  */
-export function assertPathIsNotContent(path: string): void {
-  const content = detectContentAsPath(path);
-  if (content !== undefined && !existsSync(path)) throw createContentAsPathError(content);
+export function assertPathIsNotFileContent(path: string): void {
+  const content = detectFileContentGivenAsPath(path);
+  if (content !== undefined && !existsSync(path)) throw createFileContentGivenAsPathError(content);
 }
 
 /** For `content` (by its kind) that stands where a path belongs. @param place the variable or option, where it is known. */
-export function createContentAsPathError(content: string, place?: string): QuorateError {
+export function createFileContentGivenAsPathError(content: string, place?: string): QuorateError {
   const message =
     place === undefined
       ? `expected a file path, but got ${content} (not shown)`

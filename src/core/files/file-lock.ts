@@ -3,7 +3,7 @@ import { promises } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { QuorateError } from '../errors.ts';
-import { identifyPidScope, readProcess } from '../platform/processes.ts';
+import { getBootAndPidNamespaceId, readProcess } from '../platform/processes.ts';
 import { toFileError } from './file-errors.ts';
 
 const MAX_RETRY_DELAY_MS = 60;
@@ -25,7 +25,7 @@ export async function withFileLock<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const own = `${lock}.${process.pid}.${readProcess('self')?.startTime ?? UNKNOWN_START}.${randomBytes(6).toString('hex')}`;
-  const scope = `${identifyPidScope()}\n`;
+  const scope = `${getBootAndPidNamespaceId()}\n`;
   const until = performance.now() + patience;
   for (;;) {
     await promises.writeFile(own, scope, { flag: 'wx', mode: 0o600 }).catch((error: unknown) => {
@@ -48,7 +48,7 @@ export async function withFileLock<T>(
 export async function readLockState(lock: string): Promise<'free' | 'held' | 'cut off'> {
   const folder = dirname(lock);
   const names = await promises.readdir(folder).catch(() => []);
-  const scope = `${identifyPidScope()}\n`;
+  const scope = `${getBootAndPidNamespaceId()}\n`;
   let cutOff: boolean | undefined;
   for (const name of names.filter((one) => one.startsWith(`${basename(lock)}.`))) {
     const [pid = '', start = ''] = name.slice(basename(lock).length + 1).split('.');

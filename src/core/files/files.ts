@@ -12,7 +12,7 @@ import {
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, extname, relative, sep } from 'node:path';
 import { isQuorateError, QuorateError } from '../errors.ts';
-import { openPipes, readDescriptor } from './descriptor.ts';
+import { openPipeHandlesByPath, readDescriptor } from './descriptor.ts';
 import { toFileError, isFileSystemError } from './file-errors.ts';
 import { Secret } from '../secret.ts';
 import { decodeStrictUtf8, decodeText, toUtf8, trimTrailingNewlines, trimWhitespaceBytes } from '../text-encoding.ts';
@@ -36,7 +36,7 @@ export async function syncFolder(folder: string): Promise<void> {
  * The entry is on disk when this returns. The caller closes the handle.
  * @throws QuorateError `file-exists`, `file-missing` (its folder), `file-invalid` (anything else).
  */
-export async function createExclusive(path: string): Promise<FileHandle> {
+export async function createNewFile(path: string): Promise<FileHandle> {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
   const handle = await promises.open(path, flags, OWNER_ONLY).catch((error: unknown) => {
     throw toFileError(path, error);
@@ -48,10 +48,10 @@ export async function createExclusive(path: string): Promise<FileHandle> {
 /**
  * Creates `path` exclusively, has `fill` write it, and syncs it to disk. When that fails nothing is left under the name, so
  * that it can be tried again.
- * @throws QuorateError as `createExclusive` does, also for a disk that is full; whatever `fill` throws.
+ * @throws QuorateError as `createNewFile` does, also for a disk that is full; whatever `fill` throws.
  */
-export async function writeExclusiveWith<T>(path: string, fill: (handle: FileHandle) => Promise<T>): Promise<T> {
-  const handle = await createExclusive(path);
+export async function writeNewFileWithCallback<T>(path: string, fill: (handle: FileHandle) => Promise<T>): Promise<T> {
+  const handle = await createNewFile(path);
   try {
     const result = await fill(handle);
     await handle.sync();
@@ -64,18 +64,18 @@ export async function writeExclusiveWith<T>(path: string, fill: (handle: FileHan
   }
 }
 
-/** Creates `path` exclusively with `data`, synced to disk. Throws as `writeExclusiveWith` does. */
-export async function writeExclusive(path: string, data: string | Uint8Array): Promise<void> {
-  await writeExclusiveWith(path, (handle) => handle.writeFile(data));
+/** Creates `path` exclusively with `data`, synced to disk. Throws as `writeNewFileWithCallback` does. */
+export async function writeNewFile(path: string, data: string | Uint8Array): Promise<void> {
+  await writeNewFileWithCallback(path, (handle) => handle.writeFile(data));
 }
 
 /**
  * Replaces `path` in one step: readers see the old file or the new one, never half of either.
- * @throws QuorateError as `createExclusive` does.
+ * @throws QuorateError as `createNewFile` does.
  */
 export async function replaceFile(path: string, data: string | Uint8Array): Promise<void> {
   const temporary = temporarySiblingPath(path);
-  await writeExclusive(temporary, data);
+  await writeNewFile(temporary, data);
   try {
     await promises.rename(temporary, path);
   } catch (error) {
@@ -95,11 +95,11 @@ export async function rewriteFile(file: string, text: string): Promise<void> {
 
 /**
  * Creates `path` with all of `data` or not at all: what dies half-way leaves nothing under that name.
- * @throws QuorateError as `createExclusive` does.
+ * @throws QuorateError as `createNewFile` does.
  */
 export async function createFileAtomically(path: string, data: string | Uint8Array): Promise<void> {
   const temporary = temporarySiblingPath(path);
-  await writeExclusive(temporary, data);
+  await writeNewFile(temporary, data);
   try {
     await promises.link(temporary, path); // unlike a rename it replaces nothing
   } catch (error) {
@@ -245,14 +245,14 @@ async function readWhole(path: string, limit: number, check: (stat: Stats) => vo
     throw toFileError(path, error);
   }
   const handle =
-    openPipes.get(path) ??
+    openPipeHandlesByPath.get(path) ??
     (await promises.open(path, 'r').catch((error: unknown) => {
       throw toFileError(path, error);
     }));
   try {
     const stat = await handle.stat();
     check(stat);
-    openPipes.delete(path);
+    openPipeHandlesByPath.delete(path);
     if (stat.isDirectory()) throw new QuorateError('file-invalid', `${path} is a folder, not a file`);
     const buffer = Buffer.allocUnsafeSlow(limit + 1);
     let length = 0;
@@ -264,7 +264,7 @@ async function readWhole(path: string, limit: number, check: (stat: Stats) => vo
     return takeFrom(buffer, length, path, limit);
   } finally {
     // A pipe that `check` refused stays open: its content may still be read as an encrypted message.
-    if (!openPipes.has(path)) await handle.close();
+    if (!openPipeHandlesByPath.has(path)) await handle.close();
   }
 }
 

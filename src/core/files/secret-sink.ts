@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { open, unlink } from 'node:fs/promises';
 import { toFileError } from './file-errors.ts';
-import { createExclusive } from './files.ts';
+import { createNewFile } from './files.ts';
 import type { Secret } from '../secret.ts';
 
 /** Where a credential goes. It is opened before one is asked for, so that none is made that has nowhere to go. */
@@ -14,7 +14,7 @@ export interface SecretSink {
 
 /** A new file of mode 0600. @throws QuorateError `file-exists`, `file-missing`, `file-invalid`. */
 export async function createFileSink(path: string): Promise<SecretSink> {
-  const handle = await createExclusive(path);
+  const handle = await createNewFile(path);
   return {
     async write(text) {
       try {

@@ -111,7 +111,7 @@ async function selfSign(
 }
 
 /** Returns the SSH form of a public key's Ed25519 authentication subkey, as `gpg --export-ssh-key` does. */
-export async function findSshKey(publicKey: Uint8Array): Promise<SshPublicKey | undefined> {
+export async function exportSshKeyFromPgpKey(publicKey: Uint8Array): Promise<SshPublicKey | undefined> {
   const subkey = await findAuthenticationSubkey(await readPublicKey(publicKey));
   return subkey && describeSshKey(readPoint(subkey));
 }

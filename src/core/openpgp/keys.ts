@@ -6,7 +6,7 @@ import { findArmouredBlocks, decodeBase64OrHex, isBinaryPgp } from './armour.ts'
 import { decryptWithPassphrase, encryptToKey, encryptWithPassphrase } from './encryption.ts';
 import { decodePgpMessage } from './message.ts';
 import type { OpenPgp, PgpPublicKeyInfo, PgpKeyCheckOptions } from './openpgp.ts';
-import { decryptWithKeyFile, isLocked } from './secret-keys.ts';
+import { decryptWithKeyFile, isKeyFilePassphraseProtected } from './secret-keys.ts';
 
 const DAY_MS = 86_400_000;
 const MIN_RSA_BITS = 2048;
@@ -33,7 +33,7 @@ export const openPgp: OpenPgp = {
   checkPublicKey,
   discardedKey,
   decryptWithKeyFile,
-  isLocked,
+  isLocked: isKeyFilePassphraseProtected,
   encryptToKey,
   encryptWithPassphrase,
   decryptWithPassphrase,

@@ -6,7 +6,7 @@ import { findArmouredBlocks, isBinaryPgp } from './armour.ts';
 import { decodePgpMessage } from './message.ts';
 
 /** See `OpenPgp.isLocked`. */
-export async function isLocked(keyFile: Uint8Array): Promise<boolean> {
+export async function isKeyFilePassphraseProtected(keyFile: Uint8Array): Promise<boolean> {
   return !(await readSecretKey(keyFile)).isDecrypted();
 }
 

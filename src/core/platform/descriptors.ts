@@ -7,7 +7,7 @@ const TERMINAL_PATH = /^\/dev\/(?:pts\/[0-9]+|tty[A-Za-z0-9]*)$/;
 const SHELL_STAT = /^\d+ \((?:ba|da|a|k|z)?sh\) \S (\d+)/;
 
 /** Returns the path of the terminal that a standard stream is connected to. */
-export function findTerminal(): string | undefined {
+export function findTerminalDevicePath(): string | undefined {
   for (const descriptor of [0, 2, 1]) {
     try {
       const path = hasProcfs()
@@ -22,7 +22,7 @@ export function findTerminal(): string | undefined {
 }
 
 /** Whether a calling shell has put standard output into a pipeline or a command substitution. Undefined without `/proc`. */
-export function isOutputCaptured(): boolean | undefined {
+export function isStdoutCapturedByShell(): boolean | undefined {
   if (!hasProcfs()) return undefined;
   try {
     const output = readlinkSync('/proc/self/fd/1');
@@ -38,6 +38,6 @@ export function isOutputCaptured(): boolean | undefined {
 }
 
 /** Returns the path by which a process reaches the files in a folder that it has open. Only Linux has such paths. */
-export function locateOpenFolder(descriptor: number): string | undefined {
+export function getFolderDescriptorPath(descriptor: number): string | undefined {
   return hasProcfs() ? `/proc/self/fd/${descriptor}` : undefined;
 }

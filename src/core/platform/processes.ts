@@ -29,7 +29,7 @@ const PS_COLUMNS = ['pid', 'ppid', 'pgid', 'tpgid', 'tty', 'state', 'lstart'].fl
 /** Returns undefined for a process that has exited, even if its parent has not collected it, or that cannot be seen. */
 export function readProcess(pid: number | 'self'): ProcessEntry | undefined {
   if (hasProcfs()) return readStat(pid);
-  return parsePs(runSystemTool('ps', [...PS_COLUMNS, '-p', String(pid === 'self' ? process.pid : pid)]) ?? '')[0];
+  return parsePsOutput(runSystemTool('ps', [...PS_COLUMNS, '-p', String(pid === 'self' ? process.pid : pid)]) ?? '')[0];
 }
 
 /** Returns undefined if the processes cannot be listed. */
@@ -38,7 +38,7 @@ export function listProcesses(): readonly ProcessEntry[] | undefined {
     // A /proc of another PID namespace has other numbers.
     return readStat('self')?.pid === process.pid ? listPids().flatMap((pid) => readStat(pid) ?? []) : undefined;
   }
-  const entries = parsePs(runSystemTool('ps', ['-A', ...PS_COLUMNS]) ?? '');
+  const entries = parsePsOutput(runSystemTool('ps', ['-A', ...PS_COLUMNS]) ?? '');
   return entries.some(({ pid }) => pid === process.pid) ? entries : undefined;
 }
 
@@ -66,7 +66,7 @@ export function readWorkingFolder(pid: number): string | undefined {
 }
 
 /** Identifies the scope in which a PID means one process: this machine since it started, and this container. */
-export function identifyPidScope(): string {
+export function getBootAndPidNamespaceId(): string {
   const scope = IS_MACOS
     ? runSystemTool('sysctl', ['-n', 'kern.bootsessionuuid'])?.trim()
     : attempt(
@@ -76,7 +76,7 @@ export function identifyPidScope(): string {
 }
 
 /** Parses the columns `PS_COLUMNS`, and leaves out processes that have exited. */
-export function parsePs(output: string): ProcessEntry[] {
+export function parsePsOutput(output: string): ProcessEntry[] {
   return output.split('\n').flatMap((line) => {
     const [pid, parent, group, foreground, terminal = '', state = '', ...started] = line.trim().split(/\s+/);
     const startTime = Date.parse(`${started.join(' ')} UTC`) / 1000;

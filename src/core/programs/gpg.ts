@@ -1,6 +1,6 @@
 import { QuorateError } from '../errors.ts';
 import { isPgpMessage, decodePgpMessage } from '../openpgp/message.ts';
-import { findTerminal } from '../platform/descriptors.ts';
+import { findTerminalDevicePath } from '../platform/descriptors.ts';
 import { Secret } from '../secret.ts';
 import type { Environment, SubprocessRunner, SubprocessResult } from './run.ts';
 
@@ -44,7 +44,7 @@ export function createGpgCli(run: SubprocessRunner, env: Environment): GpgCli {
   const common = (options: GpgOptions): Pick<Parameters<SubprocessRunner>[0], 'program' | 'env' | 'signal'> => ({
     program: PROGRAM,
     // Its own standard input is not the terminal, so the agent must be told where to ask.
-    env: env['GPG_TTY'] === undefined ? { GPG_TTY: findTerminal() } : {},
+    env: env['GPG_TTY'] === undefined ? { GPG_TTY: findTerminalDevicePath() } : {},
     signal: options.signal,
   });
   const home = (options: GpgOptions): readonly string[] =>

@@ -2,7 +2,7 @@ import { closeSync, openSync } from 'node:fs';
 import { listProcesses, type ProcessEntry, readProcess } from '../platform/processes.ts';
 
 /** Whether this process is in its terminal's foreground, so that Ctrl-C reaches its children directly. */
-export function isForeground(): boolean {
+export function isForegroundProcess(): boolean {
   const self = readProcess('self');
   return self !== undefined && self.group === self.foreground;
 }

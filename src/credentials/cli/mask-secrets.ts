@@ -1,10 +1,10 @@
 import { Secret } from '../../core/secret.ts';
-import { chooseMaskDescriptor, renderGithubMaskCommands } from '../github-mask.ts';
+import { chooseGithubMaskFileDescriptor, renderGithubMaskCommands } from '../github-mask.ts';
 import type { CommandContext } from '../../cli/context.ts';
 
 /** Returns a function that masks values in GitHub's log, and throws QuorateError `file-invalid` if it cannot write. */
-export function createMasker(context: CommandContext): (secrets: readonly string[]) => Promise<void> {
-  const descriptor = chooseMaskDescriptor(context.env);
+export function createGithubSecretMasker(context: CommandContext): (secrets: readonly string[]) => Promise<void> {
+  const descriptor = chooseGithubMaskFileDescriptor(context.env);
   if (typeof descriptor === 'string') {
     context.output.warn(`secrets are not masked: ${descriptor}`);
     return () => Promise.resolve();

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseDurationOption } from '../../core/duration.ts';
-import { QuorateError, rethrowBug } from '../../core/errors.ts';
+import { QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { createFileSink } from '../../core/files/secret-sink.ts';
 import { toShellExitStatus } from '../../core/programs/child-job.ts';
 import { listInheritedDescriptors } from '../../core/programs/program-environment.ts';
@@ -10,7 +10,7 @@ import type { CredentialProvider } from '../credential.ts';
 import { buildEnvironment } from '../environment.ts';
 import { JobAuthenticator } from '../login.ts';
 import { PrivateFolder } from '../private-folder.ts';
-import type { ProviderContext } from '../provider-context.ts';
+import type { CredentialProviderContext } from '../provider-context.ts';
 import { type CredentialRunRequest, type CredentialRunResult, runWithCredentials } from '../runner.ts';
 import { listFailedRevocations, type CredentialReplacementPolicy } from '../credential-slot.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
@@ -30,7 +30,7 @@ export interface ExecCommandOptions extends ClusterSelection {
 }
 
 /** The context of providers that a command creates. */
-export interface ExecProviderContext extends ProviderContext {
+export interface ExecCredentialProviderContext extends CredentialProviderContext {
   /** Aborted when the run is cancelled or over. */
   readonly signal: AbortSignal;
   /** Registers work for the time after all credentials are revoked. */
@@ -40,7 +40,9 @@ export interface ExecProviderContext extends ProviderContext {
 interface ProgramRequest extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
   readonly command: readonly string[];
   /** Called after the login. */
-  readonly providers: readonly ((context: ExecProviderContext) => CredentialProvider | Promise<CredentialProvider>)[];
+  readonly providers: readonly ((
+    context: ExecCredentialProviderContext,
+  ) => CredentialProvider | Promise<CredentialProvider>)[];
   /** Variables that hold no credential. */
   readonly plain?: ReadonlyMap<string, string>;
   readonly receipt?: (result: CredentialRunResult) => object;
@@ -90,7 +92,7 @@ export async function runProgram(
     cleanUps.push(() => login.close());
     let folder: Promise<PrivateFolder> | undefined;
     cleanUps.push(async () => (await folder?.catch(() => undefined))?.remove());
-    const run: ExecProviderContext = {
+    const run: ExecCredentialProviderContext = {
       login,
       folder: () => (folder ??= PrivateFolder.make(context.env, warn)),
       idempotencyKey: options['idempotency-key'],
@@ -102,7 +104,8 @@ export async function runProgram(
       atEnd: (work) => cleanUps.push(work),
     };
     const providers = await Promise.all(request.providers.map(async (create) => create(run)));
-    const mask = options.mask === true ? (await import('./mask-secrets.ts')).createMasker(context) : undefined;
+    const mask =
+      options.mask === true ? (await import('./mask-secrets.ts')).createGithubSecretMasker(context) : undefined;
     if (context.signal.aborted) cancelling.abort();
     let env: Record<string, string> = {};
     const ignored = new Set<string>();
@@ -136,7 +139,7 @@ export async function runProgram(
     await sink
       ?.write(Secret.fromText(`${JSON.stringify(request.receipt?.(result), null, 2)}\n`))
       .catch((error: unknown) => {
-        rethrowBug(error);
+        rethrowUnlessQuorateError(error);
         // The program's result and the revocations stand.
         warn(`the --receipt file could not be written: ${error.message}`);
       });

@@ -1,14 +1,14 @@
 import type { QuorateError } from '../../core/errors.ts';
 import type { VaultResponse } from '../../vault/cluster/peer.ts';
 import { isNoRouteResponse, toResponseError } from '../../vault/responses/errors.ts';
-import type { EngineRoleRequest } from '../role-request.ts';
+import type { SecretsEngineRoleRequest } from '../role-request.ts';
 
 /**
  * Describes a request that a secrets engine refused, or that found no engine.
  * @param request such as `POST pki/issue/web`. @param hint for a refusal.
  */
 export function secretsEngineError(
-  { mount, role }: Pick<EngineRoleRequest, 'mount' | 'role'>,
+  { mount, role }: Pick<SecretsEngineRoleRequest, 'mount' | 'role'>,
   request: string,
   reply: VaultResponse,
   hint?: string,

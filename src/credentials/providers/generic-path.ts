@@ -10,12 +10,12 @@ import {
   getResponseWarnings,
 } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
-import type { TokenSession } from '../../vault/auth/token-lifecycle.ts';
+import type { VaultTokenSession } from '../../vault/auth/token-lifecycle.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
-import { discardIssuedToken } from '../child-token.ts';
+import { revokeUnusedIssuedToken } from '../child-token.ts';
 import {
   type JobCredential,
-  lifetimeUntil,
+  computeLifetimeFromExpiry,
   NO_EXPIRY,
   type CredentialProvider,
   type RevocationResult,
@@ -23,14 +23,19 @@ import {
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
-import type { ProviderContext } from '../provider-context.ts';
+import type { CredentialProviderContext } from '../provider-context.ts';
 import { describeRevocation } from '../revoke.ts';
 import type { SecretSelector } from '../secret-selector.ts';
 import { missingCapabilityHint } from './engine-error.ts';
-import { createSecretDelivery, toSecretFields, type SelectedSecretFields, selectFields } from './secret-fields.ts';
+import {
+  createSecretEnvAndFileWriter,
+  toSecretFields,
+  type SelectedSecretFields,
+  selectSecretFields,
+} from './secret-fields.ts';
 
 /** One request to any path, and the fields that the program gets from its reply. */
-export interface PathProviderSpec {
+export interface VaultPathCredentialSpec {
   readonly operation: 'read' | 'write';
   readonly path: string;
   /** The query of a read, or the body of a write. */
@@ -40,11 +45,11 @@ export interface PathProviderSpec {
 }
 
 /** Groups selectors by path and parameters: an access key and its secret key must come from one request. */
-export function groupSelectorsByPath(
-  operation: PathProviderSpec['operation'],
+export function groupSecretSelectorsByPath(
+  operation: VaultPathCredentialSpec['operation'],
   selectors: readonly SecretSelector[],
   isWatched: boolean,
-): readonly PathProviderSpec[] {
+): readonly VaultPathCredentialSpec[] {
   return [...Map.groupBy(selectors, ({ path }) => path)].map(([target, group]) => {
     const [path = '', ...query] = target.split('?');
     // A form's + stands for a space, but here it is more likely part of base64.
@@ -75,13 +80,16 @@ const AWS_SESSION_VARIABLES = ['AWS_SESSION_TOKEN', 'AWS_SECURITY_TOKEN'];
 const COUNTDOWN_FIELD = 'ttl';
 
 /** Provides fields of any path's reply. A lease is renewed and revoked; a static role's rotation is followed. */
-export function createPathProvider(spec: PathProviderSpec, context: ProviderContext): CredentialProvider {
+export function createVaultPathCredentialProvider(
+  spec: VaultPathCredentialSpec,
+  context: CredentialProviderContext,
+): CredentialProvider {
   const { operation, path, parameters, selectors } = spec;
   const { session } = context.login;
   const { idempotencyKey } = context;
-  const deliver = createSecretDelivery(context.folder);
+  const deliver = createSecretEnvAndFileWriter(context.folder);
   const select = (data: ResponseFields): SelectedSecretFields =>
-    selectFields(selectors, new Map(), () => toSecretFields(data));
+    selectSecretFields(selectors, new Map(), () => toSecretFields(data));
   const method = operation === 'read' ? 'GET' : 'POST';
 
   const readData = (reply: VaultResponse): ResponseFields => {
@@ -158,14 +166,14 @@ export function createPathProvider(spec: PathProviderSpec, context: ProviderCont
     await active.release(true);
     // The PKI engine returns this field, in seconds since 1970.
     const { expiration } = operation === 'write' ? data : {};
-    const lifetime = typeof expiration === 'number' ? lifetimeUntil(expiration * 1000) : NO_EXPIRY;
+    const lifetime = typeof expiration === 'number' ? computeLifetimeFromExpiry(expiration * 1000) : NO_EXPIRY;
     const revoke = (): Promise<RevocationResult> => Promise.resolve(describeUnleased(spec, lifetime.expiresAt));
     return { ...(await describe()), lifetime, ...follow(data), revoke };
   };
 }
 
 /** A read returns a stored secret, as with KV. A write may have created a credential that nothing revokes. */
-function describeUnleased({ operation, path }: PathProviderSpec, expiresAt: number): RevocationResult {
+function describeUnleased({ operation, path }: VaultPathCredentialSpec, expiresAt: number): RevocationResult {
   const facts = { revoked: 'no-lease' };
   if (operation === 'read') return { state: 'proved', facts, left: [] };
   const subject = `the result of ${path}`;
@@ -174,19 +182,19 @@ function describeUnleased({ operation, path }: PathProviderSpec, expiresAt: numb
 }
 
 /** Revokes a token that the path has created. @throws QuorateError `usage` if there is one. */
-async function assertNoToken(parent: TokenSession, path: string, reply: VaultResponse): Promise<void> {
+async function assertNoToken(parent: VaultTokenSession, path: string, reply: VaultResponse): Promise<void> {
   const auth = parseAuthResponse(reply.body);
   if (auth === undefined) return;
   // A path such as renew-self returns the caller's own token, which is not quorate's to revoke.
   const isCreated = /^auth\/token\/create|^auth\/.+\/login(?:\/|$)/.test(path);
-  const isGone = isCreated && (await discardIssuedToken(parent, auth));
+  const isGone = isCreated && (await revokeUnusedIssuedToken(parent, auth));
   const fate = isGone ? 'The token was revoked.' : `The token is still valid. Accessor: ${auth.accessor}.`;
   throw new QuorateError('usage', `${path} returns a token instead of a secret`, {
     hint: `${fate} To give the program a Vault token, use --transit or --keep-token.`,
   });
 }
 
-function explainRefusal({ operation, path }: PathProviderSpec, reply: VaultResponse): string {
+function explainRefusal({ operation, path }: VaultPathCredentialSpec, reply: VaultResponse): string {
   if (reply.status === 403) return missingCapabilityHint(path, operation === 'read' ? 'read' : 'update');
   if (isNoRouteResponse(reply)) {
     return `No secrets engine is mounted at that path. List the mounts with ${getVaultCliName()} secrets list.`;

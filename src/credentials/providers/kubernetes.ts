@@ -9,8 +9,8 @@ import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
-import type { ProviderContext } from '../provider-context.ts';
-import { readRoleSetting, readVariableNameSetting, type EngineRoleRequest } from '../role-request.ts';
+import type { CredentialProviderContext } from '../provider-context.ts';
+import { readRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
 import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 
 interface ServiceAccount {
@@ -33,10 +33,10 @@ const GENERATED_ACCOUNT = /-\d{10}-[a-z0-9]{24}$/;
  * Provides a service account of the Kubernetes secrets engine, in a kubeconfig file.
  * @param caFile the absolute path of the `ca` setting. @throws QuorateError `usage`.
  */
-export function createKubernetesProvider(
-  spec: EngineRoleRequest,
+export function createKubernetesCredentialProvider(
+  spec: SecretsEngineRoleRequest,
   caFile: string | undefined,
-  context: ProviderContext,
+  context: CredentialProviderContext,
 ): CredentialProvider {
   const { session } = context.login;
   const name = `${spec.mount}/${spec.role}`;
@@ -82,7 +82,7 @@ export function createKubernetesProvider(
 /** Takes the address from the settings, or else from the engine. @throws QuorateError `usage`, `server-error`. */
 async function findCluster(
   session: VaultRequester,
-  spec: EngineRoleRequest,
+  spec: SecretsEngineRoleRequest,
   ca: string | undefined,
   signal: AbortSignal,
 ): Promise<Cluster> {
@@ -111,7 +111,7 @@ function assertHttps(cluster: Cluster): Cluster {
 
 async function requestAccount(
   session: VaultRequester,
-  spec: EngineRoleRequest,
+  spec: SecretsEngineRoleRequest,
   options: VaultRequestOptions,
 ): Promise<ServiceAccount> {
   const { mount, role } = spec;

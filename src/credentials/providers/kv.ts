@@ -9,18 +9,18 @@ import { getResponseData } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { NO_EXPIRY, NOTHING_TO_REVOKE, type CredentialProvider } from '../credential.ts';
-import type { ProviderContext } from '../provider-context.ts';
+import type { CredentialProviderContext } from '../provider-context.ts';
 import type { SecretSelector, VariableTemplate } from '../secret-selector.ts';
 import { missingCapabilityHint } from './engine-error.ts';
 import {
-  createSecretDelivery,
+  createSecretEnvAndFileWriter,
   toSecretFields,
   type SecretFields,
   type SelectedSecretFields,
-  selectFields,
+  selectSecretFields,
 } from './secret-fields.ts';
 
-export interface KvProviderSpec {
+export interface KvSecretProviderSpec {
   readonly selectors: readonly SecretSelector[];
   /** From env files and the environment, by variable. Selectors win over them. */
   readonly templates: ReadonlyMap<string, VariableTemplate>;
@@ -30,12 +30,12 @@ export interface KvProviderSpec {
 const MAX_CONCURRENT_READS = 8;
 
 /** Provides values of KV secrets. They have no lease, so there is nothing to revoke. */
-export function createKvProvider(
-  { selectors, templates, isWatched }: KvProviderSpec,
-  context: ProviderContext,
+export function createKvSecretProvider(
+  { selectors, templates, isWatched }: KvSecretProviderSpec,
+  context: CredentialProviderContext,
 ): CredentialProvider {
   const reader = new KvReader(context.login.session);
-  const deliver = createSecretDelivery(context.folder);
+  const deliver = createSecretEnvAndFileWriter(context.folder);
   const identify = ({ path, version = 0 }: SecretSelector): string => `${version}:${path}`;
   const references = [...templates.values()].flat().filter((part) => typeof part !== 'string');
   // Each secret is read once, so that its fields are of one version.
@@ -47,7 +47,7 @@ export function createKvProvider(
       await reader.read(one, options),
     ];
     const found = new Map(await mapConcurrent(secrets, MAX_CONCURRENT_READS, read));
-    return selectFields(selectors, templates, (one) => found.get(identify(one)) ?? new Map());
+    return selectSecretFields(selectors, templates, (one) => found.get(identify(one)) ?? new Map());
   };
 
   return async ({ signal, timeout }) => {

@@ -7,8 +7,8 @@ import { getResponseData, getResponseWarnings } from '../../vault/responses/pars
 import { isTokenRejected } from '../../vault/auth/token-lifecycle.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { RevocationResult } from '../credential.ts';
-import { describeRevocation, revokeAndVerify, type ReceiptRevocationStatus } from '../revoke.ts';
-import { readRoleSetting, type EngineRoleRequest } from '../role-request.ts';
+import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
+import { readRoleSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
 import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 
 /** PEM texts, in the form that an idempotency key stores. */
@@ -37,7 +37,7 @@ export function parseCertificate({ certificate, chain, key }: CertificatePemBund
   };
 }
 
-export const commonNameHint = ({ role }: EngineRoleRequest): string =>
+export const commonNameHint = ({ role }: SecretsEngineRoleRequest): string =>
   `Specify a common name: --cert ${role},common-name=app.internal`;
 
 /**
@@ -46,7 +46,7 @@ export const commonNameHint = ({ role }: EngineRoleRequest): string =>
  */
 export async function issueCertificate(
   session: VaultRequester,
-  spec: EngineRoleRequest,
+  spec: SecretsEngineRoleRequest,
   options: VaultRequestOptions,
   warn?: (text: string) => void,
 ): Promise<IssuedCertificate> {
@@ -94,11 +94,11 @@ export async function isCertificateRevoked(
 /** Revokes a certificate by its own key, which needs no power over other certificates, and wipes the key. Throws only bugs. */
 export async function revokeCertificate(
   session: VaultRequester,
-  { mount, role }: EngineRoleRequest,
+  { mount, role }: SecretsEngineRoleRequest,
   { certificate, key, serial, expiresAt }: IssuedCertificate,
   timeoutMs: number,
 ): Promise<RevocationResult> {
-  const attempt = async (options: VaultRequestOptions): Promise<ReceiptRevocationStatus> => {
+  const attempt = async (options: VaultRequestOptions): Promise<ReportedRevocationStatus> => {
     if (expiresAt < Date.now()) return 'expired';
     const path = `${mount}/revoke-with-key`;
     const reply = await session.request('POST', path, { certificate, private_key: key }, options);

@@ -2,10 +2,10 @@ import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
-import { lifetimeUntil, type CredentialProvider, type RevocationResult } from '../credential.ts';
+import { computeLifetimeFromExpiry, type CredentialProvider, type RevocationResult } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
-import type { ProviderContext } from '../provider-context.ts';
-import { readRoleSetting, readVariableNameSetting, type EngineRoleRequest } from '../role-request.ts';
+import type { CredentialProviderContext } from '../provider-context.ts';
+import { readRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
 import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './certificate-validity.ts';
 import {
   commonNameHint,
@@ -17,7 +17,10 @@ import {
 } from './pki-certificate.ts';
 
 /** Provides a TLS certificate and its key, in files or variables. @throws QuorateError `usage`. */
-export function createPkiProvider(spec: EngineRoleRequest, context: ProviderContext): CredentialProvider {
+export function createPkiCertificateProvider(
+  spec: SecretsEngineRoleRequest,
+  context: CredentialProviderContext,
+): CredentialProvider {
   const { mount, role } = spec;
   const { session } = context.login;
   const form = readRoleSetting(spec, 'as') ?? 'files';
@@ -82,7 +85,7 @@ export function createPkiProvider(spec: EngineRoleRequest, context: ProviderCont
         parts.map(([name, file]) => [name, folder === undefined ? texts[file] : join(reserved, file)]),
       ),
       secrets: [texts['key.pem']],
-      lifetime: lifetimeUntil(issued.expiresAt),
+      lifetime: computeLifetimeFromExpiry(issued.expiresAt),
       install: async () => folder?.write(reserved, texts),
       check: async (signal) =>
         (await isCertificateRevoked(session, mount, issued.serial, { signal })) ? 'revoked' : 'current',

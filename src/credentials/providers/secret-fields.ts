@@ -26,7 +26,7 @@ export interface SelectedSecretFields {
 }
 
 /** Fills selectors and templates. A later selector wins over an earlier one. @throws QuorateError `server-error`, `usage`. */
-export function selectFields(
+export function selectSecretFields(
   selectors: readonly SecretSelector[],
   templates: ReadonlyMap<string, VariableTemplate>,
   lookUp: (selector: SecretSelector) => SecretFields,
@@ -84,7 +84,7 @@ function missingField({ path, field }: SecretReference, fields: readonly string[
 }
 
 /** Returns a function that turns a selection into a credential's variables and files. Each selection reuses the paths. */
-export function createSecretDelivery(
+export function createSecretEnvAndFileWriter(
   folder: () => Promise<PrivateFolder>,
 ): (selection: SelectedSecretFields) => Promise<Pick<JobCredential, 'delivery' | 'variables' | 'secrets' | 'install'>> {
   let path: string | undefined;

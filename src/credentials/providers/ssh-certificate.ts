@@ -4,7 +4,7 @@ import type { Secret } from '../../core/secret.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
-import { readRoleSetting, type EngineRoleRequest } from '../role-request.ts';
+import { readRoleSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
 import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 import { generateSshKey, SSH_KEY_TYPES } from './ssh-key.ts';
 import type { CertificateValidity } from './certificate-validity.ts';
@@ -28,7 +28,7 @@ export interface SignedSshKey {
  */
 export async function signNewSshKey(
   session: VaultRequester,
-  spec: EngineRoleRequest,
+  spec: SecretsEngineRoleRequest,
   options: VaultRequestOptions,
 ): Promise<SignedSshKey> {
   const type = SSH_KEY_TYPES.find((known) => known === (readRoleSetting(spec, 'key-type') ?? 'ecdsa'));

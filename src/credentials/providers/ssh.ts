@@ -1,9 +1,9 @@
 import type { SubprocessRunner } from '../../core/programs/run.ts';
 import { Secret } from '../../core/secret.ts';
-import { type CredentialIssueOptions, lifetimeUntil, type CredentialProvider } from '../credential.ts';
+import { type CredentialIssueOptions, computeLifetimeFromExpiry, type CredentialProvider } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
-import type { ProviderContext } from '../provider-context.ts';
-import type { EngineRoleRequest } from '../role-request.ts';
+import type { CredentialProviderContext } from '../provider-context.ts';
+import type { SecretsEngineRoleRequest } from '../role-request.ts';
 import type { PrivateSshAgent } from './ssh-agent.ts';
 import {
   inspectSshCertificate,
@@ -22,10 +22,10 @@ interface SshTools {
 type Identity = SignedSshKey & SshCertificateDetails & { readonly role: string };
 
 /** Provides SSH certificates in a private agent. They cannot be revoked, but their keys end with the agent. */
-export function createSshProvider(
-  specs: readonly EngineRoleRequest[],
+export function createSshCertificateProvider(
+  specs: readonly SecretsEngineRoleRequest[],
   { run, agent }: SshTools,
-  context: ProviderContext,
+  context: CredentialProviderContext,
 ): CredentialProvider {
   const { session } = context.login;
   const roles = specs.map((spec) => ({ spec, key: IdempotencyKey.forRole(session, spec, context.idempotencyKey) }));
@@ -68,7 +68,7 @@ export function createSshProvider(
       delivery: 'refreshed',
       variables: new Map([['SSH_AUTH_SOCK', running.socket]]),
       secrets: [],
-      lifetime: lifetimeUntil(Math.min(...identities.map(({ expiresAt }) => expiresAt))),
+      lifetime: computeLifetimeFromExpiry(Math.min(...identities.map(({ expiresAt }) => expiresAt))),
       async install() {
         // The agent drops each key when its certificate expires.
         for (const { key, certificate, expiresAt } of identities)

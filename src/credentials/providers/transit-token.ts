@@ -5,15 +5,15 @@ import type { VaultRequestOptions, ClusterSession, VaultResponse } from '../../v
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { parseAuthResponse } from '../../vault/responses/parse.ts';
 import {
-  isTokenSubstituted,
+  isTokenReplacedByVaultAgent,
   renewOwnToken,
   requestTokenLookupSelf,
   revokeOwnToken,
-  type TokenSession,
+  type VaultTokenSession,
 } from '../../vault/auth/token-lifecycle.ts';
-import { discardIssuedToken, tokenSubstitutedError } from '../child-token.ts';
+import { revokeUnusedIssuedToken, agentOverridesTokenError } from '../child-token.ts';
 import type { RevocationResult } from '../credential.ts';
-import { describeRevocation, revokeAndVerify, type ReceiptRevocationStatus } from '../revoke.ts';
+import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
 import { missingCapabilityHint } from './engine-error.ts';
 
 /** A token that can use one transit key. */
@@ -33,14 +33,14 @@ export const transitTokenRoleName = (mount: string, key: string): string =>
 /** Short, because a token whose reply is lost is never renewed or revoked. This makes the request repeatable. */
 const INITIAL_TTL = '30s';
 
-export function closeTransitToken({ secret, session }: Pick<TransitToken, 'secret' | 'session'>): void {
+export function wipeTransitToken({ secret, session }: Pick<TransitToken, 'secret' | 'session'>): void {
   session.close();
   secret.wipe();
 }
 
 /** Renews a token to `ttlMs`. @returns undefined if the server rejects it. @throws QuorateError `usage` behind a forcing agent. */
-export async function openTransitToken(
-  parent: TokenSession,
+export async function loadAndRenewTransitToken(
+  parent: VaultTokenSession,
   text: string,
   ttlMs: number,
   options: VaultRequestOptions,
@@ -50,19 +50,20 @@ export async function openTransitToken(
   let token: TransitToken | undefined;
   try {
     // The program would act with all of the agent's policies.
-    if (isTokenSubstituted(await requestTokenLookupSelf(session, options))) throw tokenSubstitutedError('--transit');
+    if (isTokenReplacedByVaultAgent(await requestTokenLookupSelf(session, options)))
+      throw agentOverridesTokenError('--transit');
     const sentAt = Date.now();
     const renewal = await renewOwnToken(session, ttlMs, options);
     if (renewal.ttlMs > 0) token = { secret, session, expiresAt: sentAt + renewal.ttlMs, isFinal: renewal.isFinal };
     return token;
   } finally {
-    if (token === undefined) closeTransitToken({ secret, session });
+    if (token === undefined) wipeTransitToken({ secret, session });
   }
 }
 
-/** @throws QuorateError `denied`, `preflight-failed` (the token role grants more), `server-response`; as `openTransitToken`. */
+/** @throws QuorateError `denied`, `preflight-failed` (the token role grants more), `server-response`; as `loadAndRenewTransitToken`. */
 export async function createTransitToken(
-  parent: TokenSession,
+  parent: VaultTokenSession,
   mount: string,
   key: string,
   ttlMs: number,
@@ -86,13 +87,13 @@ export async function createTransitToken(
         },
       );
     }
-    const token = await openTransitToken(parent, auth.token, ttlMs, options);
+    const token = await loadAndRenewTransitToken(parent, auth.token, ttlMs, options);
     if (token !== undefined) return token;
     throw new QuorateError('denied', `the server issued a token for ${key}, but rejects it from this machine`, {
       hint: "The token is bound to the networks in the access setup file. Run the command from one of them, or add this machine's network.",
     });
   } catch (error) {
-    await discardIssuedToken(parent, auth);
+    await revokeUnusedIssuedToken(parent, auth);
     throw error;
   }
 }
@@ -115,7 +116,7 @@ export async function revokeTransitToken(
 ): Promise<RevocationResult> {
   const credential = { subject: `the token for ${key}`, expiresAt: token.expiresAt };
   let wasAccepted = false;
-  const attempt = async (options: VaultRequestOptions): Promise<ReceiptRevocationStatus> => {
+  const attempt = async (options: VaultRequestOptions): Promise<ReportedRevocationStatus> => {
     wasAccepted ||= (await requestTokenLookupSelf(token.session, options)).status === 200;
     const result = await revokeOwnToken(token.session, undefined, options);
     if (result === 'valid' || result === 'substituted')
@@ -126,7 +127,7 @@ export async function revokeTransitToken(
     throw new QuorateError('denied', 'the server no longer accepts the transit token from this machine');
   };
   const revocation = describeRevocation(credential, await revokeAndVerify(attempt, { timeoutMs }));
-  closeTransitToken(token);
+  wipeTransitToken(token);
   if (revocation.state !== 'failed') return revocation;
   const recheck = (): Promise<RevocationResult> =>
     Promise.resolve(

@@ -1,16 +1,16 @@
 import { buildVaultClientEnv } from '../../vault/cluster/environment-variables.ts';
-import { exposeProxyUrl } from '../../vault/http/proxy.ts';
+import { formatProxyUrlWithCredentials } from '../../vault/http/proxy.ts';
 import { isTokenRejected, renewOwnToken, requestTokenLookupSelf } from '../../vault/auth/token-lifecycle.ts';
 import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
-import { DEFAULT_TOKEN_TTL_MS, type ProviderContext } from '../provider-context.ts';
+import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from '../provider-context.ts';
 import { AutoRenewer } from '../renewer.ts';
-import { readVariableNameSetting, type EngineRoleRequest } from '../role-request.ts';
+import { readVariableNameSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
 import {
-  closeTransitToken,
+  wipeTransitToken,
   createTransitToken,
   type TransitToken,
-  openTransitToken,
+  loadAndRenewTransitToken,
   revokeTransitToken,
 } from './transit-token.ts';
 
@@ -21,12 +21,15 @@ const SERVER_VARIABLES = [
 ].flatMap((name) => [`BAO_${name}`, `VAULT_${name}`]);
 
 /** Provides a token that can use one key of the transit engine. @throws QuorateError `usage`. */
-export function createTransitProvider(spec: EngineRoleRequest, context: ProviderContext): CredentialProvider {
+export function createTransitTokenProvider(
+  spec: SecretsEngineRoleRequest,
+  context: CredentialProviderContext,
+): CredentialProvider {
   const { mount, role: keyName } = spec;
   const { login, tokenTtlMs: ttlMs = DEFAULT_TOKEN_TTL_MS, revokeTimeoutMs, warn } = context;
   const { settings, address } = login.current.session.peer;
   const server = buildVaultClientEnv(settings, address);
-  const proxySecrets = settings.proxy?.credentials === undefined ? [] : [exposeProxyUrl(settings.proxy)];
+  const proxySecrets = settings.proxy?.credentials === undefined ? [] : [formatProxyUrlWithCredentials(settings.proxy)];
   const variable = readVariableNameSetting(spec, 'token');
   const key = IdempotencyKey.forRole(login.session, spec, context.idempotencyKey);
 
@@ -34,9 +37,9 @@ export function createTransitProvider(spec: EngineRoleRequest, context: Provider
     const token = await issueIdempotently<TransitToken>(key, {
       async restore({ token: text }) {
         if (previous !== undefined || typeof text !== 'string') return undefined;
-        const stored = await openTransitToken(login.session, text, ttlMs, options);
+        const stored = await loadAndRenewTransitToken(login.session, text, ttlMs, options);
         if (stored?.isFinal !== true) return stored;
-        closeTransitToken(stored);
+        wipeTransitToken(stored);
         return undefined;
       },
       claim: () => ({ issue: () => createTransitToken(login.session, mount, keyName, ttlMs, options) }),

@@ -7,13 +7,13 @@ import type { OptionValues } from '../../cli/command.ts';
 import { findCaBundleFiles } from '../../core/trusted-cas.ts';
 import { extractCertificates, readCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { requireSingleHost, parseConnectionSettings, parseDatabaseTarget, listTargetHosts } from '../target.ts';
+import { requireSingleHost, parseConnectionSettings, parseDatabaseAddress, listDatabaseHosts } from '../target.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
-import type { DatabaseConnector, DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseConnector, DatabaseAddress } from '../drivers/database.ts';
 import { databaseCaOption } from './options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
-export const databaseTargetOptions = {
+export const databaseAddressOptions = {
   target: { value: 'URL', description: 'database address as seen from this machine, without credentials' },
   ...databaseCaOption,
 } as const;
@@ -34,20 +34,20 @@ export async function readPassword(
  * @param setupCa the authority of the setup file, absolute.
  * @throws QuorateError `database-target-unknown`, and as `resolveDatabaseTlsFiles`.
  */
-export async function resolveConnectionTarget(
+export async function resolveConnectionAddress(
   context: CommandContext,
   { settings, target, authority }: DatabaseConnectionConfig,
-  values: OptionValues<typeof databaseTargetOptions>,
+  values: OptionValues<typeof databaseAddressOptions>,
   setupCa?: string,
-): Promise<DatabaseTarget> {
+): Promise<DatabaseAddress> {
   if (values.target !== undefined) {
-    const asked = requireSingleHost(parseDatabaseTarget(values.target));
+    const asked = requireSingleHost(parseDatabaseAddress(values.target));
     const given = values['database-ca'] ?? (asked.caFile === undefined ? setupCa : undefined);
     return resolveDatabaseTlsFiles(context, asked, { given });
   }
   const given = values['database-ca'] ?? setupCa;
   if (target !== undefined) {
-    const adopt = (pem: string): Promise<Pick<DatabaseTarget, 'authority'>> => Promise.resolve({ authority: pem });
+    const adopt = (pem: string): Promise<Pick<DatabaseAddress, 'authority'>> => Promise.resolve({ authority: pem });
     return resolveDatabaseTlsFiles(context, requireSingleHost(target), { given, theirs: authority, adopt });
   }
   // It says why it cannot be taken.
@@ -61,7 +61,7 @@ interface KnownAuthority {
   /** In PEM: what the server itself verifies the database by, where it tells. */
   readonly theirs?: string | undefined;
   /** Takes that where this machine does not trust it by itself. Without it nothing can be done with it. */
-  readonly adopt?: (pem: string) => Promise<Pick<DatabaseTarget, 'caFile' | 'authority'>>;
+  readonly adopt?: (pem: string) => Promise<Pick<DatabaseAddress, 'caFile' | 'authority'>>;
 }
 
 /** libpq's word, from version 16 on, for what the machine trusts. Older ones, and other drivers, want its file. */
@@ -75,17 +75,17 @@ const SYSTEM = 'system';
  */
 export async function resolveDatabaseTlsFiles(
   context: CommandContext,
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   known: KnownAuthority,
-): Promise<DatabaseTarget> {
+): Promise<DatabaseAddress> {
   return resolveDatabaseCa(context, { ...target, ...findLibpqClientCertificate(context, target) }, known);
 }
 
 async function resolveDatabaseCa(
   context: CommandContext,
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   { given, theirs, adopt }: KnownAuthority,
-): Promise<DatabaseTarget> {
+): Promise<DatabaseAddress> {
   const { caFile: asked, ...place } = target;
   if (given !== undefined) return { ...place, caFile: await pemFile(resolve(context.cwd, given)) };
   const verifies = target.tls === 'verify-ca' || target.tls === 'verify-full';
@@ -124,9 +124,9 @@ async function resolveDatabaseCa(
 /** By the first host that answers. */
 async function isDatabaseCertificateTrusted(
   databases: DatabaseConnector,
-  target: DatabaseTarget,
+  target: DatabaseAddress,
 ): Promise<boolean | undefined> {
-  for (const place of listTargetHosts(target)) {
+  for (const place of listDatabaseHosts(target)) {
     const isTrusted = await databases.isTrusted({ ...target, ...place });
     if (isTrusted !== undefined) return isTrusted;
   }
@@ -138,8 +138,8 @@ const stripWhitespace = (pem: string): string => pem.replaceAll(/\s/g, '');
 /** The client certificate that programs of libpq would show, for quorate's own logins. */
 export function findLibpqClientCertificate(
   context: CommandContext,
-  { engine }: DatabaseTarget,
-): Pick<DatabaseTarget, 'clientCertificate'> {
+  { engine }: DatabaseAddress,
+): Pick<DatabaseAddress, 'clientCertificate'> {
   const { PGSSLCERT: certificate = '', PGSSLKEY: key = '' } = context.env;
   const files = {
     certificate: certificate === '' ? homeFile(context, 'postgresql.crt') : certificate,
@@ -162,7 +162,7 @@ async function pemFile(path: string): Promise<string> {
   throw new QuorateError('file-invalid', `${path} contains no PEM certificate`);
 }
 
-function untrusted({ host, port }: DatabaseTarget): QuorateError {
+function untrusted({ host, port }: DatabaseAddress): QuorateError {
   return new QuorateError(
     'database-authority-unknown',
     `the certificate of the database at ${host}:${port} was issued by a CA that this machine does not trust`,

@@ -1,7 +1,7 @@
 import { parseDurationOption } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { isTokenLike } from '../../core/secret-detection.ts';
-import type { DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseAddress } from '../drivers/database.ts';
 import type { VariableMapping, VariablePresetName, CredentialFieldName } from '../output/fields.ts';
 
 export const databaseCaOption = {
@@ -38,7 +38,7 @@ export const databaseVariableOptions = {
 } as const;
 
 /** The options of a database credential that a program gets. */
-export const databaseJobOptions = {
+export const databaseExecOptions = {
   'file': {
     value: 'KIND',
     choices: ['pgpass', 'pg-service', 'my.cnf', 'json'],
@@ -106,7 +106,7 @@ export async function parseVariableMapping(values: {
 }
 
 /** What programs of a kind of database read; nothing where the database is not known. */
-export async function getDefaultVariableMapping(target: DatabaseTarget | undefined): Promise<VariableMapping> {
+export async function getDefaultVariableMapping(target: DatabaseAddress | undefined): Promise<VariableMapping> {
   if (target === undefined) return {};
   const { VARIABLE_PRESETS } = await import('../output/fields.ts');
   const { pg: postgresql, mysql, redis, mongodb } = VARIABLE_PRESETS;

@@ -1,17 +1,17 @@
 import type { CommandContext } from '../../cli/context.ts';
-import type { ExecProviderContext } from '../../credentials/cli/run-program.ts';
+import type { ExecCredentialProviderContext } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
-import type { DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseAddress } from '../drivers/database.ts';
 import { assertNoConflictingMyCnf } from '../output/environment.ts';
 import type { CredentialFileKind } from '../output/credential-files.ts';
-import { createDatabaseProvider, type DatabaseProviderSpec } from '../provider.ts';
-import { type DatabaseTargetOptionValues, prepareProgramTarget } from './resolve-target.ts';
+import { createDatabaseCredentialProvider, type DatabaseCredentialSpec } from '../provider.ts';
+import { type DatabaseAddressOptionValues, resolveDatabaseAddressForExec } from './resolve-target.ts';
 import { getDefaultVariableMapping, parseVariableMapping } from './options.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** The options of `db exec`, or the settings of one `exec --db`. */
-export interface DatabaseProviderOptions extends DatabaseTargetOptionValues {
+export interface DatabaseCredentialOptions extends DatabaseAddressOptionValues {
   readonly file?: string;
   readonly fd?: string;
   readonly prefix?: string;
@@ -21,11 +21,11 @@ export interface DatabaseProviderOptions extends DatabaseTargetOptionValues {
  * Checks a database's options before the login.
  * @returns a function that creates its provider. @throws QuorateError `usage`, `environment-hostile`, `file-missing`.
  */
-export async function prepareDatabaseProvider(
+export async function prepareDatabaseCredentialProvider(
   context: CommandContext,
-  { mount, role, onReceipt }: Pick<DatabaseProviderSpec, 'mount' | 'role' | 'onReceipt'>,
-  options: DatabaseProviderOptions,
-): Promise<(run: ExecProviderContext) => CredentialProvider> {
+  { mount, role, onReceipt }: Pick<DatabaseCredentialSpec, 'mount' | 'role' | 'onReceipt'>,
+  options: DatabaseCredentialOptions,
+): Promise<(run: ExecCredentialProviderContext) => CredentialProvider> {
   const { file, prefix = '', prove = false } = options;
   const descriptor = parseDescriptor(options);
   const mapping = await parseVariableMapping(options);
@@ -38,7 +38,7 @@ export async function prepareDatabaseProvider(
   const proveAt = await parseProofTarget(context, options);
 
   return (run) => {
-    const place = prepareProgramTarget(context, options, {
+    const place = resolveDatabaseAddressForExec(context, options, {
       caller: run.login.session,
       mount,
       role,
@@ -46,7 +46,7 @@ export async function prepareDatabaseProvider(
       signal: run.signal,
     });
     run.atEnd(place.close);
-    const spec: DatabaseProviderSpec = {
+    const spec: DatabaseCredentialSpec = {
       mount,
       role,
       prefix,
@@ -61,11 +61,11 @@ export async function prepareDatabaseProvider(
         return target === undefined ? undefined : { target, databases: loadDatabaseDrivers };
       },
     };
-    return createDatabaseProvider(spec, run);
+    return createDatabaseCredentialProvider(spec, run);
   };
 }
 
-function parseDescriptor({ fd, file }: DatabaseProviderOptions): number | undefined {
+function parseDescriptor({ fd, file }: DatabaseCredentialOptions): number | undefined {
   if (fd === undefined) return undefined;
   const number = Number(fd);
   if (!Number.isInteger(number) || number < 3 || number > 9)
@@ -77,16 +77,16 @@ function parseDescriptor({ fd, file }: DatabaseProviderOptions): number | undefi
 /** @throws QuorateError `usage`, `database-target-unknown`, and as `resolveDatabaseTlsFiles`. */
 async function parseProofTarget(
   context: CommandContext,
-  options: DatabaseProviderOptions,
-): Promise<DatabaseTarget | undefined> {
+  options: DatabaseCredentialOptions,
+): Promise<DatabaseAddress | undefined> {
   const at = options['prove-at'];
   if (at === undefined) return undefined;
   if (options.prove !== true) throw new QuorateError('usage', '--prove-at requires --prove');
-  const [{ requireSingleHost, parseDatabaseTarget }, { resolveDatabaseTlsFiles }] = await Promise.all([
+  const [{ requireSingleHost, parseDatabaseAddress }, { resolveDatabaseTlsFiles }] = await Promise.all([
     import('../target.ts'),
     import('./database-target.ts'),
   ]);
-  return resolveDatabaseTlsFiles(context, requireSingleHost(parseDatabaseTarget(at)), {
+  return resolveDatabaseTlsFiles(context, requireSingleHost(parseDatabaseAddress(at)), {
     given: options['database-ca'],
   });
 }

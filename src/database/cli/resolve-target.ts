@@ -2,25 +2,25 @@ import type { CommandContext } from '../../cli/context.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { VaultSession } from '../vault-session.ts';
-import type { DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseAddress } from '../drivers/database.ts';
 import type { CredentialFolder } from '../output/credential-files.ts';
 import {
-  assertOptionsMatchEngine,
+  assertOutputOptionsMatchDatabase,
   type VariableMapping,
-  mappingNeedsTarget,
+  variablesNeedDatabaseAddress,
   type CredentialFieldName,
 } from '../output/fields.ts';
 import {
-  discoverDatabaseTarget,
-  type DiscoveredDatabaseTarget,
+  discoverDatabaseAddress,
+  type DiscoveredDatabaseAddress,
   requireSingleHost,
-  parseDatabaseTarget,
+  parseDatabaseAddress,
 } from '../target.ts';
 import { findLibpqClientCertificate, resolveDatabaseTlsFiles } from './database-target.ts';
 import { getDefaultVariableMapping } from './options.ts';
 
 /** The options that say where a database is, and what a program is to know of it. */
-export interface DatabaseTargetOptionValues {
+export interface DatabaseAddressOptionValues {
   readonly 'preset'?: readonly string[];
   readonly 'env'?: readonly string[];
   readonly 'target'?: string;
@@ -46,7 +46,7 @@ interface CredentialDeliveryOptions {
   /** Whether the reader decides for itself how the database is verified, as that of JSON. */
   readonly isData: boolean;
   /** Has the program verify the database by what the server knows. */
-  readonly adopt?: (pem: string) => Promise<Pick<DatabaseTarget, 'caFile'>>;
+  readonly adopt?: (pem: string) => Promise<Pick<DatabaseAddress, 'caFile'>>;
 }
 
 /** What says nothing of how the database is verified. */
@@ -57,21 +57,21 @@ const PLAIN: readonly CredentialFieldName[] = [
 /**
  * Where a program finds the database of a role, with the authority that it is verified by where the program is told that,
  * or quorate logs in. A program may know the authority by itself: where quorate has no need of it, that is a warning.
- * @throws QuorateError as `discoverDatabaseTarget`, `parseDatabaseTarget`, `assertOptionsMatchEngine` and `resolveDatabaseTlsFiles`; `usage`.
+ * @throws QuorateError as `discoverDatabaseAddress`, `parseDatabaseAddress`, `assertOutputOptionsMatchDatabase` and `resolveDatabaseTlsFiles`; `usage`.
  */
-export async function resolveDatabaseTarget(
+export async function resolveDatabaseAddress(
   context: CommandContext,
-  values: DatabaseTargetOptionValues,
+  values: DatabaseAddressOptionValues,
   { caller, mount, role, mapping, signal }: TargetSearch,
   { kind, isWhole, isData, adopt }: CredentialDeliveryOptions,
-): Promise<DatabaseTarget> {
+): Promise<DatabaseAddress> {
   const { preset = [], 'database-ca': given, prove = false } = values;
-  const found: DiscoveredDatabaseTarget =
+  const found: DiscoveredDatabaseAddress =
     values.target === undefined
-      ? await discoverDatabaseTarget(caller, mount, role, signal)
-      : { target: parseDatabaseTarget(values.target), authority: undefined };
+      ? await discoverDatabaseAddress(caller, mount, role, signal)
+      : { target: parseDatabaseAddress(values.target), authority: undefined };
   const { target, authority: theirs } = found;
-  assertOptionsMatchEngine(target.engine, {
+  assertOutputOptionsMatchDatabase(target.engine, {
     presets: preset,
     hasNames: values.env !== undefined,
     ...omitUndefined({ kind }),
@@ -99,17 +99,17 @@ export async function resolveDatabaseTarget(
 
 /** What a program that is about to run needs to find its database. */
 interface ProgramDatabaseTarget {
-  /** Undefined where nobody needs to know. Fails as `resolveDatabaseTarget`. */
-  readonly target: Promise<DatabaseTarget | undefined>;
+  /** Undefined where nobody needs to know. Fails as `resolveDatabaseAddress`. */
+  readonly target: Promise<DatabaseAddress | undefined>;
   /** For files that the program reads; made when it is first asked for. */
   readonly folder: () => Promise<CredentialFolder>;
   readonly close: () => Promise<void>;
 }
 
 /** Looks for it while a credential is prepared: a program that could not verify its database needs none. */
-export function prepareProgramTarget(
+export function resolveDatabaseAddressForExec(
   context: CommandContext,
-  values: DatabaseTargetOptionValues & { readonly file?: string; readonly fd?: string },
+  values: DatabaseAddressOptionValues & { readonly file?: string; readonly fd?: string },
   search: TargetSearch,
 ): ProgramDatabaseTarget {
   const { file, fd } = values;
@@ -119,11 +119,11 @@ export function prepareProgramTarget(
     (made ??= import('../output/credential-files.ts').then(({ createCredentialFolder }) =>
       createCredentialFolder(context.env, context.output.warn),
     ));
-  const look = async (): Promise<DatabaseTarget | undefined> => {
-    const isOnlyLogin = mapping !== undefined && !mappingNeedsTarget(mapping) && file === undefined;
+  const look = async (): Promise<DatabaseAddress | undefined> => {
+    const isOnlyLogin = mapping !== undefined && !variablesNeedDatabaseAddress(mapping) && file === undefined;
     const isData = fd !== undefined && mapping === undefined;
     if ((isOnlyLogin || isData) && values.prove !== true && values.target === undefined) return undefined;
-    return resolveDatabaseTarget(context, values, search, {
+    return resolveDatabaseAddress(context, values, search, {
       ...omitUndefined({ kind: file === undefined ? undefined : `--file ${file}` }),
       ...{ isWhole: file !== undefined, isData },
       adopt: async (pem) => ({ caFile: await (await folder()).writeAuthority(pem) }),

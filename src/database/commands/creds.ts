@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { resolve } from 'node:path';
 import type { VaultSession } from '../vault-session.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
-import type { DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseAddress } from '../drivers/database.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
@@ -12,7 +12,7 @@ import type { SecretSink } from '../../core/files/secret-sink.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import type { resolveDatabaseTarget } from '../cli/resolve-target.ts';
+import type { resolveDatabaseAddress } from '../cli/resolve-target.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -83,7 +83,7 @@ export const command = defineCommand({
         const key = values['idempotency-key'];
         const credential = await (key === undefined
           ? issueOnly(context, caller, mount, role)
-          : (await import('../idempotency.ts')).issueForIdempotencyKey(caller, {
+          : (await import('../idempotency.ts')).issueDatabaseCredentialIdempotently(caller, {
               mount,
               role,
               key,
@@ -152,18 +152,18 @@ async function openSink(context: CommandContext, values: Values, format: Format)
   return { write: async (text) => stdout.write(text), end: () => Promise.resolve() };
 }
 
-/** Where the database is, as far as the format has a place for it. @throws QuorateError as `resolveDatabaseTarget`. */
+/** Where the database is, as far as the format has a place for it. @throws QuorateError as `resolveDatabaseAddress`. */
 async function resolveTargetForFormat(
   context: CommandContext,
   values: Values,
   format: Format,
-  search: Parameters<typeof resolveDatabaseTarget>[2],
-): Promise<DatabaseTarget | undefined> {
+  search: Parameters<typeof resolveDatabaseAddress>[2],
+): Promise<DatabaseAddress | undefined> {
   const isData = format === 'json' || format === 'yaml';
   if (isData && values.target === undefined) return undefined;
-  const { resolveDatabaseTarget } = await import('../cli/resolve-target.ts');
+  const { resolveDatabaseAddress } = await import('../cli/resolve-target.ts');
   try {
-    return await resolveDatabaseTarget(context, values, search, {
+    return await resolveDatabaseAddress(context, values, search, {
       kind: `--format ${format}`,
       isWhole: format === 'url' || format === 'my.cnf',
       // A pgpass file says nothing of how the database is verified.
@@ -180,7 +180,7 @@ async function resolveTargetForFormat(
 /** The text to write; the caller wipes it. */
 async function renderCredential(
   credential: DatabaseCredential,
-  target: DatabaseTarget | undefined,
+  target: DatabaseAddress | undefined,
   format: Format,
   mapping: VariableMapping | undefined,
 ): Promise<Secret> {
@@ -220,13 +220,13 @@ function renderReceipt(role: string, { username, lease }: DatabaseCredential): S
 async function mask(
   context: CommandContext,
   credential: DatabaseCredential,
-  target: DatabaseTarget | undefined,
+  target: DatabaseAddress | undefined,
 ): Promise<void> {
-  const [{ createMasker }, { toCredentialFields, listValuesToMask }] = await Promise.all([
+  const [{ createGithubSecretMasker }, { toCredentialFields, listValuesToMask }] = await Promise.all([
     import('../../credentials/cli/mask-secrets.ts'),
     import('../output/fields.ts'),
   ]);
-  await createMasker(context)(listValuesToMask(toCredentialFields(credential, target)));
+  await createGithubSecretMasker(context)(listValuesToMask(toCredentialFields(credential, target)));
 }
 
 async function issueOnly(

@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { checkDatabaseRole } from '../doctor/check-role.ts';
 import type { TokenLifetime } from '../doctor/ttl-checks.ts';
 import { dropDatabaseUser, type DynamicDatabaseUser } from '../doctor/orphaned-users.ts';
-import { type DatabaseSession, type DatabaseTarget, createIdentifierQuoter } from '../drivers/database.ts';
+import { type DatabaseSession, type DatabaseAddress, createIdentifierQuoter } from '../drivers/database.ts';
 import type { RoleTemplateName } from '../doctor/privileges.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -12,7 +12,7 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { readPassword, resolveConnectionTarget, databaseTargetOptions } from '../cli/database-target.ts';
+import { readPassword, resolveConnectionAddress, databaseAddressOptions } from '../cli/database-target.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -35,7 +35,7 @@ const options = {
     description: "the role's expected privileges, if there is no setup file",
   },
   'job-length': { value: 'TIME', description: "a job's typical duration, to check the role's TTLs against" },
-  ...databaseTargetOptions,
+  ...databaseAddressOptions,
   'admin': {
     value: 'NAME',
     description: 'a database administrator, to find (MySQL) and drop users without a lease',
@@ -74,7 +74,7 @@ export const command = defineCommand({
         checkDatabaseRole({
           ...{ caller, mount, role, databases, expectation, jobLength, logins, signal: context.signal },
           admin: admin?.open,
-          target: (connection) => resolveConnectionTarget(context, connection, values, ca),
+          target: (connection) => resolveConnectionAddress(context, connection, values, ca),
         }),
       );
       const isBad = hasErrorFinding(findings);
@@ -118,7 +118,7 @@ async function loadRoleExpectations(context: CommandContext, values: Values, rol
 
 interface Admin {
   readonly password: Secret;
-  readonly open: (target: DatabaseTarget) => Promise<DatabaseSession>;
+  readonly open: (target: DatabaseAddress) => Promise<DatabaseSession>;
 }
 
 async function promptForAdmin(context: CommandContext, values: Values): Promise<Admin | undefined> {
@@ -134,7 +134,7 @@ async function promptForAdmin(context: CommandContext, values: Values): Promise<
 async function offerToDrop(
   context: CommandContext,
   users: readonly DynamicDatabaseUser[],
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   open: Admin['open'],
 ): Promise<void> {
   if (users.length === 0) return;

@@ -5,20 +5,20 @@ import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CredentialReplacementPolicy } from '../../credentials/credential-slot.ts';
-import { addEarlierLeases, type DatabaseReceipt } from '../receipt.ts';
+import { addEarlierLeasesToReport, type DatabaseLeaseReport } from '../receipt.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
-  databaseJobOptions,
+  databaseExecOptions,
   databaseMountOption,
   databaseVariableOptions,
 } from '../cli/options.ts';
-import { prepareDatabaseProvider } from '../cli/provider.ts';
+import { prepareDatabaseCredentialProvider } from '../cli/provider.ts';
 
 const options = {
   ...databaseMountOption,
   ...databaseVariableOptions,
-  ...databaseJobOptions,
+  ...databaseExecOptions,
   'fd': { value: 'N', description: 'pass the credential as JSON on this file descriptor instead of variables' },
   'on-expiry': {
     value: 'WHAT',
@@ -64,11 +64,11 @@ export const command = defineCommand({
   ],
   async run(context, values, [role = '', ...words]) {
     const policy = readPolicy(values);
-    let last: DatabaseReceipt | undefined;
-    const onReceipt = (receipt: DatabaseReceipt): void => {
+    let last: DatabaseLeaseReport | undefined;
+    const onReceipt = (receipt: DatabaseLeaseReport): void => {
       last = receipt;
     };
-    const provider = await prepareDatabaseProvider(
+    const provider = await prepareDatabaseCredentialProvider(
       context,
       { mount: parseDatabaseMount(values.mount), role: parseDatabaseRoleName(role), onReceipt },
       values,
@@ -80,7 +80,7 @@ export const command = defineCommand({
       receipt({ reports: [report] }) {
         if (last === undefined || report === undefined)
           throw new QuorateError('bug', 'the program finished, but no revocation result was recorded');
-        return addEarlierLeases(last, report);
+        return addEarlierLeasesToReport(last, report);
       },
     });
   },

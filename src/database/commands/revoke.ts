@@ -3,7 +3,7 @@ import type { IdempotencyKeyRevocation } from '../idempotency.ts';
 import { revokeDatabaseLease } from '../lease.ts';
 import { lookUpLease } from '../../credentials/lease.ts';
 import type { RevokeRetryOptions } from '../../credentials/revoke.ts';
-import { QuorateError, rethrowBug } from '../../core/errors.ts';
+import { QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { formatTable } from '../../core/text-layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
@@ -128,7 +128,7 @@ async function isUnknownLease(caller: VaultSession, id: string, timeout: number)
   try {
     return (await lookUpLease(caller, id, { timeout })) === undefined;
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return false;
   }
 }

@@ -20,7 +20,7 @@ import {
 } from '../root/shared-account.ts';
 import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate.ts';
 import { connectAsSecondAdmin } from '../root/second-admin.ts';
-import { readPassword, resolveConnectionTarget, databaseTargetOptions } from '../cli/database-target.ts';
+import { readPassword, resolveConnectionAddress, databaseAddressOptions } from '../cli/database-target.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -44,7 +44,7 @@ const options = {
     description: 'a file with the current password, to verify that it stops working',
   },
   'role': { value: 'ROLE', description: 'role of the test credential (default: the first allowed role)' },
-  ...databaseTargetOptions,
+  ...databaseAddressOptions,
   'setup': {
     value: 'FILE',
     repeat: true,
@@ -107,7 +107,7 @@ export const command = defineCommand({
         );
       }
       const role = await roleFor(context, caller, values, connection);
-      const target = await resolveConnectionTarget(context, connection, values, ca);
+      const target = await resolveConnectionAddress(context, connection, values, ca);
       const databases = await loadDatabaseDrivers();
       const oldFile = values['old-password-file'];
       const old =
@@ -180,7 +180,7 @@ async function readSetups(
   connection: DatabaseConnectionConfig,
 ): Promise<Described> {
   if (files.length === 0) return { described: [], ca: undefined };
-  const [{ loadDatabaseSetup }, { buildSetupTarget }] = await Promise.all([
+  const [{ loadDatabaseSetup }, { buildDatabaseAddressFromSetup }] = await Promise.all([
     import('../setup/schema.ts'),
     import('../setup/engines.ts'),
   ]);
@@ -190,7 +190,7 @@ async function readSetups(
     const { setup, ca } = await loadDatabaseSetup(resolve(context.cwd, file));
     if (setup.mount === connection.mount && setup.connection.name === connection.name) own = ca?.file;
     else if (setup.connection.admin === connection.username)
-      described.push({ name: file, target: buildSetupTarget(setup, undefined) });
+      described.push({ name: file, target: buildDatabaseAddressFromSetup(setup, undefined) });
   }
   return { described, ca: own };
 }

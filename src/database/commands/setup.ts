@@ -1,5 +1,9 @@
 import { resolve } from 'node:path';
-import { assertDatabasePluginInstalled, getSetupEngine, buildSetupTarget } from '../setup/engines.ts';
+import {
+  assertDatabasePluginInstalled,
+  getDatabaseSetupEngine,
+  buildDatabaseAddressFromSetup,
+} from '../setup/engines.ts';
 import { type LoadedDatabaseSetup, loadDatabaseSetup } from '../setup/schema.ts';
 import { findObsoleteDatabaseResources } from '../setup/obsolete-resources.ts';
 import { assertNoPolicyNameConflict } from '../setup/policies.ts';
@@ -12,7 +16,7 @@ import { diffResources } from '../../vault/setup/diff.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
+import { findStaleResourcesIfPermitted, runSetup, type ServerSetupPlan } from '../../cli/run-setup.ts';
 import { recordPlannedSetupChanges } from '../../cli/record-setup-changes.ts';
 import { loadDatabaseDrivers } from '../drivers/load.ts';
 
@@ -45,7 +49,7 @@ export const command = defineCommand({
     const loaded = await loadDatabaseSetup(resolve(context.cwd, file));
     const { setup } = loaded;
     if (values['account-sql'] === true) {
-      const sql = getSetupEngine(setup.connection).accountSql(setup);
+      const sql = getDatabaseSetupEngine(setup.connection).accountSql(setup);
       context.output.result({ sql }, () => sql.trimEnd().split('\n'));
       return undefined;
     }
@@ -54,14 +58,14 @@ export const command = defineCommand({
     await assertNoPolicyNameConflict(session, setup, changes, context.signal);
     const fresh = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
     if (fresh) await assertDatabasePluginInstalled(session, setup, context.signal);
-    const leftovers = await findLeftoversIfPermitted(context, 'auth roles and database roles', () =>
+    const leftovers = await findStaleResourcesIfPermitted(context, 'auth roles and database roles', () =>
       findObsoleteDatabaseResources(session, setup, context.signal),
     );
     // Before the changes are listed, which can fill screens.
     const isWritten = values.check !== true && (fresh || values['new-password'] === true);
     const password = isWritten ? await readSecretFile(loaded.passwordFile) : undefined;
     try {
-      const target: SetupTarget = {
+      const target: ServerSetupPlan = {
         session,
         changes,
         leftovers,
@@ -95,7 +99,7 @@ async function checkAdminAccount(
 ): Promise<void> {
   const databases = await loadDatabaseDrivers();
   const session = await databases
-    .open(buildSetupTarget(setup, ca?.file), setup.connection.admin, password)
+    .open(buildDatabaseAddressFromSetup(setup, ca?.file), setup.connection.admin, password)
     .catch((error: unknown) => {
       if (isQuorateError(error, 'database-denied')) {
         throw new QuorateError('database-denied', `the account ${setup.connection.admin}: ${error.message}`, {
@@ -112,7 +116,7 @@ async function checkAdminAccount(
       );
     });
   try {
-    for (const warning of await getSetupEngine(setup.connection).checkAccount(session, setup))
+    for (const warning of await getDatabaseSetupEngine(setup.connection).checkAccount(session, setup))
       context.output.warn(warning);
   } finally {
     await session.close();

@@ -1,6 +1,6 @@
 import { errorFinding, type Finding, warningFinding } from '../../core/finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import type { DatabaseConnector, DatabaseSession, DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseConnector, DatabaseSession, DatabaseAddress } from '../drivers/database.ts';
 import { type VaultSession, databaseEngineError } from '../vault-session.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
@@ -15,21 +15,21 @@ export interface DatabaseDoctorRequest {
   readonly mount: string;
   readonly role: string;
   readonly databases: DatabaseConnector;
-  readonly target: (connection: DatabaseConnectionConfig) => Promise<DatabaseTarget>;
+  readonly target: (connection: DatabaseConnectionConfig) => Promise<DatabaseAddress>;
   readonly expectation: RoleTemplateName | undefined;
   /** Seconds. */
   readonly jobLength: number | undefined;
   /** Those that the setup describes for the role. */
   readonly logins: readonly TokenLifetime[];
   /** An administrator's session, to see the users where a role cannot (MySQL). */
-  readonly admin: ((target: DatabaseTarget) => Promise<DatabaseSession>) | undefined;
+  readonly admin: ((target: DatabaseAddress) => Promise<DatabaseSession>) | undefined;
   readonly signal: AbortSignal;
 }
 
 /** Milliseconds for all tries to revoke a credential that was made for the test. */
 export const TEST_REVOKE_TIMEOUT_MS = 15_000;
 
-export interface DatabaseCheckContext {
+export interface DatabaseDoctorCheckContext {
   /** Of the credential that is examined. */
   readonly session: DatabaseSession;
   /** Its login in another database of the server. */
@@ -76,9 +76,9 @@ export async function readDatabaseRole(
 }
 
 /** A role's credential, logged in, with what it turned out to be able to do. */
-export interface TestUserContext {
+export interface LoggedInTestUser {
   readonly live: ServerRole;
-  readonly target: DatabaseTarget;
+  readonly target: DatabaseAddress;
   readonly credential: DatabaseCredential;
   readonly session: DatabaseSession;
   readonly rights: SqlPrivileges;

@@ -1,7 +1,7 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
-import type { DatabaseSession, DatabaseTarget, DatabaseEngine } from '../drivers/database.ts';
-import { requiresClientCertificate, withMongodbUserDatabase } from '../target.ts';
+import type { DatabaseSession, DatabaseAddress, DatabaseEngine } from '../drivers/database.ts';
+import { requiresClientCertificate, withMongodbAuthSource } from '../target.ts';
 import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
 import { openSessionMonitor } from '../verify-revoked.ts';
 import { revocationKeepsDefiners } from '../mysql-accounts.ts';
@@ -20,7 +20,7 @@ import { checkMongodbPrivileges } from './mongodb.ts';
 import { checkRedisPrivileges } from './redis.ts';
 import {
   type DatabaseDoctorRequest,
-  type TestUserContext,
+  type LoggedInTestUser,
   readDatabaseRole,
   TEST_REVOKE_TIMEOUT_MS,
 } from './check-helpers.ts';
@@ -30,7 +30,7 @@ interface DatabaseRoleReport {
   readonly findings: readonly Finding[];
   /** Those that have neither a lease nor a session: they can be dropped. */
   readonly droppable: readonly DynamicDatabaseUser[];
-  readonly target: DatabaseTarget;
+  readonly target: DatabaseAddress;
 }
 
 /**
@@ -46,7 +46,7 @@ export async function checkDatabaseRole(request: DatabaseDoctorRequest): Promise
   const live = await readDatabaseRole(caller, mount, role, signal);
   const connection = await readDatabaseConnection(caller, mount, live.connection, { signal });
   const target = await request.target(connection);
-  const place = withMongodbUserDatabase(target, live.creation);
+  const place = withMongodbAuthSource(target, live.creation);
   const own = await measureOwnTokenLifetime(caller, jobLength ?? live.defaultTtl, { signal });
   const findings: Finding[] = [
     ...checkRoleTtls(live, jobLength),
@@ -111,7 +111,7 @@ async function issueTestCredential(
 
 async function logInAsTestUser(
   { databases }: DatabaseDoctorRequest,
-  { live, target, credential: { username, password } }: Omit<TestUserContext, 'session' | 'rights'>,
+  { live, target, credential: { username, password } }: Omit<LoggedInTestUser, 'session' | 'rights'>,
   findings: Finding[],
 ): Promise<DatabaseSession | undefined> {
   try {
@@ -140,7 +140,7 @@ async function logInAsTestUser(
 async function checkDatabaseServer(
   { databases, admin, expectation }: DatabaseDoctorRequest,
   connection: DatabaseConnectionConfig,
-  { live, target, credential, session }: Omit<TestUserContext, 'rights'>,
+  { live, target, credential, session }: Omit<LoggedInTestUser, 'rights'>,
 ): Promise<readonly Finding[]> {
   const administrator = await admin?.(target);
   const checks = (target.engine === 'postgresql' ? buildPostgresqlChecks : buildMysqlChecks)({
@@ -186,7 +186,7 @@ const TERMINATE_SESSION_HINTS: Readonly<Record<DatabaseEngine, string>> = {
 };
 
 interface Ending {
-  readonly target: DatabaseTarget;
+  readonly target: DatabaseAddress;
   readonly credential: DatabaseCredential;
   /** Without that a refusal proves nothing. */
   readonly hasEntered: boolean;
@@ -240,7 +240,7 @@ async function checkRevocation(
 async function listDynamicUsers(
   { admin }: DatabaseDoctorRequest,
   connection: DatabaseConnectionConfig,
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   session?: DatabaseSession,
 ): Promise<readonly DynamicDatabaseUser[] | undefined> {
   const pattern = getConnectionUsernamePattern(connection, target.engine);

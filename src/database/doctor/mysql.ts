@@ -1,25 +1,25 @@
-import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../../core/finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
 import { revocationKeepsDefiners, CURRENT_GRANTEE_SQL } from '../mysql-accounts.ts';
 import { issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
-  type DatabaseCheckContext,
+  type DatabaseDoctorCheckContext,
   type DatabaseDoctorRequest,
   leftoverObjectWarning,
   reportDroppedUserSessions,
   type DatabaseServerChecks,
-  type TestUserContext,
+  type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './check-helpers.ts';
-import { canExecuteSql, generateProbeName } from './privileges.ts';
+import { canExecuteSql, generateTestObjectName } from './privileges.ts';
 
 export function buildMysqlChecks({
   session,
   admin,
   pattern,
   keepsDefiners,
-}: DatabaseCheckContext): DatabaseServerChecks {
+}: DatabaseDoctorCheckContext): DatabaseServerChecks {
   return {
     'other databases': () => otherDatabases(session),
     'views and routines of dropped users': () =>
@@ -74,7 +74,7 @@ async function brokenObjects(
     isAdmin,
     pattern,
     keepsDefiners,
-  }: { readonly isAdmin: boolean } & Pick<DatabaseCheckContext, 'pattern' | 'keepsDefiners'>,
+  }: { readonly isAdmin: boolean } & Pick<DatabaseDoctorCheckContext, 'pattern' | 'keepsDefiners'>,
 ): Promise<readonly Finding[]> {
   const users = isAdmin ? await session.query("SELECT concat(user, '@', host) AS name FROM mysql.user") : [];
   const known = new Set(users.map((row) => String(row['name'])));
@@ -89,7 +89,7 @@ async function brokenObjects(
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
     const name = nameOf(definer);
-    const about = namedCheck('definer', `${String(row['place'])}.${String(row['name'])}`);
+    const about = createNamedCheckId('definer', `${String(row['place'])}.${String(row['name'])}`);
     const kind = String(row['kind']);
     const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !known.has(definer)) {
@@ -125,7 +125,7 @@ interface Made {
  */
 export async function checkDefinerAfterRevocation(
   request: DatabaseDoctorRequest,
-  own: TestUserContext,
+  own: LoggedInTestUser,
   findings: Finding[],
 ): Promise<void> {
   const { live, target, credential, session, rights } = own;
@@ -142,7 +142,7 @@ export async function checkDefinerAfterRevocation(
     return;
   }
   const quote = createIdentifierQuoter('mysql');
-  const name = `${quote(schema)}.${quote(generateProbeName())}`;
+  const name = `${quote(schema)}.${quote(generateTestObjectName())}`;
   const wanted: readonly (Made & { readonly make: string })[] = [
     { kind: 'view', name, make: `CREATE VIEW ${name} AS SELECT 1 AS one`, use: `SELECT * FROM ${name}` },
     { kind: 'procedure', name, make: `CREATE PROCEDURE ${name}() SELECT 1`, use: `CALL ${name}()` },

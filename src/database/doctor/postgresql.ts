@@ -1,24 +1,24 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../../core/finding.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { type DatabaseSession, createIdentifierQuoter } from '../drivers/database.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import {
-  type DatabaseCheckContext,
+  type DatabaseDoctorCheckContext,
   type DatabaseDoctorRequest,
   leftoverObjectWarning,
   reportDroppedUserSessions,
   type DatabaseServerChecks,
-  type TestUserContext,
+  type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
 } from './check-helpers.ts';
-import { generateProbeName } from './privileges.ts';
+import { generateTestObjectName } from './privileges.ts';
 
 const quote = createIdentifierQuoter('postgresql');
 /** So many other databases are logged in to. */
 const MAX_OTHER_DATABASES = 10;
 
-export function buildPostgresqlChecks(check: DatabaseCheckContext): DatabaseServerChecks {
+export function buildPostgresqlChecks(check: DatabaseDoctorCheckContext): DatabaseServerChecks {
   const { session, migrates } = check;
   return {
     'other databases': () => otherDatabases(check),
@@ -29,7 +29,7 @@ export function buildPostgresqlChecks(check: DatabaseCheckContext): DatabaseServ
 }
 
 /** A role can be dropped only once it owns nothing in any database, and a statement reaches only its own. */
-async function otherDatabases({ session, openOther }: DatabaseCheckContext): Promise<readonly Finding[]> {
+async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
   const rows = await session.query(
     `SELECT datname AS name FROM pg_database
      WHERE datallowconn AND NOT datistemplate AND datname <> current_database()
@@ -52,7 +52,7 @@ async function otherDatabases({ session, openOther }: DatabaseCheckContext): Pro
       if (schema === undefined) continue;
       findings.push(
         warningFinding(
-          namedCheck('other-database', name),
+          createNamedCheckId('other-database', name),
           `the role can also create tables in schema ${schema} of that database; a user that does so cannot be revoked`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
         ),
@@ -65,7 +65,7 @@ async function otherDatabases({ session, openOther }: DatabaseCheckContext): Pro
 }
 
 /** Users of the connection that have something in another database, where no revocation statement reaches it. */
-async function blockedUsers({ session, pattern }: DatabaseCheckContext): Promise<readonly Finding[]> {
+async function blockedUsers({ session, pattern }: DatabaseDoctorCheckContext): Promise<readonly Finding[]> {
   if (pattern === undefined) return [];
   const rows = await session.query(
     `SELECT r.rolname AS name, d.datname AS place, count(*)::int AS things, bool_or(s.deptype = 'o') AS owns
@@ -80,7 +80,7 @@ async function blockedUsers({ session, pattern }: DatabaseCheckContext): Promise
       const things = formatCount(Number(row['things']), 'object', 'objects');
       const has = row['owns'] === true ? `owns ${things}` : `has privileges on ${things}`;
       return errorFinding(
-        namedCheck('blocked-user', name),
+        createNamedCheckId('blocked-user', name),
         `the user cannot be revoked, because it ${has} in the database ${place}`,
         `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
       );
@@ -126,7 +126,7 @@ async function checkAccessToNewTables(session: DatabaseSession): Promise<readonl
     const text = `the role will not be able to read new tables that ${owner} creates in this schema`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
-    return warningFinding(namedCheck('new-tables', place), text, defaults(owner, place, readers));
+    return warningFinding(createNamedCheckId('new-tables', place), text, defaults(owner, place, readers));
   });
 }
 
@@ -148,7 +148,7 @@ async function checkReadersOfNewTables(session: DatabaseSession): Promise<readon
   return rows.map((row) => {
     const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
-    return warningFinding(namedCheck('new-tables', place), text, defaults(owner, place, quote(reader)));
+    return warningFinding(createNamedCheckId('new-tables', place), text, defaults(owner, place, quote(reader)));
   });
 }
 
@@ -161,7 +161,7 @@ const defaults = (owner: string, place: string, readers: string): string =>
  */
 export async function checkRevocationOfTableOwner(
   request: DatabaseDoctorRequest,
-  own: TestUserContext,
+  own: LoggedInTestUser,
   findings: Finding[],
 ): Promise<void> {
   const { live, target, credential, session, rights } = own;
@@ -174,7 +174,7 @@ export async function checkRevocationOfTableOwner(
     return;
   }
   const quote = createIdentifierQuoter('postgresql');
-  const table = `${quote(schema)}.${quote(generateProbeName())}`;
+  const table = `${quote(schema)}.${quote(generateTestObjectName())}`;
   // RESET would go back to the group where the role's statements have it act as that.
   await session.query('SET ROLE NONE');
   try {

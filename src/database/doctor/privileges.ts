@@ -58,7 +58,7 @@ export async function probeSqlPrivileges(session: DatabaseSession, engine: Datab
       };
 }
 
-export const generateProbeName = (): string => `quorate_doctor_${randomBytes(6).toString('hex')}`;
+export const generateTestObjectName = (): string => `quorate_doctor_${randomBytes(6).toString('hex')}`;
 
 /** Whether the user can run it; what the database refuses for another reason (it is read-only, say) cannot be done either. */
 export async function canExecuteSql(session: DatabaseSession, sql: string): Promise<boolean> {
@@ -90,7 +90,7 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
   const makes: string[] = [];
   for (const row of schemas) {
     const schema = String(row['s']);
-    if (await rolledBack(`CREATE TABLE ${quote(schema)}.${quote(generateProbeName())} ()`)) makes.push(schema);
+    if (await rolledBack(`CREATE TABLE ${quote(schema)}.${quote(generateTestObjectName())} ()`)) makes.push(schema);
   }
   const [own] = await session.query(
     `SELECT rolsuper, rolcreaterole, rolcreatedb, rolreplication, rolbypassrls,
@@ -114,7 +114,7 @@ async function probePostgresqlDdl(session: DatabaseSession): Promise<DdlPrivileg
     ...Object.entries(words).flatMap(([key, word]) => (own?.[key] === true ? [word] : [])),
     ...supers.map((name) => `membership in the superuser ${quote(name)}`),
   ];
-  if (makes.length > 0 && (await rolledBack(`CREATE SCHEMA ${quote(generateProbeName())}`)))
+  if (makes.length > 0 && (await rolledBack(`CREATE SCHEMA ${quote(generateTestObjectName())}`)))
     makes.push('(new schemas)');
   return { makes, drops: makes.length > 0, powers };
 }
@@ -131,7 +131,7 @@ async function probeMysqlDdl(
     if (makes.has(schema)) continue;
     const at = quote(schema);
     if (await canExecuteSql(session, `CREATE TABLE IF NOT EXISTS ${at}.${quote(table)} (id int)`)) makes.add(schema);
-    if (await canExecuteSql(session, `DROP TABLE IF EXISTS ${at}.${quote(generateProbeName())}`)) drops = true;
+    if (await canExecuteSql(session, `DROP TABLE IF EXISTS ${at}.${quote(generateTestObjectName())}`)) drops = true;
   }
   if (tables.length === 0) {
     // Nothing is there to try it with: what the database says of the rights has to do.

@@ -19,7 +19,7 @@ export const DEFAULT_DATABASE_PORTS: Readonly<Record<DatabaseEngine, number>> = 
 export type DatabaseTlsMode = 'disable' | 'prefer' | 'require' | 'verify-ca' | 'verify-full';
 
 /** Where a database is; nothing secret. */
-export interface DatabaseTarget {
+export interface DatabaseAddress {
   readonly engine: DatabaseEngine;
   /**
    * A name or an address; for PostgreSQL also the absolute path of a socket's folder, for MySQL of the socket. As libpq has
@@ -88,20 +88,20 @@ export interface DatabaseConnector {
    * @throws QuorateError `database-denied` (the database refused the login itself), `database-unreachable` (no answer,
    *   TLS failed, or it is starting up), `database-failed` (the login was fine, this database is not there for it).
    */
-  open(target: DatabaseTarget, user: string, password: Secret, options?: DatabaseTimeouts): Promise<DatabaseSession>;
+  open(target: DatabaseAddress, user: string, password: Secret, options?: DatabaseTimeouts): Promise<DatabaseSession>;
   /**
    * Whether the authorities in the target's file vouch for the database, found out without a login; undefined where that
    * cannot be told. @throws QuorateError `file-missing`, `file-invalid`.
    */
-  isTrusted(target: DatabaseTarget): Promise<boolean | undefined>;
+  isTrusted(target: DatabaseAddress): Promise<boolean | undefined>;
 }
 
 /** The errors of a driver. They have codes only: the database's own text may quote a statement, and that may hold data. */
-export class DatabaseErrors {
+export class DatabaseErrorFactory {
   readonly #at: string;
   readonly #in: string;
 
-  constructor(system: string, { host, port, database }: DatabaseTarget) {
+  constructor(system: string, { host, port, database }: DatabaseAddress) {
     this.#at = `${system} at ${host}:${port}`;
     this.#in = `${this.#at}, database ${database},`;
   }

@@ -3,9 +3,9 @@ import { MongoClient, type MongoClientOptions, MongoNetworkTimeoutError, MongoSe
 import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import {
-  DatabaseErrors,
+  DatabaseErrorFactory,
   type DatabaseSession,
-  type DatabaseTarget,
+  type DatabaseAddress,
   type DatabaseTimeouts,
   withDefaultTimeouts,
 } from './database.ts';
@@ -20,7 +20,7 @@ const NOT_PRIMARY = 10107;
 
 /** Throws as `Databases.open` says. */
 export async function openMongodb(
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   user: string,
   password: Secret,
   options?: DatabaseTimeouts,
@@ -28,7 +28,7 @@ export async function openMongodb(
   const { host, port, replicaSet, userDatabase = 'admin' } = target;
   const tls = await buildDatabaseTlsOptions(target);
   const { timeout, statementTimeout } = withDefaultTimeouts(options);
-  const errors = new DatabaseErrors('MongoDB', target);
+  const errors = new DatabaseErrorFactory('MongoDB', target);
   const client = new MongoClient(`mongodb://${host.includes(':') ? `[${host}]` : host}:${port}/`, {
     auth: { username: user, password: password.exposeText() },
     authSource: userDatabase,
@@ -90,7 +90,7 @@ function rootCause(error: unknown): unknown {
   return cause instanceof Error ? rootCause(cause) : error;
 }
 
-function translateError(error: unknown, errors: DatabaseErrors): QuorateError {
+function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateError {
   const code = codeOf(error);
   if (code === undefined || UNAVAILABLE_CODES.has(code)) {
     const cause = rootCause(error);

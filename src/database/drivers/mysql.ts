@@ -3,9 +3,9 @@ import mysql from 'mysql2/promise';
 import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import {
-  DatabaseErrors,
+  DatabaseErrorFactory,
   type DatabaseSession,
-  type DatabaseTarget,
+  type DatabaseAddress,
   CONNECTION_LIMIT_HINT,
   getClientTimeoutMs,
   type DatabaseTimeouts,
@@ -30,14 +30,14 @@ const READ_ONLY: ReadonlySet<number> = new Set([1290, 1792, 1836]);
 
 /** Throws as `Databases.open` says. */
 export async function openMysql(
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   user: string,
   password: Secret,
   options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
   const tls = await buildDatabaseTlsOptions(target);
   const { timeout, statementTimeout } = withDefaultTimeouts(options);
-  const errors = new DatabaseErrors('MariaDB or MySQL', target);
+  const errors = new DatabaseErrorFactory('MariaDB or MySQL', target);
   const connect = (ssl: typeof tls): Promise<mysql.Connection> =>
     mysql.createConnection({
       ...(target.host.startsWith('/') ? { socketPath: target.host } : { host: target.host, port: target.port }),
@@ -65,7 +65,7 @@ export async function openMysql(
 
 function sslOptions(
   { ca, rejectUnauthorized }: { readonly ca?: unknown; readonly rejectUnauthorized?: boolean | undefined },
-  { tls }: DatabaseTarget,
+  { tls }: DatabaseAddress,
 ): mysql.SslOptions {
   return {
     minVersion: 'TLSv1.2',
@@ -80,11 +80,11 @@ function sslOptions(
  * The driver tells TLS no address, only names, and Node then takes the certificate for `localhost`'s (observed on mysql2
  * 3.24.6: a certificate for localhost passed for any address). Node's TLS does look at the socket's own `_host`.
  */
-function namedSocket({ host, port }: DatabaseTarget): Socket {
+function namedSocket({ host, port }: DatabaseAddress): Socket {
   return Object.assign(connectSocket(port, host).setNoDelay(true), { _host: host });
 }
 
-function session(connection: mysql.Connection, errors: DatabaseErrors, limit: number): DatabaseSession {
+function session(connection: mysql.Connection, errors: DatabaseErrorFactory, limit: number): DatabaseSession {
   const ask = (sql: string, values: readonly unknown[] = []): Promise<[mysql.QueryResult, mysql.FieldPacket[]]> =>
     connection.query({ sql, values: [...values], timeout: getClientTimeoutMs(limit) });
   let settled = false;
@@ -119,7 +119,7 @@ function settings(limit: number): string {
   return `SET SESSION sql_mode = '', lock_wait_timeout = ${Math.ceil(seconds)} /*M! , max_statement_time = ${seconds} */`;
 }
 
-function translateError(error: unknown, errors: DatabaseErrors): QuorateError {
+function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateError {
   const { errno, code, sqlState } = error as { errno?: unknown; code?: unknown; sqlState?: unknown };
   // Faults of the system have an `errno` too, but no SQLSTATE.
   if (typeof errno !== 'number' || typeof sqlState !== 'string' || UNAVAILABLE_CODES.has(errno)) {

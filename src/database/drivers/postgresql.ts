@@ -3,9 +3,9 @@ import pg from 'pg';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import {
-  DatabaseErrors,
+  DatabaseErrorFactory,
   type DatabaseSession,
-  type DatabaseTarget,
+  type DatabaseAddress,
   CONNECTION_LIMIT_HINT,
   getClientTimeoutMs,
   type DatabaseTimeouts,
@@ -31,7 +31,7 @@ const SQLSTATE = /^[0-9A-Z]{5}$/;
 
 /** Throws as `Databases.open` says. The driver reads PG* variables only for what is not given: all is given here. */
 export async function openPostgresql(
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   user: string,
   password: Secret,
   options?: DatabaseTimeouts,
@@ -71,7 +71,7 @@ export async function openPostgresql(
   }
 }
 
-function session(client: pg.Client, target: DatabaseTarget, limit: number): DatabaseSession {
+function session(client: pg.Client, target: DatabaseAddress, limit: number): DatabaseSession {
   let limited = false;
   return {
     async query(sql, values = []) {
@@ -110,9 +110,9 @@ function saysNoTls(error: unknown): boolean {
 
 const ANY_NAME = 'Each job has a different user name, so pg_hba.conf needs clientcert=verify-ca, not verify-full.';
 
-const errorsOf = (target: DatabaseTarget): DatabaseErrors => new DatabaseErrors('PostgreSQL', target);
+const errorsOf = (target: DatabaseAddress): DatabaseErrorFactory => new DatabaseErrorFactory('PostgreSQL', target);
 
-function translateError(error: unknown, target: DatabaseTarget): QuorateError {
+function translateError(error: unknown, target: DatabaseAddress): QuorateError {
   const errors = errorsOf(target);
   const code = (error as { readonly code?: unknown }).code;
   const isPoolers = code === '08P01' && error instanceof Error && POOLER_DENIES.test(error.message);
@@ -151,7 +151,7 @@ type Wire = pg.Connection & {
  * cannot be told: no answer, no TLS; and for MySQL, which shuts out a machine that hangs up too often
  * (`max_connect_errors`).
  */
-export async function isPostgresqlCertificateTrusted(target: DatabaseTarget): Promise<boolean | undefined> {
+export async function isPostgresqlCertificateTrusted(target: DatabaseAddress): Promise<boolean | undefined> {
   if (target.engine !== 'postgresql') return undefined;
   const ssl = await buildDatabaseTlsOptions(target);
   if (ssl === undefined) return undefined;

@@ -3,9 +3,9 @@ import { createClient, ErrorReply, TimeoutReadError } from '@redis/client';
 import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import {
-  DatabaseErrors,
+  DatabaseErrorFactory,
   type DatabaseSession,
-  type DatabaseTarget,
+  type DatabaseAddress,
   type DatabaseTimeouts,
   type DatabaseRow,
   withDefaultTimeouts,
@@ -22,14 +22,14 @@ const UNAVAILABLE_CODES: ReadonlySet<string> = new Set(['LOADING', 'MASTERDOWN',
  * values as further words; the one row that comes back has the reply as `reply`.
  */
 export async function openRedis(
-  target: DatabaseTarget,
+  target: DatabaseAddress,
   user: string,
   password: Secret,
   options?: DatabaseTimeouts,
 ): Promise<DatabaseSession> {
   const tls = await buildDatabaseTlsOptions(target);
   const { timeout, statementTimeout } = withDefaultTimeouts(options);
-  const errors = new DatabaseErrors('Redis or Valkey', target);
+  const errors = new DatabaseErrorFactory('Redis or Valkey', target);
   const client = createClient({
     RESP: 2,
     username: user,
@@ -83,7 +83,7 @@ type Tls = Awaited<ReturnType<typeof buildDatabaseTlsOptions>>;
 
 /** Node checks the name of a certificate against `servername`, or against an address where that is the host. */
 function buildSocketOptions(
-  { host, port }: DatabaseTarget,
+  { host, port }: DatabaseAddress,
   tls: Tls,
 ): NonNullable<NonNullable<Parameters<typeof createClient>[0]>['socket']> {
   if (tls === undefined) return { host, port };
@@ -100,7 +100,7 @@ function isNotAllowed(error: unknown): boolean {
   return codeOf(error) === 'NOPERM' && /\bto run\b/.test((error as Error).message);
 }
 
-function translateError(error: unknown, errors: DatabaseErrors): QuorateError {
+function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateError {
   const code = codeOf(error);
   if (code === undefined || UNAVAILABLE_CODES.has(code)) {
     return errors.unreachable(code ?? (error as { readonly code?: unknown }).code, connectionFailureHint(error));

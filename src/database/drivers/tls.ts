@@ -2,13 +2,13 @@ import type { ConnectionOptions } from 'node:tls';
 import { loadDefaultCaCertificates } from '../../core/trusted-cas.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { readSecretFile } from '../../core/files/files.ts';
-import type { DatabaseTarget } from './database.ts';
+import type { DatabaseAddress } from './database.ts';
 
 /**
  * Node's TLS options for a target; undefined where it wants none. `prefer` is the caller's to fall back from.
  * @throws QuorateError `file-missing`, `file-invalid` for the authority's file.
  */
-export async function buildDatabaseTlsOptions(target: DatabaseTarget): Promise<ConnectionOptions | undefined> {
+export async function buildDatabaseTlsOptions(target: DatabaseAddress): Promise<ConnectionOptions | undefined> {
   const { tls, caFile, authority, host, clientCertificate: own } = target;
   if (tls === 'disable' || host.startsWith('/')) return undefined;
   const shown = own === undefined ? {} : await clientOptions(own);

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { join } from 'node:path';
-import { replaceFile, writeExclusive } from '../../core/files/files.ts';
+import { replaceFile, writeNewFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
 import { PrivateFolder } from '../../credentials/private-folder.ts';
 import { type CredentialFields, VARIABLE_PRESETS, buildCredentialVariables } from './fields.ts';
@@ -46,7 +46,7 @@ export async function createCredentialFolder(
     },
     async writeAuthority(pem) {
       const file = join(folder, 'ca.pem');
-      await writeExclusive(file, Buffer.from(pem));
+      await writeNewFile(file, Buffer.from(pem));
       return file;
     },
     remove: () => place.remove(),

@@ -26,7 +26,7 @@ const CONFLICTING_VARIABLES: readonly { readonly to: readonly string[]; readonly
 const URL_OVERRIDING_VARIABLES = ['PGHOSTADDR', 'PGSERVICE', 'PGSERVICEFILE'];
 
 /** Lists the caller's variables that would override a database credential's. */
-export function listOverridingVariables(own: ReadonlyMap<string, string>): readonly string[] {
+export function listConflictingDatabaseVariables(own: ReadonlyMap<string, string>): readonly string[] {
   const hasUrl = [...own.values()].some((value) => value.startsWith('postgresql://'));
   return [
     ...CONFLICTING_VARIABLES.flatMap(({ to, are }) => (to.some((name) => own.has(name)) ? are : [])),

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { extractCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { DatabaseTarget, DatabaseEngine } from '../drivers/database.ts';
-import { listTargetHosts, formatPortList } from '../target.ts';
+import type { DatabaseAddress, DatabaseEngine } from '../drivers/database.ts';
+import { listDatabaseHosts, formatPortList } from '../target.ts';
 import type { DatabaseCredential } from '../lease.ts';
 
 /** A credential and where it is good for, as texts: exists only while something is written. */
@@ -10,7 +10,7 @@ export interface CredentialFields {
   readonly username: string;
   readonly password: string;
   /** Undefined where no format wants it. */
-  readonly target: DatabaseTarget | undefined;
+  readonly target: DatabaseAddress | undefined;
   /** The id of its lease, which is no secret, where that is asked for. */
   readonly lease?: string;
 }
@@ -89,13 +89,13 @@ export const VARIABLE_PRESET_NAMES = Object.keys(VARIABLE_PRESETS) as readonly V
 export type VariableMapping = Readonly<Record<string, CredentialFieldName>>;
 
 /** Whether a mapping can be filled only when it is known where the database is. */
-export const mappingNeedsTarget = (mapping: VariableMapping): boolean =>
+export const variablesNeedDatabaseAddress = (mapping: VariableMapping): boolean =>
   Object.values(mapping).some((source) => !['username', 'password', 'lease'].includes(source));
 
 /** The text of a credential; the caller drops it as soon as it is written. */
 export function toCredentialFields(
   { username, password, lease }: DatabaseCredential,
-  target: DatabaseTarget | undefined,
+  target: DatabaseAddress | undefined,
 ): CredentialFields {
   return { username, password: password.exposeText(), target, lease: lease.id };
 }
@@ -157,7 +157,7 @@ function valueOf(fields: CredentialFields, source: CredentialFieldName): string 
  * Redis `rediss://` with TLS, and nothing more: clients have no common words for whom to trust, and some refuse any that
  * they do not know.
  */
-export function buildDatabaseUrl(fields: CredentialFields, target: DatabaseTarget): string {
+export function buildDatabaseUrl(fields: CredentialFields, target: DatabaseAddress): string {
   const { engine, tls, caFile } = target;
   if (engine === 'redis') {
     const { host, port, database } = target;
@@ -172,13 +172,13 @@ export function buildDatabaseUrl(fields: CredentialFields, target: DatabaseTarge
   return `${urlStart(fields, target)}?sslmode=${tls}${authority('sslrootcert')}${sessions}`;
 }
 
-function urlStart({ username, password }: CredentialFields, target: DatabaseTarget): string {
+function urlStart({ username, password }: CredentialFields, target: DatabaseAddress): string {
   const at = `${urlPlaces(target)}/${percentEncode(target.database)}`;
   return `${target.engine}://${percentEncode(username)}:${percentEncode(password)}@${at}`;
 }
 
-const urlPlaces = (target: DatabaseTarget): string =>
-  listTargetHosts(target)
+const urlPlaces = (target: DatabaseAddress): string =>
+  listDatabaseHosts(target)
     .map(({ host, port }) => `${urlHost(host)}:${port}`)
     .join(',');
 
@@ -189,7 +189,7 @@ const MAX_INLINE_CA_BYTES = 64 * 1024;
  * mysql2 for Node, and what builds on it, passes over MySQL's own words and then does not encrypt. It takes `ssl` as JSON,
  * with the authority itself (observed on 3.24.6). Without the authority it trusts those of Node.
  */
-function mysql2Tls({ tls, caFile }: DatabaseTarget): string {
+function mysql2Tls({ tls, caFile }: DatabaseAddress): string {
   if (tls === 'disable' || tls === 'prefer') return '';
   const ssl = tls === 'require' ? { rejectUnauthorized: false } : { verifyIdentity: tls === 'verify-full' };
   const ca = tls === 'require' || caFile === undefined ? undefined : readAuthority(caFile);
@@ -210,12 +210,12 @@ function readAuthority(file: string): string | undefined {
  * Prisma's own engine, which migrates, knows no `verify-full` and checks nothing without `sslaccept=strict`. Its client
  * connects by pg, which checks the server by `sslmode=require` too, or by MariaDB's driver, which wants `ssl=true`.
  */
-function prismaUrl(fields: CredentialFields, target: DatabaseTarget): string {
+function prismaUrl(fields: CredentialFields, target: DatabaseAddress): string {
   const { engine, tls, caFile } = target;
   const accept = tls === 'require' ? 'accept_invalid_certs' : 'strict';
   const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${percentEncode(caFile)}`);
   if (engine === 'redis' || engine === 'mongodb') throw noUrl('Prisma');
-  if (listTargetHosts(target).length > 1) {
+  if (listDatabaseHosts(target).length > 1) {
     throw new QuorateError('usage', "Prisma supports only one host, but the database's address has several", {
       hint: 'Pass a single host with --target. The credential was revoked.',
     });
@@ -233,7 +233,7 @@ function prismaUrl(fields: CredentialFields, target: DatabaseTarget): string {
  * pgjdbc takes libpq's words for TLS and decodes what is encoded: https://jdbc.postgresql.org/documentation/use/.
  * @throws QuorateError `usage` for what the driver has no word for: it would go on without.
  */
-function jdbcUrl(target: DatabaseTarget): string {
+function jdbcUrl(target: DatabaseAddress): string {
   const { engine, host, database, tls, caFile, sessions = '' } = target;
   if (engine === 'redis' || engine === 'mongodb') throw noUrl('JDBC');
   if (host.startsWith('/')) throw unsupportedByJdbcError('sockets');
@@ -257,7 +257,7 @@ const SERVER_TYPES: Readonly<Record<string, string>> = {
  * stands, without decoding (observed on 3.5.3):
  * https://mariadb.com/docs/connectors/mariadb-connector-j/using-tls-ssl-with-mariadb-java-connector.
  */
-function mariadbUrl({ host, port, database, tls, caFile }: DatabaseTarget): string {
+function mariadbUrl({ host, port, database, tls, caFile }: DatabaseAddress): string {
   if (tls === 'prefer') throw unsupportedByJdbcError('the TLS mode prefer');
   if (database.includes('?')) throw unsupportedByJdbcError('a ? in a database name');
   if (caFile?.includes('&') === true) throw unsupportedByJdbcError('an & in a file name');
@@ -283,7 +283,7 @@ function urlHost(host: string): string {
   return /^[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*$/.test(host) ? `[${host}]` : percentEncode(host);
 }
 
-export function toMysqlSslMode(tls: DatabaseTarget['tls']): string {
+export function toMysqlSslMode(tls: DatabaseAddress['tls']): string {
   const words = {
     'disable': 'DISABLED',
     'prefer': 'PREFERRED',
@@ -314,7 +314,7 @@ export function unrepresentableValueError(what: string, character: string): Quor
  * https://www.mongodb.com/docs/manual/reference/connection-string-options/. Java's passes over the authority's file, and
  * trusts what its own store has.
  */
-function mongodbOptions({ tls, caFile, userDatabase = 'admin', replicaSet }: DatabaseTarget): string {
+function mongodbOptions({ tls, caFile, userDatabase = 'admin', replicaSet }: DatabaseAddress): string {
   const options = new Map([['authSource', userDatabase]]);
   if (replicaSet !== undefined) options.set('replicaSet', replicaSet);
   if (tls !== 'disable') {
@@ -373,7 +373,7 @@ export interface RequestedOutputOptions {
  * Refuses what no program of the database reads. Of several presets one is enough: a script may serve several databases.
  * @throws QuorateError `usage`.
  */
-export function assertOptionsMatchEngine(
+export function assertOutputOptionsMatchDatabase(
   engine: DatabaseEngine,
   { presets, hasNames, kind }: RequestedOutputOptions,
 ): void {

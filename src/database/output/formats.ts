@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { listTargetHosts, formatPortList } from '../target.ts';
+import { listDatabaseHosts, formatPortList } from '../target.ts';
 import {
   unrepresentableValueError,
   type CredentialFields,
@@ -100,7 +100,7 @@ function githubBlock(name: string, value: string): string {
 function pgpass(fields: CredentialFields): readonly string[] {
   const target = known(fields);
   const { database } = target;
-  const places = listTargetHosts(target).flatMap(({ host, port }) =>
+  const places = listDatabaseHosts(target).flatMap(({ host, port }) =>
     (host.startsWith('/') ? [host, 'localhost'] : [host]).map((name) => [name, port] as const),
   );
   return places.map(([name, port]) => {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { DatabaseConnector, DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseConnector, DatabaseAddress } from '../drivers/database.ts';
 import { isQuorateError, isNoResponseError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { Secret } from '../../core/secret.ts';
@@ -27,7 +27,7 @@ interface RotateRequest {
   readonly second: SecondDatabaseAdmin;
   /** The password that is live before, where somebody knows it. */
   readonly old:
-    | { readonly databases: DatabaseConnector; readonly target: DatabaseTarget; readonly password: Secret }
+    | { readonly databases: DatabaseConnector; readonly target: DatabaseAddress; readonly password: Secret }
     | undefined;
   /** Whether sessions that are not the server's are left to fail at their next login. */
   readonly acceptSessions: boolean;

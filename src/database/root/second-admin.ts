@@ -2,7 +2,7 @@ import { createHmac, createHash, pbkdf2Sync, randomBytes } from 'node:crypto';
 import {
   type DatabaseConnector,
   type DatabaseSession,
-  type DatabaseTarget,
+  type DatabaseAddress,
   createIdentifierQuoter,
 } from '../drivers/database.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -35,7 +35,7 @@ export interface SecondDatabaseAdmin {
 }
 
 interface SecondAdminRequest {
-  readonly target: DatabaseTarget;
+  readonly target: DatabaseAddress;
   readonly user: string;
   readonly password: Secret;
   readonly account: string;

@@ -5,7 +5,7 @@ import { isLoopbackHost } from '../../vault/http/address.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
-import type { DatabaseTarget } from '../drivers/database.ts';
+import type { DatabaseAddress } from '../drivers/database.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
 import { parseConnectionUrl } from '../target.ts';
@@ -14,7 +14,7 @@ import { parseConnectionUrl } from '../target.ts';
 export interface SameAccountConnection {
   /** `MOUNT/NAME`, or the setup file that describes it. */
   readonly name: string;
-  readonly target: DatabaseTarget | undefined;
+  readonly target: DatabaseAddress | undefined;
 }
 
 interface Neighbours {
@@ -70,7 +70,7 @@ function accountOf(username: unknown, url: string): string | undefined {
   return named;
 }
 
-function targetOf(url: string): DatabaseTarget | undefined {
+function targetOf(url: string): DatabaseAddress | undefined {
   try {
     return parseConnectionUrl(url);
   } catch {
@@ -114,7 +114,7 @@ export async function assertAccountNotShared(
 /** `unknown`: a name cannot be resolved from here, or means something only on the machine that uses it. */
 type Sameness = 'same' | 'other' | 'unknown';
 
-type Place = Pick<DatabaseTarget, 'engine' | 'host' | 'port'>;
+type Place = Pick<DatabaseAddress, 'engine' | 'host' | 'port'>;
 /** Every address of a name; empty where there is none. */
 type Resolve = (host: string) => Promise<readonly string[]>;
 

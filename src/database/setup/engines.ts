@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
-import { type DatabaseTarget, DEFAULT_DATABASE_PORTS } from '../drivers/database.ts';
+import { type DatabaseAddress, DEFAULT_DATABASE_PORTS } from '../drivers/database.ts';
 import type { DatabaseSetupEngine } from './engine.ts';
 import { mongodbSetupEngine } from './engines/mongodb.ts';
 import { mysqlSetupEngine } from './engines/mysql.ts';
@@ -19,11 +19,14 @@ const ENGINES: Readonly<Record<DatabaseSetupConnection['engine'], DatabaseSetupE
   mongodb: mongodbSetupEngine,
 };
 
-export const getSetupEngine = ({ engine }: DatabaseSetupConnection): DatabaseSetupEngine => ENGINES[engine];
+export const getDatabaseSetupEngine = ({ engine }: DatabaseSetupConnection): DatabaseSetupEngine => ENGINES[engine];
 
 /** The setup's database as this machine logs in to it. `caFile` is absolute. */
-export function buildSetupTarget({ connection }: DatabaseSetup, caFile: string | undefined): DatabaseTarget {
-  const { protocol } = getSetupEngine(connection);
+export function buildDatabaseAddressFromSetup(
+  { connection }: DatabaseSetup,
+  caFile: string | undefined,
+): DatabaseAddress {
+  const { protocol } = getDatabaseSetupEngine(connection);
   return {
     engine: protocol,
     host: connection.host,
@@ -49,7 +52,7 @@ export async function assertDatabasePluginInstalled(
   { connection }: DatabaseSetup,
   signal: AbortSignal,
 ): Promise<void> {
-  const { plugin_name: name } = getSetupEngine(connection).connectionData(connection, undefined);
+  const { plugin_name: name } = getDatabaseSetupEngine(connection).connectionData(connection, undefined);
   const call = apiCall('readPlugin', { type: 'database', name: String(name) });
   const { status } = await session.request(...call, undefined, { signal });
   if (status !== 404) return;

@@ -1,11 +1,11 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { buildAuthResources, type AuthRoleSpec as Login } from '../../vault/setup/auth-roles.ts';
-import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
+import { createVaultResource, type VaultResource } from '../../vault/setup/resource.ts';
 import { idempotencyStoreResources } from '../../credentials/idempotency-store.ts';
 import { databaseTokenRoleName } from '../token-role.ts';
 import { leasePolicyName, loginPolicyName, buildDatabasePolicies } from './policies.ts';
 import type { LoadedDatabaseSetup, DatabaseSetup, DatabaseAuthRole } from './schema.ts';
-import { getSetupEngine } from './engines.ts';
+import { getDatabaseSetupEngine } from './engines.ts';
 
 /** Everything, in the order in which it is written. */
 export function buildDatabaseResources({ setup, ca, files }: LoadedDatabaseSetup): readonly VaultResource[] {
@@ -15,18 +15,18 @@ export function buildDatabaseResources({ setup, ca, files }: LoadedDatabaseSetup
     ...(idempotency ? idempotencyStoreResources() : []),
     { path: `${mount}/config/${connection.name}`, data: connectionData(setup, ca?.text), kind: 'connection' },
     ...roles.map((role) =>
-      createPlainResource(`${mount}/roles/${role.name}`, {
+      createVaultResource(`${mount}/roles/${role.name}`, {
         db_name: connection.name,
         default_ttl: role.ttl,
         max_ttl: role['max-ttl'],
-        ...getSetupEngine(connection).statementsOf(role, connection),
+        ...getDatabaseSetupEngine(connection).statementsOf(role, connection),
       }),
     ),
     ...Object.entries(buildDatabasePolicies(setup)).map(([name, policy]) =>
-      createPlainResource(`sys/policies/acl/${name}`, { policy }),
+      createVaultResource(`sys/policies/acl/${name}`, { policy }),
     ),
     ...roles.map((role) =>
-      createPlainResource(`auth/token/roles/${databaseTokenRoleName(role.name)}`, {
+      createVaultResource(`auth/token/roles/${databaseTokenRoleName(role.name)}`, {
         allowed_policies: [leasePolicyName(role.name)],
         token_no_default_policy: true,
         orphan: false,
@@ -43,7 +43,7 @@ function connectionData(
   { connection, roles }: DatabaseSetup,
   ca: string | undefined,
 ): Readonly<Record<string, unknown>> {
-  const engine = getSetupEngine(connection);
+  const engine = getDatabaseSetupEngine(connection);
   const template = engine.usernameTemplate(connection);
   return {
     ...engine.connectionData(connection, ca),

@@ -5,7 +5,7 @@ import type { NodeDeployment } from '../node-environment.ts';
 import { parseIntegerOption } from '../../cli/integer-option.ts';
 import { type ConfiguredWallet, loadConfiguredWallet, walletOptions } from '../../wallet/cli/load-wallet.ts';
 
-export const deployOptions = {
+export const nodeDeploymentOptions = {
   ...walletOptions,
   wait: { value: 'SECONDS', description: 'how long a node waits for its Vault server (default: 300)' },
   tls: { description: 'issue and renew a TLS certificate for each node, for node-to-node traffic' },

@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path';
 import { defineCommand } from '../../cli/command.ts';
 import { chooseCluster } from '../../config/config.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { writeExclusive } from '../../core/files/files.ts';
+import { writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { resolveEdgeTopology, type EdgeTopology, formatHostPort } from '../../edge/topology.ts';
 import { renderHaproxyConfig } from '../../edge/haproxy-config.ts';
@@ -55,7 +55,7 @@ export const command = defineCommand({
     }
     const folder = resolve(cwd, values.output);
     await ensurePrivateFolder(folder);
-    for (const [file, text] of Object.entries(files)) await writeExclusive(join(folder, file), text);
+    for (const [file, text] of Object.entries(files)) await writeNewFile(join(folder, file), text);
     output.result({ folder, files: Object.keys(files) }, () =>
       Object.keys(files).map((file) => `${output.paint.good('ok')}    ${join(folder, file)}`),
     );

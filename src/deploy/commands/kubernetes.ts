@@ -9,7 +9,7 @@ import type { NodeDeployment } from '../node-environment.ts';
 import { resolveNodeAuth } from '../../config/wallets.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { parseIntegerOption } from '../../cli/integer-option.ts';
-import { deployOptions, loadNodeDeployments } from './deployment.ts';
+import { nodeDeploymentOptions, loadNodeDeployments } from './deployment.ts';
 
 type NodeConfig = WalletConfig['nodes'][string];
 
@@ -20,7 +20,7 @@ export const command = defineCommand({
     { name: 'COMMAND', optional: true, variadic: true, description: "the node's program, after --" },
   ],
   options: {
-    ...deployOptions,
+    ...nodeDeploymentOptions,
     'node': { value: 'NAME', repeat: true, description: 'only this node; can be repeated' },
     'image': { value: 'IMAGE', description: "container image with quorate and the node's program, by digest" },
     'port': { value: 'N', description: 'port for node-to-node traffic' },

@@ -6,7 +6,7 @@ import { resolveAppRoleId, resolveNodeAuth } from '../../config/wallets.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { renderWatchSystemdUnit } from './watch-unit.ts';
-import { deployOptions, loadNodeDeployments } from './deployment.ts';
+import { nodeDeploymentOptions, loadNodeDeployments } from './deployment.ts';
 
 /** `quorate deploy systemd WALLET -- COMMAND`: the hardened unit of one node, or with `--watch` that of the watch. */
 export const command = defineCommand({
@@ -20,7 +20,7 @@ export const command = defineCommand({
     },
   ],
   options: {
-    ...deployOptions,
+    ...nodeDeploymentOptions,
     'node': { value: 'NAME', description: 'node to generate the unit for' },
     'watch': { value: 'USER', description: 'generate a unit for quorate watch, run as a user who can read the logs' },
     'quorate': { value: 'PATH', description: 'path of quorate on the target host (default: /usr/bin/quorate)' },

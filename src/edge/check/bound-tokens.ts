@@ -9,8 +9,8 @@ import type { VaultResponse } from '../../vault/cluster/peer.ts';
 import { parseAuthResponse } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { checkLoggedAddress } from './audit-log.ts';
-import { describeReply, hasHttpStatus } from './frontend-client.ts';
-import { type EdgeCheckContext, isRunningOnProxy, type FrontendRoute } from './context.ts';
+import { describeFrontendResponse, hasHttpStatus } from './frontend-client.ts';
+import { type EdgeCheckContext, isRunningOnProxy, type ReachableFrontend } from './context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 
 const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };
@@ -33,7 +33,7 @@ export const EDGE_CHECK_CAPABILITIES_HINT =
  */
 export async function checkBoundTokens(
   context: EdgeCheckContext,
-  routes: readonly FrontendRoute[],
+  routes: readonly ReachableFrontend[],
 ): Promise<EdgeCheckReport> {
   const { ownAddress, auditLogs, send } = context;
   const name = `quorate-edge-check-${randomBytes(4).toString('hex')}`;
@@ -118,11 +118,11 @@ export async function checkBoundTokens(
 }
 
 const writeRefused = (path: string, reply: VaultResponse): QuorateError =>
-  new QuorateError('denied', `POST ${path} failed with ${describeReply(reply)}`);
+  new QuorateError('denied', `POST ${path} failed with ${describeFrontendResponse(reply)}`);
 
 async function checkAddresses(
   { ownAddress, signal }: EdgeCheckContext,
-  routes: readonly FrontendRoute[],
+  routes: readonly ReachableFrontend[],
   own: Secret,
   foreign: Secret,
 ): Promise<readonly Finding[]> {
@@ -139,7 +139,7 @@ async function checkAddresses(
       const settings = route.terminatesTls
         ? "X-Forwarded-For in haproxy.cfg, and the listener's x_forwarded_for_authorized_addrs"
         : "send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs";
-      const text = `a token bound to this machine's address, ${ownAddress}, does not work through ${route.client.name}: ${describeReply(reply)}`;
+      const text = `a token bound to this machine's address, ${ownAddress}, does not work through ${route.client.name}: ${describeFrontendResponse(reply)}`;
       return [
         errorFinding(CLIENT_ADDRESS_CHECK, text, `Check ${settings}. Behind NAT, give the public address with --from.`),
       ];
@@ -160,7 +160,7 @@ async function checkAddresses(
   for (const route of samples) {
     const reply = await lookUpToken(route, foreign);
     if (hasHttpStatus(reply, 403)) continue;
-    const text = `a token bound to another network is not refused through ${route.client.name}: ${describeReply(reply)}`;
+    const text = `a token bound to another network is not refused through ${route.client.name}: ${describeFrontendResponse(reply)}`;
     return [...findings, errorFinding(BOUND_TOKEN_CHECK, text, HAPROXY_CONFIG_DRIFT_HINT)];
   }
   return [
@@ -172,7 +172,10 @@ async function checkAddresses(
 }
 
 /** Where HAProxy terminates TLS, the request claims to come from the foreign address. The servers must not believe it. */
-const lookUpToken = ({ client, terminatesTls }: FrontendRoute, token: Secret): Promise<VaultResponse | QuorateError> =>
+const lookUpToken = (
+  { client, terminatesTls }: ReachableFrontend,
+  token: Secret,
+): Promise<VaultResponse | QuorateError> =>
   client.send(readPath('tokenLookupSelf'), {
     token,
     headers: terminatesTls ? { 'X-Forwarded-For': FOREIGN_ADDRESS } : {},

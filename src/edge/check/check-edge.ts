@@ -1,17 +1,17 @@
 import { errorFinding, type Finding } from '../../core/finding.ts';
 import { checkBoundTokens } from './bound-tokens.ts';
-import { checkClientsFrontend } from './mtls-frontend.ts';
+import { checkMtlsFrontend } from './mtls-frontend.ts';
 import { FrontendClient } from './frontend-client.ts';
 import type { EdgeCheckContext, EdgeCheckInput } from './context.ts';
 import { checkBlocklist, checkFirewall } from './network-access.ts';
 import { checkQuotas } from './quotas.ts';
-import type { EdgeCheckReport, UntestedAspect } from './report.ts';
+import type { EdgeCheckReport, UntestedEdgeBehaviour } from './report.ts';
 import { checkLeaderFrontend, checkPeerFrontends } from './tcp-frontends.ts';
-import { listUntestableAspects } from './untested-aspects.ts';
+import { listUntestableEdgeBehaviours } from './untested-aspects.ts';
 
 interface CheckResult {
   readonly findings: readonly Finding[];
-  readonly untested: readonly UntestedAspect[];
+  readonly untested: readonly UntestedEdgeBehaviour[];
   readonly requests: number;
 }
 
@@ -43,7 +43,7 @@ export async function checkEdge(input: EdgeCheckInput): Promise<CheckResult> {
     ];
     return {
       findings: reports.flatMap(({ findings }) => findings),
-      untested: [...reports.flatMap(({ untested = [] }) => untested), ...listUntestableAspects(input)],
+      untested: [...reports.flatMap(({ untested = [] }) => untested), ...listUntestableEdgeBehaviours(input)],
       requests: clients.reduce((sum, { requests }) => sum + requests, sessionRequests),
     };
   } finally {
@@ -56,7 +56,7 @@ async function checkFrontends(context: EdgeCheckContext): Promise<readonly EdgeC
   const reports = [
     peers,
     await checkLeaderFrontend(context, peers.active),
-    await checkClientsFrontend(context, peers.active),
+    await checkMtlsFrontend(context, peers.active),
   ];
   const routes = reports.flatMap((report) => report.routes);
   return [...reports, await checkBoundTokens(context, routes), await checkBlocklist(context)];

@@ -31,7 +31,7 @@ export interface EdgeCheckContext extends EdgeCheckInput {
 }
 
 /** A frontend through which a server answered. */
-export interface FrontendRoute {
+export interface ReachableFrontend {
   readonly client: FrontendClient;
   readonly reachesActive: boolean;
   readonly terminatesTls: boolean;

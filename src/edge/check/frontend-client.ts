@@ -79,7 +79,7 @@ export class FrontendClient {
   /** Asks `sys/leader`, which a standby answers without forwarding. @returns the reason if no server answered. */
   async identify(): Promise<RespondingPeer | string> {
     const reply = await this.send(readPath('leader'));
-    if (reply instanceof QuorateError || reply.status !== 200) return describeReply(reply);
+    if (reply instanceof QuorateError || reply.status !== 200) return describeFrontendResponse(reply);
     try {
       return { peer: reply.peer, isActive: parseLeaderStatus(this.name, reply.body).isSelf };
     } catch (error) {
@@ -100,7 +100,7 @@ export class FrontendClient {
   }
 }
 
-export function describeReply(reply: VaultResponse | QuorateError): string {
+export function describeFrontendResponse(reply: VaultResponse | QuorateError): string {
   if (reply instanceof QuorateError) return reply.message;
   return `status ${reply.status}${reply.errors.length === 0 ? '' : ` (${reply.errors.join('; ')})`}`;
 }

@@ -9,9 +9,9 @@ import { getVaultVariableName } from '../../vault/cluster/cli-name.ts';
 import { type EdgePathAllowlist, buildAllowlist, matchesPathPatterns, trimTrailingWildcard } from '../allowlist.ts';
 import { formatHostPort } from '../topology.ts';
 import { probeTlsHandshake } from '../connection-probes.ts';
-import { describeReply, type FrontendClient, hasHttpStatus } from './frontend-client.ts';
+import { describeFrontendResponse, type FrontendClient, hasHttpStatus } from './frontend-client.ts';
 import type { EdgeCheckContext } from './context.ts';
-import { HAPROXY_CONFIG_DRIFT_HINT, type UntestedAspect } from './report.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type UntestedEdgeBehaviour } from './report.ts';
 import { findProxyHost, findRoutingProblem, type FrontendRouteReport } from './tcp-frontends.ts';
 import { createSelfSignedClientCertificate } from './untrusted-certificate.ts';
 
@@ -32,7 +32,7 @@ const UNLISTED_PATHS = [`${PROBE_NAME}/unlisted`, 'sys/unseal', 'sys/raw/core', 
 const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((end) => `sys/internal/ui/mounts/${end}`);
 
 /** Checks the layer-7 frontend: without a client certificate, and with one if there is any. */
-export async function checkClientsFrontend(context: EdgeCheckContext, active: Peer): Promise<FrontendRouteReport> {
+export async function checkMtlsFrontend(context: EdgeCheckContext, active: Peer): Promise<FrontendRouteReport> {
   const { edge, certificate, connect } = context;
   if (edge.clients === undefined) return { findings: [], routes: [] };
   const [host, { port }] = [findProxyHost(edge, active), edge.clients];
@@ -80,7 +80,7 @@ export async function checkClientsFrontend(context: EdgeCheckContext, active: Pe
   };
 }
 
-const skipFrontend = (reason: string): UntestedAspect => ({
+const skipFrontend = (reason: string): UntestedEdgeBehaviour => ({
   code: 'clients-frontend',
   text: `requests through the clients frontend, its allowlist and its headers: ${reason}`,
   hint: `Set ${getVaultVariableName('CLIENT_CERT')} and ${getVaultVariableName('CLIENT_KEY')} to a certificate that clients.authority issued.`,
@@ -170,7 +170,7 @@ async function checkCertificateHeader(client: FrontendClient): Promise<Finding> 
     ? okFinding(about, 'the servers ignore a Client-Cert header that the client sets')
     : errorFinding(
         about,
-        `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeReply(reply)}`,
+        `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeFrontendResponse(reply)}`,
         HAPROXY_CONFIG_DRIFT_HINT,
       );
 }

@@ -1,4 +1,4 @@
-import { errorFinding, type Finding, okFinding, warningFinding, namedCheck } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding, createNamedCheckId } from '../../core/finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import { formatHostPort } from '../topology.ts';
 import { probeTlsHandshake, probeTcpPort } from '../connection-probes.ts';
@@ -23,7 +23,7 @@ export async function checkFirewall(input: EdgeCheckInput): Promise<EdgeCheckRep
   }
   const findings: Finding[] = [];
   for (const { peer, host, port, ownPort, clientsPort } of edge.frontends) {
-    const about = namedCheck('server', peer);
+    const about = createNamedCheckId('server', peer);
     const proxyPorts = edge.clients === undefined ? [port] : [port, clientsPort];
     const open: string[] = [];
     for (const one of [...proxyPorts, ownPort])

@@ -1,7 +1,7 @@
 import type { Finding } from '../../core/finding.ts';
 
 /** An aspect of the edge that this run did not test. It has neither passed nor failed. */
-export interface UntestedAspect {
+export interface UntestedEdgeBehaviour {
   readonly code: string;
   readonly text: string;
   /** The way to test it, if the check can. */
@@ -10,7 +10,7 @@ export interface UntestedAspect {
 
 export interface EdgeCheckReport {
   readonly findings: readonly Finding[];
-  readonly untested?: readonly UntestedAspect[];
+  readonly untested?: readonly UntestedEdgeBehaviour[];
 }
 
 export const HAPROXY_CONFIG_DRIFT_HINT =

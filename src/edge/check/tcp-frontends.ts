@@ -1,10 +1,10 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
-import { errorFinding, type Finding, okFinding, namedCheck } from '../../core/finding.ts';
+import { errorFinding, type Finding, okFinding, createNamedCheckId } from '../../core/finding.ts';
 import { parseServerAddress } from '../../vault/http/address.ts';
 import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
 import { type EdgeTopology, formatHostPort } from '../topology.ts';
-import { describeReply, type FrontendClient, type RespondingPeer } from './frontend-client.ts';
-import type { EdgeCheckContext, FrontendRoute } from './context.ts';
+import { describeFrontendResponse, type FrontendClient, type RespondingPeer } from './frontend-client.ts';
+import type { EdgeCheckContext, ReachableFrontend } from './context.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 
 const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };
@@ -13,7 +13,7 @@ const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader fronte
 const MAX_ACTIVE_SAMPLES = 3;
 
 export interface FrontendRouteReport extends EdgeCheckReport {
-  readonly routes: readonly FrontendRoute[];
+  readonly routes: readonly ReachableFrontend[];
 }
 
 /** Checks that each peer's frontend reaches that peer, and passes the requests of ceremonies. */
@@ -24,7 +24,7 @@ export async function checkPeerFrontends(
   const findings: Finding[] = [];
   const reached: (RespondingPeer & { readonly expected: Peer; readonly client: FrontendClient })[] = [];
   for (const peer of peers) {
-    const about = namedCheck('frontend', peer.name);
+    const about = createNamedCheckId('frontend', peer.name);
     const client = connect({ ...peer.settings, name: `the frontend of ${peer.name}` });
     const responder = await client.identify();
     if (typeof responder === 'string') {
@@ -57,7 +57,7 @@ export async function checkPeerFrontends(
           )
         : errorFinding(
             about,
-            `an unseal request does not reach the server: ${describeReply(reply)}`,
+            `an unseal request does not reach the server: ${describeFrontendResponse(reply)}`,
             HAPROXY_CONFIG_DRIFT_HINT,
           ),
     );
@@ -106,7 +106,7 @@ async function checkDrill({ session, send }: EdgeCheckContext): Promise<Finding>
     if (isServerRefusal(reply)) return okFinding('drill', 'key share drill requests reach the server');
     return errorFinding(
       'drill',
-      `a key share drill request does not reach the server: ${describeReply(reply)}`,
+      `a key share drill request does not reach the server: ${describeFrontendResponse(reply)}`,
       HAPROXY_CONFIG_DRIFT_HINT,
     );
   } catch (error) {

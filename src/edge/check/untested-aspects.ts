@@ -1,10 +1,14 @@
 import type { EdgeCheckInput } from './context.ts';
-import type { UntestedAspect } from './report.ts';
+import type { UntestedEdgeBehaviour } from './report.ts';
 
 /** Lists the aspects that a client cannot observe, or could test only by disturbing the cluster. */
-export function listUntestableAspects({ edge, peers, auditLogs }: EdgeCheckInput): readonly UntestedAspect[] {
+export function listUntestableEdgeBehaviours({
+  edge,
+  peers,
+  auditLogs,
+}: EdgeCheckInput): readonly UntestedEdgeBehaviour[] {
   const hasClients = edge.clients !== undefined;
-  const aspects: readonly (readonly [applies: boolean, aspect: UntestedAspect])[] = [
+  const aspects: readonly (readonly [applies: boolean, aspect: UntestedEdgeBehaviour])[] = [
     [
       auditLogs.length === 0,
       { code: 'audit-log', text: 'the client address in the audit log', hint: 'Pass the audit log to --audit-log.' },

@@ -16,7 +16,7 @@ import { type Environment, readVaultPathVariable } from '../../vault/cluster/env
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import { checkEdge } from '../check/check-edge.ts';
 import type { ClientCertificate } from '../check/context.ts';
-import type { UntestedAspect } from '../check/report.ts';
+import type { UntestedEdgeBehaviour } from '../check/report.ts';
 import { resolveEdgeTopology } from '../topology.ts';
 import { probeTcpPort } from '../connection-probes.ts';
 
@@ -110,7 +110,7 @@ function chooseCertificate(
 function reportLines(
   cluster: string,
   findings: readonly Finding[],
-  untested: readonly UntestedAspect[],
+  untested: readonly UntestedEdgeBehaviour[],
   paint: TextColours,
 ): readonly string[] {
   // The JSON keeps the released warnings about skipped tests. Here they would appear twice.

@@ -1,6 +1,6 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
-import { buildExecReceipt } from '../../credentials/receipt.ts';
+import { buildExecRunReport } from '../../credentials/receipt.ts';
 import { execOptions } from './options.ts';
 import { loadCredentialProviders } from './providers.ts';
 import { parseExecSpec } from './spec.ts';
@@ -57,7 +57,7 @@ export const command = defineCommand({
       plain,
       onExpiry,
       reloadSignal,
-      receipt: buildExecReceipt,
+      receipt: buildExecRunReport,
     });
   },
 });

@@ -1,7 +1,7 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
 import { childProgramOptions } from '../../cli/exec-options.ts';
-import { databaseJobOptions, databaseVariableOptions } from '../../database/cli/options.ts';
+import { databaseExecOptions, databaseVariableOptions } from '../../database/cli/options.ts';
 
 export const execOptions = {
   'db': {
@@ -87,9 +87,9 @@ export const execOptions = {
     description: "with --db: the database's address, without credentials",
   },
   'database-ca': { ...databaseVariableOptions['database-ca'], description: "with --db: the database's CA certificate" },
-  'file': { ...databaseJobOptions.file, description: `with --db: ${databaseJobOptions.file.description}` },
-  'prove': { description: `with --db: ${databaseJobOptions.prove.description}` },
-  'prove-at': databaseJobOptions['prove-at'],
+  'file': { ...databaseExecOptions.file, description: `with --db: ${databaseExecOptions.file.description}` },
+  'prove': { description: `with --db: ${databaseExecOptions.prove.description}` },
+  'prove-at': databaseExecOptions['prove-at'],
   ...clusterOptions,
   ...loginOption,
 } as const;

@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
-import type { ExecProviderContext } from '../../credentials/cli/run-program.ts';
+import type { ExecCredentialProviderContext } from '../../credentials/cli/run-program.ts';
 import type { CredentialProvider } from '../../credentials/credential.ts';
 import type { PrivateSshAgent } from '../../credentials/providers/ssh-agent.ts';
 import { readRoleSetting } from '../../credentials/role-request.ts';
 import type { ExecSpec } from './spec.ts';
 
-type ProviderFactory = (run: ExecProviderContext) => CredentialProvider;
+type ProviderFactory = (run: ExecCredentialProviderContext) => CredentialProvider;
 
 /** Loads only the providers that are requested. Their order is that of the receipt. @throws QuorateError `usage`. */
 export async function loadCredentialProviders(
@@ -17,43 +17,44 @@ export async function loadCredentialProviders(
   const { kv, certificates, ssh, transit, kubernetes, databases, reads, writes } = spec;
   const factories: ProviderFactory[] = [];
   if (kv !== undefined) {
-    const { createKvProvider } = await import('../../credentials/providers/kv.ts');
-    factories.push((run) => createKvProvider(kv, run));
+    const { createKvSecretProvider } = await import('../../credentials/providers/kv.ts');
+    factories.push((run) => createKvSecretProvider(kv, run));
   }
   for (const role of certificates) {
-    const { createPkiProvider } = await import('../../credentials/providers/pki.ts');
-    factories.push((run) => createPkiProvider(role, run));
+    const { createPkiCertificateProvider } = await import('../../credentials/providers/pki.ts');
+    factories.push((run) => createPkiCertificateProvider(role, run));
   }
   if (ssh.length > 0) factories.push(await loadSsh(context, spec));
   for (const role of transit) {
-    const { createTransitProvider } = await import('../../credentials/providers/transit.ts');
-    factories.push((run) => createTransitProvider(role, run));
+    const { createTransitTokenProvider } = await import('../../credentials/providers/transit.ts');
+    factories.push((run) => createTransitTokenProvider(role, run));
   }
   for (const role of kubernetes) {
-    const { createKubernetesProvider } = await import('../../credentials/providers/kubernetes.ts');
+    const { createKubernetesCredentialProvider } = await import('../../credentials/providers/kubernetes.ts');
     const ca = readRoleSetting(role, 'ca');
     factories.push((run) =>
-      createKubernetesProvider(role, ca === undefined ? undefined : resolve(context.cwd, ca), run),
+      createKubernetesCredentialProvider(role, ca === undefined ? undefined : resolve(context.cwd, ca), run),
     );
   }
   for (const database of databases) {
-    const { prepareDatabaseProvider } = await import('../../database/cli/provider.ts');
-    factories.push(await prepareDatabaseProvider(context, database, database.options));
+    const { prepareDatabaseCredentialProvider } = await import('../../database/cli/provider.ts');
+    factories.push(await prepareDatabaseCredentialProvider(context, database, database.options));
   }
   if (reads.length + writes.length > 0) {
-    const { groupSelectorsByPath, createPathProvider } = await import('../../credentials/providers/generic-path.ts');
+    const { groupSecretSelectorsByPath, createVaultPathCredentialProvider } =
+      await import('../../credentials/providers/generic-path.ts');
     for (const path of [
-      ...groupSelectorsByPath('read', reads, isWatched),
-      ...groupSelectorsByPath('write', writes, isWatched),
+      ...groupSecretSelectorsByPath('read', reads, isWatched),
+      ...groupSecretSelectorsByPath('write', writes, isWatched),
     ]) {
-      factories.push((run) => createPathProvider(path, run));
+      factories.push((run) => createVaultPathCredentialProvider(path, run));
     }
   }
   return factories;
 }
 
 async function loadSsh(context: CommandContext, { ssh }: ExecSpec): Promise<ProviderFactory> {
-  const [{ createSshProvider }, agents, { run: runTool }] = await Promise.all([
+  const [{ createSshCertificateProvider }, agents, { run: runTool }] = await Promise.all([
     import('../../credentials/providers/ssh.ts'),
     import('../../credentials/providers/ssh-agent.ts'),
     context.programs(),
@@ -68,6 +69,6 @@ async function loadSsh(context: CommandContext, { ssh }: ExecSpec): Promise<Prov
     run.atEnd(async () => {
       await (await starting?.catch(() => undefined))?.stop();
     });
-    return createSshProvider(ssh, { run: runTool, agent }, run);
+    return createSshCertificateProvider(ssh, { run: runTool, agent }, run);
   };
 }

@@ -2,12 +2,12 @@ import { resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { KvProviderSpec } from '../../credentials/providers/kv.ts';
+import type { KvSecretProviderSpec } from '../../credentials/providers/kv.ts';
 import {
   parseRoleOption,
   readRoleSetting,
   readVariableNameSetting,
-  type EngineRoleRequest,
+  type SecretsEngineRoleRequest,
 } from '../../credentials/role-request.ts';
 import {
   expandPathVariables,
@@ -18,17 +18,17 @@ import {
   stripQueryString,
 } from '../../credentials/secret-selector.ts';
 import type { CredentialReplacementPolicy } from '../../credentials/credential-slot.ts';
-import type { DatabaseProviderOptions } from '../../database/cli/provider.ts';
+import type { DatabaseCredentialOptions } from '../../database/cli/provider.ts';
 import { execOptions, type ExecOptionValues } from './options.ts';
 
 /** The credentials that a command line asks for, checked before the login. */
 export interface ExecSpec extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
-  readonly kv: KvProviderSpec | undefined;
-  readonly certificates: readonly EngineRoleRequest[];
-  readonly ssh: readonly EngineRoleRequest[];
-  readonly transit: readonly EngineRoleRequest[];
-  readonly kubernetes: readonly EngineRoleRequest[];
-  readonly databases: readonly (EngineRoleRequest & { readonly options: DatabaseProviderOptions })[];
+  readonly kv: KvSecretProviderSpec | undefined;
+  readonly certificates: readonly SecretsEngineRoleRequest[];
+  readonly ssh: readonly SecretsEngineRoleRequest[];
+  readonly transit: readonly SecretsEngineRoleRequest[];
+  readonly kubernetes: readonly SecretsEngineRoleRequest[];
+  readonly databases: readonly (SecretsEngineRoleRequest & { readonly options: DatabaseCredentialOptions })[];
   readonly reads: readonly SecretSelector[];
   readonly writes: readonly SecretSelector[];
   /** The variables of env files that refer to no secret. */
@@ -65,7 +65,7 @@ const ROLE_OPTIONS = {
 /** @throws QuorateError `usage`, `document-invalid`, `file-missing`. */
 export async function parseExecSpec(context: CommandContext, values: ExecOptionValues): Promise<ExecSpec> {
   const { warn } = context.output;
-  const roles = (name: keyof typeof ROLE_OPTIONS): readonly EngineRoleRequest[] =>
+  const roles = (name: keyof typeof ROLE_OPTIONS): readonly SecretsEngineRoleRequest[] =>
     (values[name] ?? []).map((text) => parseRoleOption(text, { option: `--${name}`, ...ROLE_OPTIONS[name] }, warn));
   const { plain, templates, expand } = await readVariables(context, values['env-file'] ?? []);
   const selectors = (name: 'kv' | 'kv-file' | 'read' | 'write'): readonly SecretSelector[] =>
@@ -94,7 +94,7 @@ export async function parseExecSpec(context: CommandContext, values: ExecOptionV
 }
 
 /** A database's settings win over the options, which apply to every database. */
-function readDatabaseOptions(role: EngineRoleRequest, values: ExecOptionValues): DatabaseProviderOptions {
+function readDatabaseOptions(role: SecretsEngineRoleRequest, values: ExecOptionValues): DatabaseCredentialOptions {
   const settings: Record<string, string | readonly string[]> = {};
   for (const [name, given] of role.settings) {
     const { choices } = (name === 'preset' || name === 'file' ? execOptions[name] : {}) as {
@@ -154,7 +154,7 @@ function listIneffectiveOptions(spec: ExecSpec, values: ExecOptionValues): reado
   );
 }
 
-interface Variables extends Pick<ExecSpec, 'plain'>, Pick<KvProviderSpec, 'templates'> {
+interface Variables extends Pick<ExecSpec, 'plain'>, Pick<KvSecretProviderSpec, 'templates'> {
   /** Replaces variables in a path. */
   readonly expand: <S extends SecretSelector>(selector: S) => S;
 }

@@ -5,7 +5,7 @@ import type { CommandContext } from '../../cli/context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import type { ServerUser } from '../file-permissions.ts';
-import type { SealTokenAccess } from '../seal-token.ts';
+import type { HsmTokenAccess } from '../seal-token.ts';
 import { parseServerConfig, type ServerConfig } from '../server-config.ts';
 import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 
@@ -59,11 +59,7 @@ export function buildServerEnvironment({ cwd, env }: CommandContext, credentials
  * Has libraries meet the environment that the plugin has.
  * @param user whom they run as, where whoever runs this is root.
  */
-export const createSealTokenAccess = (
-  context: CommandContext,
-  env: Environment,
-  user?: ServerUser,
-): SealTokenAccess => ({
+export const createHsmTokenAccess = (context: CommandContext, env: Environment, user?: ServerUser): HsmTokenAccess => ({
   env,
   open: (path, options) => createPkcs11Opener(context)(path, { env, ...omitUndefined({ user }), ...options }),
 });

@@ -5,13 +5,13 @@ import { join, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { readFileWithLimit, writeExclusive } from '../../core/files/files.ts';
+import { readFileWithLimit, writeNewFile } from '../../core/files/files.ts';
 import { checkSealConfig } from '../check-config.ts';
 import { parseKeyId } from '../seal-keys.ts';
 import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
 import {
-  type PinLocation,
-  type SealTokenSpec,
+  type HsmPinLocation,
+  type SealStanzaHsmToken,
   renderSealStanza,
   type ServerVariant,
   SERVER_VARIANTS,
@@ -123,7 +123,7 @@ async function write(context: CommandContext, values: Values): Promise<undefined
   const rsa = values.type === 'rsa';
   const plugin = server === 'openbao' ? await installedPlugin(context, values['plugin-dir']) : [];
   const library = await openPkcs11Module(context, values);
-  const tokens: SealTokenSpec[] = [];
+  const tokens: SealStanzaHsmToken[] = [];
   for (const [index, choice] of choices.entries()) {
     // By serial too: another token under the same label is then no seal.
     const { label, serial, slot } = await library.findToken(choice);
@@ -145,7 +145,7 @@ async function write(context: CommandContext, values: Values): Promise<undefined
   if (server === 'openbao') for (const line of NEXT_STEPS) context.output.say(line);
   if (values.output !== undefined) {
     const path = resolve(context.cwd, values.output);
-    await writeExclusive(path, `${lines.join('\n')}\n`);
+    await writeNewFile(path, `${lines.join('\n')}\n`);
     context.output.result({ file: path }, () => [`${context.output.paint.good('ok')}    ${path}`]);
     return undefined;
   }
@@ -180,7 +180,7 @@ async function choosePinLocation(
   values: Values,
   index: number,
   count: number,
-): Promise<PinLocation> {
+): Promise<HsmPinLocation> {
   const { 'pin-file': files = [], 'pin-credential': credentials = [], 'pin-env': env, 'with-pin': inside } = values;
   const kinds = [files.length > 0, credentials.length > 0, env === true, inside === true].filter(Boolean).length;
   if (kinds !== 1) {

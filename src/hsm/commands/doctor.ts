@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import type { CommandContext } from '../../cli/context.ts';
-import { EXIT, type ExitStatus, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { EXIT, type ExitStatus, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { type ServerUser, findSystemUser } from '../file-permissions.ts';
 import {
@@ -10,16 +10,16 @@ import {
   type ConfiguredHsmSeal,
   readHsmSealSettings,
 } from '../check-config.ts';
-import { checkPluginFile, checkRunningPlugins, MIGRATION_FINDING, testKmsPlugin } from '../check-plugin.ts';
-import { checkSealToken, type TokenCheckContext } from '../check-token.ts';
+import { checkPluginFile, checkRunningPlugins, SEAL_MIGRATION_FINDING_CODE, testKmsPlugin } from '../check-plugin.ts';
+import { checkHsmTokenForSeal, type HsmTokenCheckOptions } from '../check-token.ts';
 import { type Finding, hasErrorFinding, okFinding, warningFinding, toFindingJson } from '../../core/finding.ts';
 import { buildPluginEnvironment, type ServerConfig, readBuiltInSealFeatures } from '../server-config.ts';
 import { type ServerVariant, SERVER_VARIANTS } from '../seal-stanza.ts';
-import { readStoredSeal, type StoredSeal } from '../stored-seal.ts';
+import { readSealDataFromStorage, type StoredSealData } from '../stored-seal.ts';
 import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import { loadServerConfig, createSealTokenAccess, buildServerEnvironment } from './config-files.ts';
+import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './config-files.ts';
 
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
 
@@ -105,7 +105,7 @@ export const command = defineCommand({
     if (isAlternative && opening === 0) spared.clear();
     // To this seal, or away from it to unseal shares.
     const migrates =
-      findings.some(({ code }) => code === MIGRATION_FINDING) ||
+      findings.some(({ code }) => code === SEAL_MIGRATION_FINDING_CODE) ||
       (found.length > 0 && found.every(({ seal }) => seal.disabled));
     const opens = !migrates && !hasErrorFinding(findings.filter((one) => !spared.has(one)));
     const { paint } = context.output;
@@ -137,7 +137,7 @@ interface DoctorContext {
   /** Whom libraries and plugins are run as. */
   readonly as: ServerUser | undefined;
   /** What the server has stored under its seal, where that is known. */
-  readonly stored: StoredSeal | undefined;
+  readonly stored: StoredSealData | undefined;
 }
 
 /**
@@ -149,13 +149,13 @@ async function readStoredSealOrWarn(
   found: readonly ConfiguredHsmSeal[],
   folder: string,
   findings: Finding[],
-): Promise<StoredSeal | undefined> {
+): Promise<StoredSealData | undefined> {
   const [one, ...others] = found;
   if (one?.plugin === undefined || one.seal.disabled || others.length > 0) return undefined;
   try {
-    return await readStoredSeal(folder);
+    return await readSealDataFromStorage(folder);
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     findings.push(
       warningFinding(
         'storage',
@@ -180,10 +180,10 @@ async function checkSeal(
 ): Promise<{ readonly findings: readonly Finding[]; readonly spared: readonly Finding[] }> {
   const { seal, plugin } = found;
   const env = buildPluginEnvironment(plugin, known);
-  const { open } = createSealTokenAccess(context, env, as);
+  const { open } = createHsmTokenAccess(context, env, as);
   // As long as the server's own seal would wait.
   const patience = { timeout: settings.timeout * 1000, openTimeout: OPEN_TIMEOUT_MS };
-  const tools: TokenCheckContext = { env, user, open: (lib, options) => open(lib, { ...patience, ...options }) };
+  const tools: HsmTokenCheckOptions = { env, user, open: (lib, options) => open(lib, { ...patience, ...options }) };
   const isOurs = seal.type === QUORATE_KMS_SEAL_TYPE;
   const findings: Finding[] = isOurs ? [...checkEnvironmentOverrides(seal, readSealEnvironment(env))] : [];
   const own = isOurs ? undefined : readBuiltInSealFeatures(seal, server);
@@ -193,7 +193,7 @@ async function checkSeal(
   const unwell: (readonly Finding[])[] = [];
   for (const token of settings.tokens) {
     const seen = await context.output.progress(`checking token "${token.name}"`, () =>
-      checkSealToken(token, tools, own),
+      checkHsmTokenForSeal(token, tools, own),
     );
     findings.push(...seen);
     if (hasErrorFinding(seen)) unwell.push(seen);

@@ -21,8 +21,8 @@ import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import type { SealTokenAccess } from '../seal-token.ts';
-import { loadServerConfig, createSealTokenAccess, buildServerEnvironment } from './config-files.ts';
+import type { HsmTokenAccess } from '../seal-token.ts';
+import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './config-files.ts';
 import { replaceControlCharacters } from './format.ts';
 
 /** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */
@@ -63,7 +63,7 @@ export const command = defineCommand({
     }
     const settings = readHsmSealSettings(found, 'openbao', known);
     const env = buildPluginEnvironment(found.plugin, known);
-    const tools = createSealTokenAccess(context, env);
+    const tools = createHsmTokenAccess(context, env);
     const { label, snapshot = [] } = values;
     if ((label === undefined) === (snapshot.length === 0)) {
       throw new QuorateError(
@@ -82,7 +82,7 @@ export const command = defineCommand({
 async function prepare(
   context: CommandContext,
   settings: SealSettings,
-  tools: SealTokenAccess,
+  tools: HsmTokenAccess,
   { label, overriding }: { readonly label: string; readonly overriding: readonly string[] },
 ): Promise<undefined> {
   const prepared: PreparedKeyRotation[] = [];
@@ -135,7 +135,7 @@ interface SnapshotVerdict {
 async function verifySnapshots(
   context: CommandContext,
   settings: SealSettings,
-  tools: SealTokenAccess,
+  tools: HsmTokenAccess,
   files: readonly string[],
 ): Promise<ExitStatus> {
   const present = await context.output.progress('checking the tokens', () => readCurrentSealKeys(settings, tools));

@@ -1,7 +1,7 @@
 import { findInstalledPkcs11Libraries } from '../library-paths.ts';
 import { formatTable } from '../../core/text-layout.ts';
 import type { Pkcs11LibraryInfo } from '../pkcs11/library.ts';
-import type { HsmToken, BrokenSlot } from '../pkcs11/token.ts';
+import type { HsmToken, UnreadablePkcs11Slot } from '../pkcs11/token.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { pkcs11ModuleOptions, openPkcs11Module } from '../cli/open-session.ts';
@@ -86,7 +86,7 @@ function tokenLines(token: HsmToken, mechanisms: readonly string[], paint: TextC
   ];
 }
 
-function brokenLines({ slot, message }: BrokenSlot, paint: TextColours): string[] {
+function brokenLines({ slot, message }: UnreadablePkcs11Slot, paint: TextColours): string[] {
   return [paint.bad('(not responding)'), ...formatTable([['  slot', formatSlotId(slot)]]), `  ${message}`];
 }
 

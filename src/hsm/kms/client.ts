@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { concatBytes } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { ProcessUser } from '../pkcs11/ipc-messages.ts';
+import type { UnixUserAndGroupIds } from '../pkcs11/ipc-messages.ts';
 import {
   PLUGIN_MAGIC_COOKIE,
   type PluginHandshake,
@@ -32,7 +32,7 @@ export interface PluginLaunchOptions {
   /** Hexadecimal; what the stanza says. */
   readonly sha256?: string;
   /** Whom it runs as, where whoever launches it is root. */
-  readonly user?: ProcessUser;
+  readonly user?: UnixUserAndGroupIds;
   /** ms for the start, and for each call. Default 60 s, as the server's. */
   readonly timeout?: number;
 }
@@ -283,7 +283,7 @@ export class KmsPluginClient {
 }
 
 /** Node itself can start a program as another user, but without the user's groups. setpriv is part of util-linux. */
-function asUser({ uid, gids }: ProcessUser): readonly string[] {
+function asUser({ uid, gids }: UnixUserAndGroupIds): readonly string[] {
   return ['setpriv', `--reuid=${uid}`, `--regid=${String(gids[0])}`, `--groups=${gids.join(',')}`, '--'];
 }
 

@@ -42,13 +42,13 @@ export interface SealSettings {
 }
 
 /** `hsm-a/seal`: the token and its key, for messages. */
-export function formatTokenKeyName({ name, keyLabel, keyId }: HsmTokenSettings): string {
+export function formatHsmTokenAndKeyName({ name, keyLabel, keyId }: HsmTokenSettings): string {
   return `${name}/${keyLabel ?? keyId ?? ''}`;
 }
 
 /** `2 of hsm-a/seal, hsm-b/seal`: a seal, for messages. */
 export function describeSeal(threshold: number, tokens: readonly HsmTokenSettings[]): string {
-  return `${threshold} of ${tokens.map(formatTokenKeyName).join(', ')}`;
+  return `${threshold} of ${tokens.map(formatHsmTokenAndKeyName).join(', ')}`;
 }
 
 /** A token that takes part in an encryption, with the key that it has there, where that is known. */
@@ -131,7 +131,7 @@ export function parseSealSettings(
   env: Environment,
   disallowEnvironment = false,
 ): SealSettings {
-  const { settings, problems } = inspectConfiguration(config, env, disallowEnvironment);
+  const { settings, problems } = validateSealSettings(config, env, disallowEnvironment);
   if (problems.length === 0) return settings;
   throw new QuorateError(
     'document-invalid',
@@ -146,7 +146,7 @@ export interface SettingProblem {
 }
 
 /** Reads a stanza as `parseSealSettings` does, but returns its problems. The settings are valid only if there are none. */
-export function inspectConfiguration(
+export function validateSealSettings(
   config: ReadonlyMap<string, string>,
   env: Environment,
   disallowEnvironment = false,

@@ -18,7 +18,7 @@ export async function splitDataKey(key: Uint8Array, count: number, threshold: nu
  * Every key that `threshold` of `parts` make, one after the other: with parts that are all as they should be the first
  * is the key, and only who decrypts with it can tell. The caller wipes each.
  */
-export async function* combineCandidateKeys(
+export async function* reconstructCandidateDataKeys(
   parts: readonly Uint8Array[],
   threshold: number,
 ): AsyncGenerator<Uint8Array> {
@@ -54,14 +54,14 @@ function candidates(
   token: HsmTokenClient,
   all: readonly HsmTokenClient[],
 ): readonly WrappedShare[] {
-  const own = findTokenShares(token, envelope);
+  const own = findDataKeySharesForHsmToken(token, envelope);
   if (own.length > 0) return own;
   const names = new Set(all.map(({ settings }) => settings.name));
   return envelope.shares.filter((share) => !names.has(share.token));
 }
 
 /** The shares of a blob that bear a token's name or serial number. */
-export function findTokenShares(
+export function findDataKeySharesForHsmToken(
   { settings: { name, serial } }: HsmTokenClient,
   { shares }: SealEnvelope,
 ): readonly WrappedShare[] {
@@ -72,7 +72,7 @@ export function findTokenShares(
  * Has a token of the seal decrypt its share of a blob. The caller wipes it.
  * @throws QuorateError `hsm-decryption-failed` when it has none, or none that its key decrypts; what the token said.
  */
-export async function unwrapTokenShare(
+export async function unwrapDataKeyShare(
   token: HsmTokenClient,
   envelope: SealEnvelope,
   all: readonly HsmTokenClient[],
@@ -96,7 +96,7 @@ export async function decryptWithShares(
   envelope: SealEnvelope,
   aad: Uint8Array,
 ): Promise<Uint8Array | undefined> {
-  for await (const key of combineCandidateKeys(parts, envelope.threshold)) {
+  for await (const key of reconstructCandidateDataKeys(parts, envelope.threshold)) {
     try {
       if (key.length !== DATA_KEY_BYTES) continue;
       const plaintext = decryptData(key, envelope, aad);

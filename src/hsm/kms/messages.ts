@@ -40,7 +40,7 @@ interface Options {
 }
 
 /** Reads a request of any method of pb.Wrapper. @throws MalformedProtobufError */
-export function readWrapperRequest(bytes: Uint8Array): WrapperRequest {
+export function decodeKmsWrapperRequest(bytes: Uint8Array): WrapperRequest {
   const fields = decodeProtobuf(bytes);
   const field10 = readBytesField(fields, 10);
   const options = decodeProtobuf(readBytesField(fields, 20));
@@ -85,6 +85,6 @@ export function encodeSetConfigRequest(config: Readonly<Record<string, string>>)
 }
 
 /** Which settings hold secrets: the answer of Metadata.Get. */
-export function encodeSensitiveFields(fields: readonly string[]): Uint8Array {
+export function encodeSensitiveFieldsResponse(fields: readonly string[]): Uint8Array {
   return encodeProtobuf(...fields.map((field) => [1, field] as const));
 }

@@ -92,7 +92,7 @@ export class PinLockoutGuard {
     this.#change(omitUndefined({ accepted: right }));
   }
 
-  fail(failure: QuorateError, pin: PinVerdict): void {
+  fail(failure: QuorateError, pin: HsmLoginFailureKind): void {
     const { unanswered, accepted } = this.#known;
     if (pin === 'blameless') {
       this.#change(omitUndefined({ accepted }));
@@ -140,11 +140,11 @@ export class PinLockoutGuard {
  * What a failed login says of the PIN: `faulty`, which it may only be; `uncounted` where the token does not say why it
  * failed, and has counted no wrong PIN; `blameless`.
  */
-export type PinVerdict = 'faulty' | 'uncounted' | 'blameless';
+export type HsmLoginFailureKind = 'faulty' | 'uncounted' | 'blameless';
 
 interface LoginFailure {
   readonly failure: QuorateError;
-  readonly pin: PinVerdict;
+  readonly pin: HsmLoginFailureKind;
 }
 
 /**
@@ -165,7 +165,11 @@ export function classifyLoginFailure(error: unknown, library: Pkcs11Library, bef
   return { failure: error, pin: classifyPin(error, flags, before.manufacturer) };
 }
 
-function classifyPin({ code }: QuorateError, flags: HsmToken['flags'] | undefined, manufacturer: string): PinVerdict {
+function classifyPin(
+  { code }: QuorateError,
+  flags: HsmToken['flags'] | undefined,
+  manufacturer: string,
+): HsmLoginFailureKind {
   if (code !== 'pin-unclear') return code.startsWith('pin-') ? 'faulty' : 'blameless';
   // One that cannot even be looked at any more has gone away in the login.
   if (flags === undefined || SOFT_HSM.test(manufacturer)) return 'blameless';

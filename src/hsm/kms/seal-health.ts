@@ -61,7 +61,7 @@ export class SealHealthMonitor {
    * @param kind what was encrypted; nothing that is stored, where undefined.
    * @param took the tokens that took part, and with which keys. @param reasons why the others did not.
    */
-  encrypted(kind: StoredKind | undefined, took: KeysByToken, reasons: string): void {
+  encrypted(kind: StoredKind | undefined, took: HsmKeysByTokenName, reasons: string): void {
     if (kind !== undefined) this.holders.encrypted(kind, took);
     if (took.size < this.#names.length) {
       this.#log('warn', `degraded: encrypted with ${took.size} of ${this.#names.length} tokens (${reasons})`);
@@ -83,7 +83,7 @@ export class SealHealthMonitor {
    * @returns what is to be called when each token has been asked for its share, with those that decrypted it (true), and
    *   those that did not (false).
    */
-  decrypted(kind: StoredKind, took: KeysByToken): (opened: ReadonlyMap<string, boolean>) => void {
+  decrypted(kind: StoredKind, took: HsmKeysByTokenName): (opened: ReadonlyMap<string, boolean>) => void {
     const known = this.holders.decrypted(kind, took);
     return (opened) => {
       for (const [name, whether] of opened) known.set(name, whether);
@@ -119,11 +119,11 @@ export class SealHealthMonitor {
 }
 
 /** By the names of the tokens. */
-export type KeysByToken = ReadonlyMap<string, HsmKeyReference>;
+export type HsmKeysByTokenName = ReadonlyMap<string, HsmKeyReference>;
 
 interface StoredKeyRecord {
   /** The keys that took part. */
-  readonly keys: KeysByToken;
+  readonly keys: HsmKeysByTokenName;
   /** Whether a token has decrypted its share, where it was asked and could tell. */
   readonly opened: Map<string, boolean>;
 }
@@ -148,7 +148,7 @@ class ShareHolderTracker {
   }
 
   /** Notes by which keys something was encrypted that the server stores. */
-  encrypted(kind: StoredKind, keys: KeysByToken): void {
+  encrypted(kind: StoredKind, keys: HsmKeysByTokenName): void {
     this.#kept.set(kind, { keys, opened: new Map() });
   }
 
@@ -156,7 +156,7 @@ class ShareHolderTracker {
    * Notes by which keys something had been encrypted that the server has stored.
    * @returns where to note which tokens have decrypted their shares.
    */
-  decrypted(kind: StoredKind, keys: KeysByToken): Map<string, boolean> {
+  decrypted(kind: StoredKind, keys: HsmKeysByTokenName): Map<string, boolean> {
     const before = this.#kept.get(kind);
     // Until the tokens have answered again, they are taken to do as they did with the same.
     const opened = new Map(before !== undefined && areSame(before.keys, keys) ? before.opened : []);
@@ -192,7 +192,7 @@ class ShareHolderTracker {
   }
 }
 
-function areSame(some: KeysByToken, others: KeysByToken): boolean {
+function areSame(some: HsmKeysByTokenName, others: HsmKeysByTokenName): boolean {
   return (
     some.size === others.size &&
     [...some].every(([name, key]) => {
@@ -222,7 +222,7 @@ const SHA256_DIGITS = 64;
  * re-encrypts, such as the checksums in a snapshot. What nobody knows is taken for something that it keeps. No text is
  * made of the bytes, which could not be wiped.
  */
-export function classifyPlaintext(plaintext: Uint8Array): StoredKind | undefined {
+export function detectStoredKeyType(plaintext: Uint8Array): StoredKind | undefined {
   const { length } = plaintext;
   // The root key is in a list of base64: ["...
   if (plaintext[0] === 0x5b && plaintext[1] === 0x22) return 'root key';

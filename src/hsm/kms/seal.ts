@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { splitDataKey, decryptWithShares, findTokenShares, unwrapTokenShare } from './data-key.ts';
+import { splitDataKey, decryptWithShares, findDataKeySharesForHsmToken, unwrapDataKeyShare } from './data-key.ts';
 import {
   encryptData,
   type SealEnvelope,
@@ -13,13 +13,18 @@ import {
   encodeWrappedShares,
   type HsmKeyInSlot,
 } from './envelope.ts';
-import { type KeysByToken, classifyPlaintext, SealHealthMonitor } from './seal-health.ts';
+import { type HsmKeysByTokenName, detectStoredKeyType, SealHealthMonitor } from './seal-health.ts';
 import { resolveLibraryPath, type HsmTokenClient } from './token-client.ts';
 import type { PluginLogger } from './log.ts';
 import type { BlobInfo } from './messages.ts';
 import { describeSeal, computeSealKeyId, type SealSettings } from './configuration.ts';
 import type { SealHealth } from './process-title.ts';
-import { type TokenResult, type TokenSuccess, describeTokenFailures, HsmTokenGroup } from './token-group.ts';
+import {
+  type HsmTokenCallResult,
+  type HsmTokenCallSuccess,
+  describeHsmTokenFailures,
+  HsmTokenGroup,
+} from './token-group.ts';
 
 /** A configured seal: what the server calls a wrapper. */
 export class HsmSeal {
@@ -75,7 +80,7 @@ export class HsmSeal {
     const answers = await this.#group.askAll((token) => token.load());
     const invalid = answers.filter((answer) => 'code' in answer && answer.code !== 'hsm-failed');
     if (this.#tokens.length - invalid.length < this.settings.threshold) {
-      throw new QuorateError('hsm-library-invalid', describeTokenFailures(invalid));
+      throw new QuorateError('hsm-library-invalid', describeHsmTokenFailures(invalid));
     }
   }
 
@@ -125,8 +130,8 @@ export class HsmSeal {
         threshold,
         made.map(({ value }) => value),
       );
-      const took: KeysByToken = new Map(made.map(({ token, value }) => [token.name, value]));
-      this.#watch.encrypted(classifyPlaintext(plaintext), took, describeTokenFailures(answers));
+      const took: HsmKeysByTokenName = new Map(made.map(({ token, value }) => [token.name, value]));
+      this.#watch.encrypted(detectStoredKeyType(plaintext), took, describeHsmTokenFailures(answers));
       const idOf = (tokens: readonly HsmTokenClient[]): string => this.#keyIdOf(tokens, ({ name }) => took.get(name));
       return {
         ciphertext: encryptData(key, plaintext, { nonce, wrapped, aad }),
@@ -150,10 +155,10 @@ export class HsmSeal {
   async decrypt(blob: BlobInfo, aad: Uint8Array): Promise<Uint8Array> {
     const envelope = readEnvelope(blob);
     const { plaintext, answers } = await this.#collect(envelope, aad);
-    const kind = classifyPlaintext(plaintext);
+    const kind = detectStoredKeyType(plaintext);
     if (kind === undefined) return plaintext;
     const took = this.#tokens.flatMap((token) => {
-      const share = findTokenShares(token, envelope)[0];
+      const share = findDataKeySharesForHsmToken(token, envelope)[0];
       return share === undefined ? [] : [[token.name, share] as const];
     });
     const told = this.#watch.decrypted(kind, new Map(took));
@@ -175,7 +180,7 @@ export class HsmSeal {
   #collect(
     envelope: SealEnvelope,
     aad: Uint8Array,
-  ): Promise<{ readonly plaintext: Uint8Array; readonly answers: Promise<readonly TokenResult<unknown>[]> }> {
+  ): Promise<{ readonly plaintext: Uint8Array; readonly answers: Promise<readonly HsmTokenCallResult<unknown>[]> }> {
     const { threshold } = envelope;
     return new Promise((resolve, reject) => {
       const parts: Uint8Array[] = [];
@@ -186,7 +191,7 @@ export class HsmSeal {
       };
       let trying = Promise.resolve();
       const answers = this.#group.ask(async (token) => {
-        const part = await unwrapTokenShare(token, envelope, this.#tokens);
+        const part = await unwrapDataKeyShare(token, envelope, this.#tokens);
         trying = trying.then(async () => {
           if (done) {
             part.fill(0);
@@ -220,7 +225,7 @@ export class HsmSeal {
   }
 
   /** Notes which keys the tokens have used. @throws QuorateError `document-invalid` when two tokens are one. */
-  #recognise(answers: readonly TokenSuccess<HsmKeyInSlot>[]): void {
+  #recognise(answers: readonly HsmTokenCallSuccess<HsmKeyInSlot>[]): void {
     for (const [index, { token, value }] of answers.entries()) {
       const twin = answers.slice(0, index).find((other) => isOneToken(other, { token, value }));
       if (twin !== undefined) {
@@ -244,12 +249,12 @@ export class HsmSeal {
 }
 
 /** Whether a token's answer tells if it can decrypt its share: where it is away nobody knows. */
-function isConclusive(answer: TokenResult<unknown>): boolean {
+function isConclusive(answer: HsmTokenCallResult<unknown>): boolean {
   return 'value' in answer || answer.code === 'hsm-decryption-failed';
 }
 
 /** The slot counts too: there are libraries that give the same serial number, or none, to all their tokens. */
-function isOneToken(one: TokenSuccess<HsmKeyInSlot>, other: TokenSuccess<HsmKeyInSlot>): boolean {
+function isOneToken(one: HsmTokenCallSuccess<HsmKeyInSlot>, other: HsmTokenCallSuccess<HsmKeyInSlot>): boolean {
   return (
     one.value.serial === other.value.serial &&
     one.value.slot === other.value.slot &&

@@ -4,10 +4,10 @@ import type { HsmKeyInSlot, WrappedShare } from './envelope.ts';
 import { type PinAttemptHistory, PinLockoutGuard } from './pin-lockout-guard.ts';
 import { collectGarbageWhenIdle } from './idle-gc.ts';
 import type { HsmTokenSettings } from './configuration.ts';
-import { SealToken } from './token.ts';
+import { HsmTokenSession } from './token.ts';
 
 /** What a token's thread is asked, and what each answer is. */
-export interface TokenOperations {
+export interface HsmWorkerMethods {
   readonly load: { readonly ask: object; readonly answer: undefined };
   readonly prove: { readonly ask: object; readonly answer: HsmKeyInSlot };
   readonly release: { readonly ask: object; readonly answer: undefined };
@@ -22,12 +22,12 @@ export interface TokenOperations {
   };
 }
 
-export type TokenOperationName = keyof TokenOperations;
-export type TokenWorkerRequest = {
-  [O in TokenOperationName]: { readonly id: number; readonly operation: O } & TokenOperations[O]['ask'];
-}[TokenOperationName];
-export type TokenWorkerReply =
-  | { readonly id: number; readonly answer: TokenOperations[TokenOperationName]['answer'] }
+export type HsmWorkerMethodName = keyof HsmWorkerMethods;
+export type HsmWorkerRequest = {
+  [O in HsmWorkerMethodName]: { readonly id: number; readonly operation: O } & HsmWorkerMethods[O]['ask'];
+}[HsmWorkerMethodName];
+export type HsmWorkerReply =
+  | { readonly id: number; readonly answer: HsmWorkerMethods[HsmWorkerMethodName]['answer'] }
   | { readonly id: number; readonly failure: { readonly code: ErrorCode; readonly message: string } };
 /** What a thread says unasked, also before a login that never ends. */
 export interface PinHistoryUpdate {
@@ -35,7 +35,7 @@ export interface PinHistoryUpdate {
 }
 
 /** What a thread is started with. */
-export interface TokenWorkerData {
+export interface HsmWorkerStartupData {
   readonly settings: HsmTokenSettings;
   /** What those before it have learnt. */
   readonly pins: PinAttemptHistory;
@@ -47,19 +47,19 @@ export interface TokenWorkerData {
 function serveToken(): void {
   const port = parentPort;
   if (port === null) throw new QuorateError('bug', 'a token is served in a thread of its own');
-  const { settings, pins } = workerData as TokenWorkerData;
+  const { settings, pins } = workerData as HsmWorkerStartupData;
   const memory = new PinLockoutGuard(pins, (known) => {
     port.postMessage({ pins: known } satisfies PinHistoryUpdate);
   });
-  const token = new SealToken(settings, process.env, memory);
+  const token = new HsmTokenSession(settings, process.env, memory);
   const worked = collectGarbageWhenIdle();
-  port.on('message', (request: TokenWorkerRequest) => {
+  port.on('message', (request: HsmWorkerRequest) => {
     port.postMessage(reply(token, request));
     worked();
   });
 }
 
-function reply(token: SealToken, request: TokenWorkerRequest): TokenWorkerReply {
+function reply(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerReply {
   const { id } = request;
   try {
     return { id, answer: perform(token, request) };
@@ -75,7 +75,7 @@ function reply(token: SealToken, request: TokenWorkerRequest): TokenWorkerReply 
   }
 }
 
-function perform(token: SealToken, request: TokenWorkerRequest): TokenOperations[TokenOperationName]['answer'] {
+function perform(token: HsmTokenSession, request: HsmWorkerRequest): HsmWorkerMethods[HsmWorkerMethodName]['answer'] {
   switch (request.operation) {
     case 'load':
       token.load();

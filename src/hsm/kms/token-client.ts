@@ -1,9 +1,9 @@
 import { realpathSync } from 'node:fs';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { createPinAttemptHistory, type PinAttemptHistory } from './pin-lockout-guard.ts';
-import { formatTokenKeyName, type HsmTokenSettings } from './configuration.ts';
-import type { TokenOperationName, TokenOperations } from './thread.ts';
-import { TokenWorker, type TokenWorkerCode } from './token-worker.ts';
+import { formatHsmTokenAndKeyName, type HsmTokenSettings } from './configuration.ts';
+import type { HsmWorkerMethodName, HsmWorkerMethods } from './thread.ts';
+import { HsmTokenWorker, type HsmWorkerScript } from './token-worker.ts';
 
 /** After these the token is asked once more by a library that was initialised again: it may be back, or be another one. */
 const REINITIALISE_ON_ERRORS = new Set([
@@ -27,10 +27,10 @@ export class HsmTokenClient {
   readonly settings: HsmTokenSettings;
   /** `hsm-a/seal` */
   readonly name: string;
-  readonly #program: TokenWorkerCode;
+  readonly #program: HsmWorkerScript;
   readonly #timeout: number;
   readonly #neighbours: LibraryThreads;
-  #line: TokenWorker | undefined;
+  #line: HsmTokenWorker | undefined;
   /** What asks the token next; a thread is only where it begins. */
   #kind: 'thread' | 'process' = 'thread';
   /** Counts how often the library was initialised again, here or by another process. */
@@ -39,9 +39,9 @@ export class HsmTokenClient {
   #closed = false;
 
   /** @param timeout ms for one operation. */
-  constructor(settings: HsmTokenSettings, program: TokenWorkerCode, timeout: number) {
+  constructor(settings: HsmTokenSettings, program: HsmWorkerScript, timeout: number) {
     this.settings = settings;
-    this.name = formatTokenKeyName(settings);
+    this.name = formatHsmTokenAndKeyName(settings);
     this.#program = program;
     this.#timeout = timeout;
     this.#neighbours = getLibraryThreads(settings.lib);
@@ -56,10 +56,10 @@ export class HsmTokenClient {
    * Asks the token; where it may help, once more after the library was initialised again.
    * @throws QuorateError what the token or its library said; `hsm-failed` when it does not answer in time.
    */
-  async ask<O extends TokenOperationName>(
+  async ask<O extends HsmWorkerMethodName>(
     operation: O,
-    details: TokenOperations[O]['ask'],
-  ): Promise<TokenOperations[O]['answer']> {
+    details: HsmWorkerMethods[O]['ask'],
+  ): Promise<HsmWorkerMethods[O]['answer']> {
     const line = this.#answering();
     const renewals = this.#renewals;
     try {
@@ -78,7 +78,7 @@ export class HsmTokenClient {
   }
 
   /** @throws QuorateError `hsm-failed` while an answer is overdue that may still come. */
-  #answering(): TokenWorker {
+  #answering(): HsmTokenWorker {
     const silence = this.#line?.silence;
     if (silence !== undefined) {
       if (silence <= MAX_SILENT_TIMEOUTS * this.#timeout) {
@@ -105,11 +105,11 @@ export class HsmTokenClient {
     this.#line = undefined;
   }
 
-  #start(): TokenWorker {
+  #start(): HsmTokenWorker {
     if (this.#closed) throw new QuorateError('hsm-failed', 'the seal is closed');
     const data = { settings: this.settings, pins: this.#pins, timeout: this.#timeout };
     const kind = isOwnLibrary(this.settings.lib) ? this.#kind : 'process';
-    const line = new TokenWorker(kind, this.#program, data, {
+    const line = new HsmTokenWorker(kind, this.#program, data, {
       learnt: (pins) => {
         if (this.#line === line) this.#pins = pins;
       },

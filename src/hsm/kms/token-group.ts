@@ -2,7 +2,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { HsmTokenClient } from './token-client.ts';
 import type { SealHealthMonitor } from './seal-health.ts';
 
-export interface TokenSuccess<T> {
+export interface HsmTokenCallSuccess<T> {
   readonly token: HsmTokenClient;
   readonly value: T;
 }
@@ -14,7 +14,7 @@ interface TokenFailure {
 }
 
 /** An answer, or why there is none. */
-export type TokenResult<T> = TokenSuccess<T> | TokenFailure;
+export type HsmTokenCallResult<T> = HsmTokenCallSuccess<T> | TokenFailure;
 
 /** ms between two looks for a token that is away; the pause doubles from one to the other. */
 const [FIRST_PAUSE, LONGEST_PAUSE] = [1_000, 60_000];
@@ -41,15 +41,18 @@ export class HsmTokenGroup {
     this.#watch = watch;
   }
 
-  askAll<T>(ask: (token: HsmTokenClient, index: number) => Promise<T>): Promise<TokenResult<T>[]> {
+  askAll<T>(ask: (token: HsmTokenClient, index: number) => Promise<T>): Promise<HsmTokenCallResult<T>[]> {
     return Promise.all(this.#tokens.map((token, index) => this.#ask(token, () => ask(token, index))));
   }
 
   /** Asks the tokens that are there, and the others only where fewer than `needed` of those have answered. */
-  async ask<T>(ask: (token: HsmTokenClient, index: number) => Promise<T>, needed: number): Promise<TokenResult<T>[]> {
+  async ask<T>(
+    ask: (token: HsmTokenClient, index: number) => Promise<T>,
+    needed: number,
+  ): Promise<HsmTokenCallResult<T>[]> {
     const there = this.#tokens.filter((token) => !this.#away.has(token));
     if (there.length === this.#tokens.length || there.length < needed) return this.askAll(ask);
-    const first = new Map<HsmTokenClient, TokenResult<T>>();
+    const first = new Map<HsmTokenClient, HsmTokenCallResult<T>>();
     await Promise.all(
       this.#tokens.map(async (token, index) => {
         if (there.includes(token)) first.set(token, await this.#ask(token, () => ask(token, index)));
@@ -67,13 +70,13 @@ export class HsmTokenGroup {
   }
 
   /** @throws QuorateError `not-ready` when fewer than `needed` tokens have answered. */
-  enough<T>(answers: readonly TokenResult<T>[], needed: number, what: string): TokenSuccess<T>[] {
+  enough<T>(answers: readonly HsmTokenCallResult<T>[], needed: number, what: string): HsmTokenCallSuccess<T>[] {
     const good = answers.filter((answer) => 'value' in answer);
     if (good.length >= needed) return good;
     const all = this.#tokens.length;
     const lead =
       all === 1 ? `${what} needs the token` : `${what} needs ${needed} of ${all} tokens, ${good.length} responded`;
-    throw new QuorateError('not-ready', `${lead} (${describeTokenFailures(answers)})`);
+    throw new QuorateError('not-ready', `${lead} (${describeHsmTokenFailures(answers)})`);
   }
 
   close(): void {
@@ -82,7 +85,7 @@ export class HsmTokenGroup {
     for (const token of this.#tokens) token.close();
   }
 
-  async #ask<T>(token: HsmTokenClient, ask: () => Promise<T>): Promise<TokenResult<T>> {
+  async #ask<T>(token: HsmTokenClient, ask: () => Promise<T>): Promise<HsmTokenCallResult<T>> {
     try {
       const value = await ask();
       this.#isThere(token);
@@ -121,6 +124,6 @@ export class HsmTokenGroup {
 }
 
 /** `hsm-a/seal: why; hsm-b/seal: why` of those that failed. */
-export function describeTokenFailures(answers: readonly TokenResult<unknown>[]): string {
+export function describeHsmTokenFailures(answers: readonly HsmTokenCallResult<unknown>[]): string {
   return answers.flatMap((answer) => ('why' in answer ? [`${answer.token.name}: ${answer.why}`] : [])).join('; ');
 }

@@ -3,18 +3,18 @@ import type { Worker, WorkerOptions } from 'node:worker_threads';
 import { QuorateError } from '../../core/errors.ts';
 import type { PinAttemptHistory } from './pin-lockout-guard.ts';
 import type {
-  TokenOperationName,
-  TokenOperations,
+  HsmWorkerMethodName,
+  HsmWorkerMethods,
   PinHistoryUpdate,
-  TokenWorkerReply,
-  TokenWorkerRequest,
-  TokenWorkerData,
+  HsmWorkerReply,
+  HsmWorkerRequest,
+  HsmWorkerStartupData,
 } from './thread.ts';
 
 /** ms for the first answer, which takes a thread to start, and a library to load. */
 const LOAD_TIMEOUT_MS = 10_000;
 
-export interface TokenWorkerCode {
+export interface HsmWorkerScript {
   /** JavaScript. */
   readonly threadCode: () => string;
   /** The compiled addon, ready to be loaded, until `done`. */
@@ -22,7 +22,7 @@ export interface TokenWorkerCode {
 }
 
 interface Waiting {
-  readonly settle: (reply: TokenWorkerReply) => void;
+  readonly settle: (reply: HsmWorkerReply) => void;
   readonly giveUp: () => void;
   /** When, in ms since 1970; never again once that has been done. */
   limit: number;
@@ -35,7 +35,7 @@ interface LineEvents {
 }
 
 /** A thread or process that asks one token: requests, each with a time-out, and their answers. */
-export class TokenWorker {
+export class HsmTokenWorker {
   readonly isProcess: boolean;
   readonly #host: TokenHost;
   readonly #timeout: number;
@@ -51,8 +51,8 @@ export class TokenWorker {
   /** @param timeout ms for one operation. */
   constructor(
     kind: 'thread' | 'process',
-    program: TokenWorkerCode,
-    { timeout, ...data }: Omit<TokenWorkerData, 'addon'> & { readonly timeout: number },
+    program: HsmWorkerScript,
+    { timeout, ...data }: Omit<HsmWorkerStartupData, 'addon'> & { readonly timeout: number },
     { learnt, ended }: LineEvents,
   ) {
     this.isProcess = kind === 'process';
@@ -62,7 +62,7 @@ export class TokenWorker {
     this.#host = start(
       program.threadCode(),
       { ...data, addon: addon.path },
-      (message: TokenWorkerReply | PinHistoryUpdate) => {
+      (message: HsmWorkerReply | PinHistoryUpdate) => {
         if ('pins' in message) {
           learnt(message.pins);
           return;
@@ -93,10 +93,10 @@ export class TokenWorker {
   }
 
   /** @throws QuorateError what the token or its library said; `hsm-failed` when there is no answer in time. */
-  ask<O extends TokenOperationName>(
+  ask<O extends HsmWorkerMethodName>(
     operation: O,
-    details: TokenOperations[O]['ask'],
-  ): Promise<TokenOperations[O]['answer']> {
+    details: HsmWorkerMethods[O]['ask'],
+  ): Promise<HsmWorkerMethods[O]['answer']> {
     const timeout = this.#answered ? this.#timeout : Math.max(this.#timeout, LOAD_TIMEOUT_MS);
     return new Promise((resolve, reject) => {
       const id = (this.#next += 1);
@@ -150,7 +150,7 @@ export class TokenWorker {
 
 /** What runs the program of one token: a thread of this process, or a thread of a process of its own. */
 interface TokenHost {
-  post(request: TokenWorkerRequest): void;
+  post(request: HsmWorkerRequest): void;
   /** Ends it at once; a thread that hangs in its library, when that comes back, if ever. @param hangs whether it does. */
   end(hangs: boolean): void;
 }
@@ -158,8 +158,8 @@ interface TokenHost {
 /** @param said is given each message. @param ended is called once, when it has ended, by itself or not. */
 type Start = (
   code: string,
-  data: TokenWorkerData,
-  said: (message: TokenWorkerReply | PinHistoryUpdate) => void,
+  data: HsmWorkerStartupData,
+  said: (message: HsmWorkerReply | PinHistoryUpdate) => void,
   ended: () => void,
 ) => TokenHost;
 
@@ -175,7 +175,7 @@ export function readWorkerThreadState(): 'none' | 'some' | 'hanging' {
   return [...threads.values()].includes('works') ? 'some' : 'hanging';
 }
 
-function workerOptions(workerData: TokenWorkerData): WorkerOptions {
+function workerOptions(workerData: HsmWorkerStartupData): WorkerOptions {
   return { eval: true, workerData, resourceLimits: HEAP, trackUnmanagedFds: false };
 }
 

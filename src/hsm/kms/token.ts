@@ -36,7 +36,7 @@ interface Opened {
  * One token of a seal: finds it, logs in, finds its key, and holds that until something fails. All calls block, so this
  * runs in a thread of its own. Every method throws QuorateError; after a failure that may pass it has tried twice.
  */
-export class SealToken {
+export class HsmTokenSession {
   readonly #settings: HsmTokenSettings;
   readonly #env: Readonly<Record<string, string | undefined>>;
   readonly #pins: PinLockoutGuard;

@@ -3,20 +3,25 @@ import { type PinSource, parseSealSettings, SENSITIVE_KEYS } from './configurati
 import { SEAL_TYPE } from './envelope.ts';
 import { GrpcError, GRPC_NOT_FOUND } from './grpc.ts';
 import type { PluginLogger } from './log.ts';
-import { readWrapperRequest, encodeBlobInfo, encodeSetConfigResponse, encodeSensitiveFields } from './messages.ts';
+import {
+  decodeKmsWrapperRequest,
+  encodeBlobInfo,
+  encodeSetConfigResponse,
+  encodeSensitiveFieldsResponse,
+} from './messages.ts';
 import { encodeProtobuf } from '../../core/protobuf.ts';
 import { HsmSeal } from './seal.ts';
 import type { GrpcMethods, GrpcUnaryHandler } from './server.ts';
 import { type SealHealth, SealHealthRegistry } from './process-title.ts';
 import { HsmTokenClient } from './token-client.ts';
-import type { TokenWorkerCode } from './token-worker.ts';
+import type { HsmWorkerScript } from './token-worker.ts';
 
 interface WrapperDependencies {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly log: PluginLogger;
   /** Told at each change which tokens of any seal are missing. */
   readonly tell: (state: SealHealth) => void;
-  readonly program: TokenWorkerCode;
+  readonly program: HsmWorkerScript;
   /** Told where the PINs are, before any library sees one. */
   readonly keepBack: (pins: readonly PinSource[]) => void;
   /** The server wants the process to end. */
@@ -40,15 +45,15 @@ export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods
   };
   const wrapper =
     (
-      answer: (request: ReturnType<typeof readWrapperRequest>, seal: HsmSeal) => Uint8Array | Promise<Uint8Array>,
+      answer: (request: ReturnType<typeof decodeKmsWrapperRequest>, seal: HsmSeal) => Uint8Array | Promise<Uint8Array>,
     ): GrpcUnaryHandler =>
     async (bytes) => {
-      const request = readWrapperRequest(bytes);
+      const request = decodeKmsWrapperRequest(bytes);
       return answer(request, of(request.wrapperId));
     };
 
   const setConfig: GrpcUnaryHandler = async (bytes) => {
-    const { config, disallowEnvironment } = readWrapperRequest(bytes).options;
+    const { config, disallowEnvironment } = decodeKmsWrapperRequest(bytes).options;
     const id = randomUUID();
     const seal = await configure(config, disallowEnvironment, { ...surroundings, tell: states.add(id) }).catch(
       (error: unknown) => {
@@ -92,7 +97,7 @@ export function createKmsMethods(surroundings: WrapperDependencies): GrpcMethods
         seal.close();
         return EMPTY.slice();
       }),
-      '/metadata.Metadata/Get': () => Promise.resolve(encodeSensitiveFields(SENSITIVE_KEYS)),
+      '/metadata.Metadata/Get': () => Promise.resolve(encodeSensitiveFieldsResponse(SENSITIVE_KEYS)),
       '/grpc.health.v1.Health/Check': () => Promise.resolve(encodeProtobuf([1, SERVING])),
       '/plugin.GRPCController/Shutdown': (bytes) => {
         surroundings.shutdown();

@@ -5,7 +5,7 @@ import { openPkcs11Library, type Pkcs11Library } from './library.ts';
 import type { Pkcs11Session } from './session.ts';
 import {
   serialiseError,
-  type ProcessUser,
+  type UnixUserAndGroupIds,
   type Pkcs11HostReply,
   type Pkcs11HostRequest,
   deserialiseSecrets,
@@ -22,7 +22,7 @@ let last = 0;
 
 function answer({ on, method, args }: Pkcs11HostRequest): unknown {
   if (on === 'process') {
-    const [path, user] = args as [string, ProcessUser | undefined];
+    const [path, user] = args as [string, UnixUserAndGroupIds | undefined];
     if (user !== undefined) become(user);
     library = openPkcs11Library(path);
     return undefined;
@@ -40,7 +40,7 @@ function answer({ on, method, args }: Pkcs11HostRequest): unknown {
   return call(session, method, args);
 }
 
-function become({ uid, gids }: ProcessUser): void {
+function become({ uid, gids }: UnixUserAndGroupIds): void {
   // The addon is quorate's, which that user may have no right to read.
   loadPkcs11js();
   process.setgroups?.([...gids]);

@@ -5,7 +5,7 @@ import type { Pkcs11Library } from './library.ts';
 import type { Pkcs11Session } from './session.ts';
 
 /** Whom a process runs as; the first group is the user's own. */
-export interface ProcessUser {
+export interface UnixUserAndGroupIds {
   readonly uid: number;
   readonly gids: readonly number[];
 }

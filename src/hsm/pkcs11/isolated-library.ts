@@ -2,14 +2,14 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { assertPathIsNotContent } from '../../core/files/file-errors.ts';
+import { assertPathIsNotFileContent } from '../../core/files/file-errors.ts';
 import type { Pkcs11SessionOptions } from './session.ts';
 import type { Pkcs11Library } from './library.ts';
 import type { HsmToken } from './token.ts';
 import {
   type Pkcs11LibraryMethod,
   serialiseSecrets,
-  type ProcessUser,
+  type UnixUserAndGroupIds,
   type IsolatedPkcs11Session,
   type Pkcs11HostReply,
   type Pkcs11HostRequest,
@@ -37,7 +37,7 @@ interface RemoteOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
   /** Whom the library runs as, where whoever asks is root. */
-  readonly user?: ProcessUser;
+  readonly user?: UnixUserAndGroupIds;
   /** Milliseconds that one answer may take; opening, and making keys and tokens, may take five times as long. Default 60 000. */
   readonly timeout?: number;
   /** Milliseconds for opening alone, where that is not to wait so long. */
@@ -104,7 +104,7 @@ const WITHHELD_VARIABLES = /^(?:VAULT|BAO)_|^NODE_|^LD_(?:PRELOAD|AUDIT)$/;
  * @throws QuorateError as `openPkcs11Library`.
  */
 export async function openIsolatedPkcs11Library(path: string, options: RemoteOptions): Promise<IsolatedPkcs11Library> {
-  assertPathIsNotContent(path);
+  assertPathIsNotFileContent(path);
   const host = new Host(path, options);
   try {
     await host.ask('process', 'openLibrary', [path, options.user]);

@@ -1,12 +1,12 @@
 import type { Handle, PKCS11 } from 'pkcs11js';
-import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { loadPkcs11js, type Pkcs11js } from './addon.ts';
 import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
 import { formatMechanismName } from './mechanisms.ts';
 import { type Pkcs11SessionOptions, Pkcs11Session } from './session.ts';
 import {
-  type BrokenSlot,
+  type UnreadablePkcs11Slot,
   selectHsmToken,
   readHsmTokenInfo,
   type Pkcs11SlotList,
@@ -107,12 +107,12 @@ export class Pkcs11Library {
 
   #look(slots: readonly Handle[]): Pkcs11SlotList {
     const tokens: HsmToken[] = [];
-    const broken: BrokenSlot[] = [];
+    const broken: UnreadablePkcs11Slot[] = [];
     for (const slot of slots) {
       try {
         tokens.push(readHsmTokenInfo(this.#module, slot));
       } catch (error) {
-        rethrowBug(error);
+        rethrowUnlessQuorateError(error);
         if (error.code === 'hsm-token-missing') continue;
         broken.push({ slot: decodeUlong(slot), code: error.code, message: error.message });
       }
@@ -194,7 +194,7 @@ export function openPkcs11Library(path: string): Pkcs11Library {
   return new Pkcs11Library(path, pkcs11js, module, initialise(module, path));
 }
 
-function assertNoBrokenSlot([first]: readonly BrokenSlot[]): void {
+function assertNoBrokenSlot([first]: readonly UnreadablePkcs11Slot[]): void {
   if (first === undefined) return;
   throw new QuorateError(first.code, `slot ${first.slot.toString()}: ${first.message}`, {
     hint: "quorate hsm tokens lists all slots. If this one still fails, see the vendor's log.",

@@ -153,7 +153,7 @@ function describeAvailableTokens(tokens: readonly HsmToken[], { label, slot }: H
 }
 
 /** A slot whose token does not say what it is. */
-export interface BrokenSlot {
+export interface UnreadablePkcs11Slot {
   readonly slot: bigint;
   /** As `toPkcs11Error`. */
   readonly code: ErrorCode;
@@ -164,5 +164,5 @@ export interface BrokenSlot {
 /** What is in the slots of a library. */
 export interface Pkcs11SlotList {
   readonly tokens: readonly HsmToken[];
-  readonly broken: readonly BrokenSlot[];
+  readonly broken: readonly UnreadablePkcs11Slot[];
 }

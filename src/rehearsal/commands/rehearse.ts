@@ -9,7 +9,7 @@ import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { RehearsalResult } from '../rehearse.ts';
 import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
 import type { SoftHsmSeal } from '../seal.ts';
-import { createCeremonyTools, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
+import { createCeremonyAdapters, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 
@@ -117,14 +117,14 @@ export const command = defineCommand({
     const wanted = isHsm ? 'openbao' : (values.server as ServerProduct | undefined);
     const server = await chooseServerBinary(programs, context.env, wanted, agenda);
     const directory = await chooseDirectory(cwd, values.directory);
-    const { createTerminalParticipants } = await import('../../ceremony/cli/terminal-participants.ts');
+    const { createTerminalParticipantPrompts } = await import('../../ceremony/cli/terminal-participants.ts');
     const started = Date.now();
     const rehearsal = await rehearse({
       directory,
       agenda,
       server,
       programs,
-      tools: await createCeremonyTools(context),
+      tools: await createCeremonyAdapters(context),
       policy: await context.policy(),
       connect: (configFile) => context.peersOf(configFile, 'rehearsal'),
       login: async (peer, { roleId, secretIdFile }) => {
@@ -144,7 +144,7 @@ export const command = defineCommand({
       keep: values.keep === true,
       seal: seal === 'shamir' || seal === 'transit' ? seal : sealMaker(context, seal),
       ...(values.interactive === true
-        ? { play: (homes) => createTerminalParticipants(context, programs, { homes }) }
+        ? { play: (homes) => createTerminalParticipantPrompts(context, programs, { homes }) }
         : {}),
     });
     output.result({ ...rehearsal }, () => lines(rehearsal, Date.now() - started));

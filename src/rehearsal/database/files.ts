@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { renderYaml } from '../../core/documents/yaml.ts';
-import { writeExclusive } from '../../core/files/files.ts';
+import { writeNewFile } from '../../core/files/files.ts';
 import { CA_FILE, CLUSTER_CONFIG_FILE } from '../../local-cluster/cluster-files.ts';
 import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
 import { REHEARSAL_CLUSTER } from '../script.ts';
@@ -100,5 +100,5 @@ export async function writeDatabaseRehearsalFiles(directory: string, endpoints: 
     [DATABASE_REHEARSAL_FILES.schema]: SCHEMA,
     [DATABASE_REHEARSAL_FILES.job]: JOB,
   };
-  await Promise.all(Object.entries(texts).map(([name, text]) => writeExclusive(join(directory, name), text)));
+  await Promise.all(Object.entries(texts).map(([name, text]) => writeNewFile(join(directory, name), text)));
 }

@@ -4,16 +4,16 @@ import { chown, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
-import { writeExclusive } from '../../core/files/files.ts';
-import { locateOpenFolder } from '../../core/platform/descriptors.ts';
+import { writeNewFile } from '../../core/files/files.ts';
+import { getFolderDescriptorPath } from '../../core/platform/descriptors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
-import { buildPostgresMarkerArgument } from '../../local-cluster/keep-running.ts';
+import { buildPostgresProcessTagArgument } from '../../local-cluster/keep-running.ts';
 import { reserveFreePorts } from '../../local-cluster/ports.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import {
   describeServerFailure,
   isChildProcessRunning,
-  startGuardedProcess,
+  startProcessUnderWatchdog,
   DELAYED_START_SCRIPT,
 } from '../../local-cluster/server-process.ts';
 import { CleanupWatchdog } from '../../local-cluster/watchdog.ts';
@@ -30,7 +30,7 @@ const STOP_SIGNAL = 'SIGQUIT';
  * The folder as an inherited descriptor. PostgreSQL opens its files by absolute paths, and the account that it runs as
  * under root may not enter the private folders above its own.
  */
-const INHERITED_FOLDER = locateOpenFolder(3);
+const INHERITED_FOLDER = getFolderDescriptorPath(3);
 
 interface PostgresOptions {
   /** The folder of its programs. */
@@ -101,8 +101,8 @@ export class TemporaryPostgres {
     const { folder, superuser } = this.#options;
     const passwordFile = join(folder, PASSWORD_FILE);
     await mkdir(folder, { mode: 0o700 });
-    await writeExclusive(join(folder, LOG_FILE), '');
-    await writeExclusive(passwordFile, superuser.password);
+    await writeNewFile(join(folder, LOG_FILE), '');
+    await writeNewFile(passwordFile, superuser.password);
     try {
       if (this.#account !== undefined) {
         for (const path of [passwordFile, folder]) await chown(path, this.#account.uid, this.#account.gid);
@@ -127,7 +127,7 @@ export class TemporaryPostgres {
       // The default socket folder belongs to the machine's own PostgreSQL.
       '--unix_socket_directories=',
       '--fsync=off',
-      buildPostgresMarkerArgument(folder),
+      buildPostgresProcessTagArgument(folder),
     ]);
     await this.#waitUntil(async () => {
       if (!isChildProcessRunning(server)) throw await this.#describeFailure('exited while starting');
@@ -152,7 +152,7 @@ export class TemporaryPostgres {
       });
       this.#child = child;
       // The whole group, because initdb has child processes.
-      await startGuardedProcess(child, `PostgreSQL's ${program}`, (pid) => this.#watchdog.guard([-pid]));
+      await startProcessUnderWatchdog(child, `PostgreSQL's ${program}`, (pid) => this.#watchdog.guard([-pid]));
       return child;
     } finally {
       await Promise.all([log.close(), inherited.close()]);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { readSecretFile, writeExclusive } from '../../core/files/files.ts';
+import { readSecretFile, writeNewFile } from '../../core/files/files.ts';
 import { apiCall, writePath } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
@@ -141,7 +141,7 @@ async function issueSecretId({ folder, peers, caFile }: ThrowawayCluster, file: 
     await session.write(writePath('updateApproleRoleId', role), { role_id: JOB_APPROLE_NAME });
     const secretId = getResponseData(await session.request(...apiCall('getApproleRoleSecret', role), {}))['secret_id'];
     if (typeof secretId !== 'string') throw new QuorateError('server-response', 'the server issued no secret ID');
-    await writeExclusive(file, secretId);
+    await writeNewFile(file, secretId);
   } finally {
     token.wipe();
     session.close();

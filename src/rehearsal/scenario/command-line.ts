@@ -12,7 +12,7 @@ export function quoteShellArgument(value: string): string {
 }
 
 /** Breaks a command into lines that fit a terminal, and that a shell reads as the same command. */
-export function wrapCommand(command: string, lead: string, indent: string): string[] {
+export function wrapShellCommandLines(command: string, lead: string, indent: string): string[] {
   const [first = '', ...units] = command.match(UNIT) ?? [];
   const lines: string[] = [];
   let line = `${lead}${first}`;

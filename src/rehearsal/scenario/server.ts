@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { writeExclusive } from '../../core/files/files.ts';
+import { writeNewFile } from '../../core/files/files.ts';
 import { apiCall } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
@@ -31,7 +31,7 @@ export async function startUnsealedServer(
     session.close();
     const token = getResponseSection(created, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the temporary server issued no token');
-    await writeExclusive(join(cluster.folder, OPERATOR_TOKEN_FILE), token);
+    await writeNewFile(join(cluster.folder, OPERATOR_TOKEN_FILE), token);
     return cluster;
   } catch (error) {
     await cluster.discard();

@@ -1,5 +1,5 @@
 import { relative } from 'node:path';
-import { quoteShellArgument, wrapCommand } from './command-line.ts';
+import { quoteShellArgument, wrapShellCommandLines } from './command-line.ts';
 import type { ScenarioResult } from './scenario.ts';
 import { BIN_FOLDER } from './shell.ts';
 
@@ -45,6 +45,6 @@ function renderNextCommands({ directory, next }: ScenarioResult, servers: string
   ];
   return groups.flatMap(({ title, commands }) => [
     `  # ${title}`,
-    ...commands.flatMap((command) => wrapCommand(command, '  ', '      ')),
+    ...commands.flatMap((command) => wrapShellCommandLines(command, '  ', '      ')),
   ]);
 }

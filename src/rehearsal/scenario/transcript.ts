@@ -1,7 +1,7 @@
 import { appendFile } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { wrapWithHangingIndent, wrapLines } from '../../core/text-layout.ts';
-import { wrapCommand } from './command-line.ts';
+import { wrapShellCommandLines } from './command-line.ts';
 import type { ShellCommandResult, ScenarioShell } from './shell.ts';
 
 const INDENT = '    ';
@@ -49,7 +49,7 @@ export class ScenarioTranscript {
   async attempt(by: string, command: string): Promise<ShellCommandResult> {
     const entry: RehearsedStep['commands'][number] = { by, command, status: null };
     this.steps.at(-1)?.commands.push(entry);
-    for (const line of wrapCommand(command, `${INDENT}${by}$ `, INDENT.repeat(2))) this.#say(line);
+    for (const line of wrapShellCommandLines(command, `${INDENT}${by}$ `, INDENT.repeat(2))) this.#say(line);
     const outcome = await this.#shell.run(command);
     entry.status = outcome.status;
     // Secrets only pass through pipes and files between the commands, so this output has no secret.

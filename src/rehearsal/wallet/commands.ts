@@ -45,10 +45,10 @@ function pipeToStore(command: string, node: RehearsalNode): string {
 }
 
 /** Builds the assignment that selects a person's OpenPGP key, in place of their own machine. */
-export function buildGnupgHomeAssignment(directory: string, { gnupgHome }: SimulatedCustodian): string {
+export function buildGnupgHomeEnvPrefix(directory: string, { gnupgHome }: SimulatedCustodian): string {
   return `GNUPGHOME=${quoteShellArgument(formatRelativePath(directory, gnupgHome))}`;
 }
 
-export function buildSignerOptions(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
+export function buildParticipantSigningFlags(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
   return `--as ${name} --key ${relative(directory, sshKeyFile)}`;
 }

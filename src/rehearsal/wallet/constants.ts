@@ -11,9 +11,9 @@ export interface RehearsalNode {
 }
 
 /** The node that is lost and restored. */
-export const NORTH_NODE: RehearsalNode = { name: 'north', region: 'eu', custodians: ['Anna', 'Bert', 'Cora'] };
+export const LOST_REHEARSAL_NODE: RehearsalNode = { name: 'north', region: 'eu', custodians: ['Anna', 'Bert', 'Cora'] };
 const SOUTH: RehearsalNode = { name: 'south', region: 'us', custodians: ['Dora', 'Emil', 'Finn'] };
-export const REHEARSAL_NODES = [NORTH_NODE, SOUTH] as const;
+export const REHEARSAL_NODES = [LOST_REHEARSAL_NODE, SOUTH] as const;
 export const BACKUP_THRESHOLD = 2;
 
 /** Sets up the clusters, relays the nodes' statements, and is the administrator of the restore. */

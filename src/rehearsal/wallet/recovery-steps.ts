@@ -1,21 +1,26 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { toSignerName } from '../../ceremony/record/participants.ts';
-import { deriveVerificationWords, parseInvitation } from '../../ceremony/remote/invitation.ts';
+import { toSignatureFileStem } from '../../ceremony/record/participants.ts';
+import { deriveVerificationWords, parseCeremonyInvitation } from '../../ceremony/remote/invitation.ts';
 import { EXIT } from '../../core/errors.ts';
-import { readTextFile, writeExclusive } from '../../core/files/files.ts';
+import { readTextFile, writeNewFile } from '../../core/files/files.ts';
 import { getSimulatedCustodian } from '../../local-cluster/custodians.ts';
 import {
   BACKUP_THRESHOLD,
   WALLET_REHEARSAL_FILES,
   WALLET_REHEARSAL_FOLDERS,
   REHEARSAL_NODES,
-  NORTH_NODE,
+  LOST_REHEARSAL_NODE,
   REHEARSAL_OPERATOR_NAME,
   REHEARSAL_WALLET_NAME,
 } from './constants.ts';
-import { buildNodeCommand, buildSignCommand, buildSignerOptions, buildGnupgHomeAssignment } from './commands.ts';
+import {
+  buildNodeCommand,
+  buildSignCommand,
+  buildParticipantSigningFlags,
+  buildGnupgHomeEnvPrefix,
+} from './commands.ts';
 import type { WalletScenarioContext } from './context.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import { enrollNode } from './wallet-steps.ts';
@@ -24,11 +29,11 @@ import { enrollNode } from './wallet-steps.ts';
 
 const POLL_INTERVAL_MS = 50;
 /** Not the pair that drilled: any two custodians will do. */
-const RESTORING_CUSTODIANS = NORTH_NODE.custodians.slice(-BACKUP_THRESHOLD);
+const RESTORING_CUSTODIANS = LOST_REHEARSAL_NODE.custodians.slice(-BACKUP_THRESHOLD);
 
 export async function destroyNode({ directory, transcript }: WalletScenarioContext): Promise<void> {
-  transcript.beginStep('loss', `Destroy ${NORTH_NODE.name} with all its keys, and try to sign`);
-  await transcript.run(NORTH_NODE.name, `rm -r ${NORTH_NODE.name}`);
+  transcript.beginStep('loss', `Destroy ${LOST_REHEARSAL_NODE.name} with all its keys, and try to sign`);
+  await transcript.run(LOST_REHEARSAL_NODE.name, `rm -r ${LOST_REHEARSAL_NODE.name}`);
   const errors = await Promise.all(
     REHEARSAL_NODES.map(async (node) => {
       const outcome = await transcript.attempt(node.name, `${buildSignCommand(node, '00', 'loss')} --timeout 1`);
@@ -48,12 +53,12 @@ export async function replaceSigningKey(scene: WalletScenarioContext): Promise<v
   const { transcript } = scene;
   transcript.beginStep(
     'replace-key',
-    `Give the new ${NORTH_NODE.name} a signing key, pin it, and update the share stores`,
+    `Give the new ${LOST_REHEARSAL_NODE.name} a signing key, pin it, and update the share stores`,
   );
-  const key = await enrollNode(scene, NORTH_NODE);
+  const key = await enrollNode(scene, LOST_REHEARSAL_NODE);
   await transcript.run(
     REHEARSAL_OPERATOR_NAME,
-    `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${NORTH_NODE.name} --key ${key} --yes`,
+    `quorate shares replace-key ${REHEARSAL_WALLET_NAME} --node ${LOST_REHEARSAL_NODE.name} --key ${key} --yes`,
   );
   await transcript.run(REHEARSAL_OPERATOR_NAME, `quorate shares refresh ${REHEARSAL_WALLET_NAME}`);
 }
@@ -64,7 +69,7 @@ export async function rehearseShareRestore(scene: WalletScenarioContext, backup:
   transcript.beginStep('restore', 'Restore the share in a recorded ceremony, with two remote custodians');
   const options = `--backup ${backup} --remote ${WALLET_REHEARSAL_FOLDERS.handover} --as ${REHEARSAL_OPERATOR_NAME}`;
   await Promise.all([
-    transcript.run(NORTH_NODE.name, `${buildNodeCommand('shares restore', NORTH_NODE)} ${options}`),
+    transcript.run(LOST_REHEARSAL_NODE.name, `${buildNodeCommand('shares restore', LOST_REHEARSAL_NODE)} ${options}`),
     handOverPieces(scene),
   ]);
   const [name = ''] = await readdir(join(directory, WALLET_REHEARSAL_FOLDERS.records));
@@ -74,9 +79,9 @@ export async function rehearseShareRestore(scene: WalletScenarioContext, backup:
 async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
   const { directory, people, transcript } = scene;
   const invitation = await waitForInvitation(scene);
-  const words = deriveVerificationWords(parseInvitation((await readTextFile(join(directory, invitation))).trim())).join(
-    ' ',
-  );
+  const words = deriveVerificationWords(
+    parseCeremonyInvitation((await readTextFile(join(directory, invitation))).trim()),
+  ).join(' ');
   transcript.note(
     `The restore waits. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its check words aloud.`,
   );
@@ -84,10 +89,10 @@ async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
     RESTORING_CUSTODIANS.map(async (name) => {
       const person = getSimulatedCustodian(people, name);
       const receipt = `${name}.receipt`;
-      const options = `${buildSignerOptions(directory, person)} --receipt ${receipt} --words "${words}"`;
+      const options = `${buildParticipantSigningFlags(directory, person)} --receipt ${receipt} --words "${words}"`;
       await transcript.run(
         name,
-        `${buildGnupgHomeAssignment(directory, person)} quorate ceremony join ${invitation} ${options}`,
+        `${buildGnupgHomeEnvPrefix(directory, person)} quorate ceremony join ${invitation} ${options}`,
       );
       return receipt;
     }),
@@ -115,11 +120,11 @@ export async function signAndVerifyRecord(
   const signers = [...RESTORING_CUSTODIANS, REHEARSAL_OPERATOR_NAME].map((name) => getSimulatedCustodian(people, name));
   const keys = await Promise.all(
     signers.map(async (one) => {
-      await transcript.run(one.name, `quorate ceremony sign ${record} ${buildSignerOptions(directory, one)}`);
-      return `${toSignerName(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
+      await transcript.run(one.name, `quorate ceremony sign ${record} ${buildParticipantSigningFlags(directory, one)}`);
+      return `${toSignatureFileStem(one.name)} ${(await readTextFile(one.sshPublicFile)).trim()}\n`;
     }),
   );
-  await writeExclusive(join(directory, WALLET_REHEARSAL_FILES.allowedSigners), keys.join(''));
+  await writeNewFile(join(directory, WALLET_REHEARSAL_FILES.allowedSigners), keys.join(''));
   const options = `--allowed-signers ${WALLET_REHEARSAL_FILES.allowedSigners} --require custodian --require administrator`;
   const { status } = await transcript.attempt('auditor', `quorate ceremony verify ${record} ${options}`);
   transcript.note(`The record ${status === EXIT.done ? 'verifies' : 'DOES NOT VERIFY'}.`);

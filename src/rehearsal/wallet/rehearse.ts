@@ -12,12 +12,12 @@ import {
   REHEARSAL_NODES,
   REHEARSAL_OPERATOR_NAME,
 } from './constants.ts';
-import { suggestCommands } from './suggested-commands.ts';
+import { suggestWalletCommands } from './suggested-commands.ts';
 import { destroyNode, replaceSigningKey, rehearseShareRestore, signAndVerifyRecord } from './recovery-steps.ts';
 import type { WalletScenarioContext } from './context.ts';
 import {
   backUpShares,
-  drillBackup,
+  runShareBackupDrillStep,
   generateWalletKey,
   refreshShares,
   setUpWallet,
@@ -82,7 +82,7 @@ async function perform(
     log,
     verified: result.recordVerified && result.signatures.every(({ verified }) => verified),
     kept: keep,
-    next: keep ? suggestCommands(directory, custodians.people, backup) : [],
+    next: keep ? suggestWalletCommands(directory, custodians.people, backup) : [],
   };
 }
 
@@ -94,7 +94,7 @@ async function runSteps(
   const first = await signMessage(scene, publicKey, 'sign', 'Boot both nodes, and sign a message');
   await refreshShares(scene);
   const backup = await backUpShares(scene);
-  await drillBackup(scene, backup);
+  await runShareBackupDrillStep(scene, backup);
   await destroyNode(scene);
   await replaceSigningKey(scene);
   const record = await rehearseShareRestore(scene, backup);

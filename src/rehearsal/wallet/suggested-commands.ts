@@ -1,34 +1,37 @@
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/custodians.ts';
 import type { SuggestedCommands } from '../scenario/scenario.ts';
-import { REHEARSAL_NODES, NORTH_NODE, REHEARSAL_WALLET_NAME } from './constants.ts';
+import { REHEARSAL_NODES, LOST_REHEARSAL_NODE, REHEARSAL_WALLET_NAME } from './constants.ts';
 import {
   buildNodeCommand,
   buildRefreshCommand,
   buildSignCommand,
   REFRESH_RELAY_COMMAND,
-  buildGnupgHomeAssignment,
+  buildGnupgHomeEnvPrefix,
 } from './commands.ts';
 
 /** Suggests commands for a kept rehearsal. `backup` is the folder of north's backup. */
-export function suggestCommands(
+export function suggestWalletCommands(
   directory: string,
   people: readonly SimulatedCustodian[],
   backup: string,
 ): SuggestedCommands[] {
-  const [first, second] = NORTH_NODE.custodians;
-  const keyring = (name: string): string => buildGnupgHomeAssignment(directory, getSimulatedCustodian(people, name));
+  const [first, second] = LOST_REHEARSAL_NODE.custodians;
+  const keyring = (name: string): string => buildGnupgHomeEnvPrefix(directory, getSimulatedCustodian(people, name));
   const piece = (name: string): string => `${backup}/pieces/${slugifyCustodianName(name)}.pgp`;
   // gpg reads one key ring, so the first custodian decrypts into a pipe.
   const trial =
     `${keyring(first)} gpg --quiet --decrypt ${piece(first)} | ${keyring(second)} ` +
-    `${buildNodeCommand('shares restore', NORTH_NODE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
+    `${buildNodeCommand('shares restore', LOST_REHEARSAL_NODE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
   return [
     {
       title: "Show the wallet's share epochs, and which failures it can survive",
       commands: [`quorate shares status ${REHEARSAL_WALLET_NAME}`],
     },
-    { title: "Verify a node's share and its backup", commands: [buildNodeCommand('shares verify', NORTH_NODE)] },
+    {
+      title: "Verify a node's share and its backup",
+      commands: [buildNodeCommand('shares verify', LOST_REHEARSAL_NODE)],
+    },
     {
       title: 'Sign a message',
       commands: runAtOnce(REHEARSAL_NODES.map((node) => buildSignCommand(node, 'c0ffee', 'next-sign'))),

@@ -2,14 +2,14 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
-import { writeExclusive } from '../../core/files/files.ts';
+import { writeNewFile } from '../../core/files/files.ts';
 import { getSimulatedCustodian } from '../../local-cluster/custodians.ts';
 import { CLUSTER_CONFIG_FILE } from '../../local-cluster/cluster-files.ts';
 import {
   BACKUP_THRESHOLD,
   WALLET_REHEARSAL_FOLDERS,
   REHEARSAL_NODES,
-  NORTH_NODE,
+  LOST_REHEARSAL_NODE,
   REHEARSAL_OPERATOR_NAME,
   type RehearsalNode,
   REHEARSAL_WALLET_NAME,
@@ -20,9 +20,9 @@ import {
   buildNodeCommand,
   buildRefreshCommand,
   buildSignCommand,
-  buildSignerOptions,
+  buildParticipantSigningFlags,
   REFRESH_RELAY_COMMAND,
-  buildGnupgHomeAssignment,
+  buildGnupgHomeEnvPrefix,
 } from './commands.ts';
 import { renderWalletConfig } from './config.ts';
 import type { WalletScenarioContext } from './context.ts';
@@ -60,7 +60,7 @@ export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
       return { ...node, address: addresses.get(node.region) ?? '', signingKey: await enrollNode(scene, node) };
     }),
   );
-  await writeExclusive(join(directory, CLUSTER_CONFIG_FILE), renderWalletConfig(directory, nodes, people));
+  await writeNewFile(join(directory, CLUSTER_CONFIG_FILE), renderWalletConfig(directory, nodes, people));
   transcript.note(
     `${REHEARSAL_OPERATOR_NAME} writes ${CLUSTER_CONFIG_FILE}: the clusters, both keys, and the custodians.`,
   );
@@ -72,7 +72,9 @@ export async function generateWalletKey(scene: WalletScenarioContext): Promise<s
   const { transcript } = scene;
   transcript.beginStep('keygen', 'Generate the key with FROST, and store the shares (three commands at once)');
   await runEpoch(scene, buildKeygenCommand);
-  const publicKey = (await transcript.run(NORTH_NODE.name, buildBootCommand(NORTH_NODE, 'public-key'))).trim();
+  const publicKey = (
+    await transcript.run(LOST_REHEARSAL_NODE.name, buildBootCommand(LOST_REHEARSAL_NODE, 'public-key'))
+  ).trim();
   transcript.note(`The public key: ${publicKey}`);
   return publicKey;
 }
@@ -106,18 +108,18 @@ export async function backUpShares({ directory, transcript }: WalletScenarioCont
   transcript.beginStep('backup', `Back up each share to ${BACKUP_THRESHOLD} of its node's 3 custodians`);
   await Promise.all(REHEARSAL_NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
   transcript.note('"shares put --wait" already wrote the backups; this verified them.');
-  const parent = join(WALLET_REHEARSAL_FOLDERS.backups, NORTH_NODE.name);
+  const parent = join(WALLET_REHEARSAL_FOLDERS.backups, LOST_REHEARSAL_NODE.name);
   const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
   if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of epoch ${REFRESHED_EPOCH}`);
   return join(parent, name);
 }
 
-export async function drillBackup(
+export async function runShareBackupDrillStep(
   { directory, people, transcript }: WalletScenarioContext,
   backup: string,
 ): Promise<void> {
   transcript.beginStep('drill', 'Drill: each custodian decrypts their piece of the backup passphrase');
-  const custodians = NORTH_NODE.custodians
+  const custodians = LOST_REHEARSAL_NODE.custodians
     .slice(0, BACKUP_THRESHOLD)
     .map((name) => getSimulatedCustodian(people, name));
   const drill = `quorate shares drill ${backup}`;
@@ -125,7 +127,7 @@ export async function drillBackup(
     custodians.map((one) =>
       transcript.run(
         one.name,
-        `${buildGnupgHomeAssignment(directory, one)} ${drill} ${buildSignerOptions(directory, one)}`,
+        `${buildGnupgHomeEnvPrefix(directory, one)} ${drill} ${buildParticipantSigningFlags(directory, one)}`,
       ),
     ),
   );

@@ -2,17 +2,17 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
-import { missingRules } from '../../vault/auth/capabilities.ts';
+import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { ChildJobExit } from '../../core/programs/child-job.ts';
 import { Secret } from '../../core/secret.ts';
 import type { JobAuthenticator } from '../../credentials/login.ts';
-import { createKvProvider } from '../../credentials/providers/kv.ts';
+import { createKvSecretProvider } from '../../credentials/providers/kv.ts';
 import { parseSecretSelector } from '../../credentials/secret-selector.ts';
 import { findKvMount } from '../../vault/kv/mounts.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { type VaultRequester, readKvV2Entry, type KvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
-import { assertReplacesSecret, parseSecretFields, storeSecretFields } from '../store-fields.ts';
+import { assertRotationChangesSecret, parseSecretFields, storeSecretFields } from '../store-fields.ts';
 
 /** Servers take no larger value. */
 const MAX_SECRET_BYTES = 1 << 20;
@@ -58,7 +58,7 @@ export const command = defineCommand({
       providers: [
         async (run) => {
           secret = await openSecret(run.login, path, context.signal);
-          return createKvProvider({ selectors, templates: new Map(), isWatched: false }, run);
+          return createKvSecretProvider({ selectors, templates: new Map(), isWatched: false }, run);
         },
       ],
       async afterExit(job, end, env) {
@@ -95,7 +95,10 @@ async function openSecret(
 ): Promise<RotatedSecret> {
   const place = await resolveKvLocation(session, path, signal);
   const data = `${place.mount}/data/${place.path}`;
-  const lacking = await missingRules(current.session, [[data, 'read', 'update']], { reading: false, signal });
+  const lacking = await fetchMissingCapabilities(current.session, [[data, 'read', 'update']], {
+    reading: false,
+    signal,
+  });
   if (lacking.length > 0) {
     throw new QuorateError('denied', `this token may not write ${path}, so the program was not started`, {
       hint: `The token needs: path "${data}" { capabilities = ["read", "update"] }`,
@@ -130,7 +133,7 @@ async function store(
   fields: Readonly<Record<string, unknown>>,
   undo: () => Promise<string>,
 ): Promise<number> {
-  assertReplacesSecret(path, read.data, fields);
+  assertRotationChangesSecret(path, read.data, fields);
   try {
     return await context.output.progress('storing the new value', () =>
       storeSecretFields(session, place, read, fields),

@@ -12,10 +12,10 @@ export function describeCustodianQuorum({ kind, threshold, names }: SeparationPr
   return `${threshold} of ${names.length} ${kind} custodians`;
 }
 
-export function describeSmallestSetSize({ size, exact }: SmallestColludingSet): string {
+export function describeColludingSetSize({ size, exact }: SmallestColludingSet): string {
   return exact ? String(size) : `${size} or fewer (too many combinations to check all)`;
 }
 
-export function describeSmallestSetMember({ who, ways }: SmallestColludingSet['people'][number]): string {
+export function describeColludingSetMember({ who, ways }: SmallestColludingSet['people'][number]): string {
   return `${who}: ${ways.map(({ node, kind }) => `${ROLES[kind]} ${node}`).join(', ')}`;
 }

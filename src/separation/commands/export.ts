@@ -100,12 +100,12 @@ async function write(
   output: string,
   key: string | undefined,
 ): Promise<Files> {
-  const [{ serialiseSeparationExport, EXPORT_SIGNATURE_NAMESPACE }, { writeExclusive }, { createHash }] =
+  const [{ serialiseSeparationExport, EXPORT_SIGNATURE_NAMESPACE }, { writeNewFile }, { createHash }] =
     await Promise.all([import('../export-schema.ts'), import('../../core/files/files.ts'), import('node:crypto')]);
   const bytes = new TextEncoder().encode(serialiseSeparationExport(made));
   const sha256 = createHash('sha256').update(bytes).digest('hex');
   if (key === undefined) {
-    await writeExclusive(output, bytes);
+    await writeNewFile(output, bytes);
     return { output, sha256 };
   }
   const { sshKeygen } = await context.programs();
@@ -113,8 +113,8 @@ async function write(
   const file = resolve(context.cwd, key);
   const signed = await sshKeygen.sign({ key: file, namespace: EXPORT_SIGNATURE_NAMESPACE, bytes, signal });
   const signature = `${output}.sig`;
-  await writeExclusive(output, bytes);
-  await writeExclusive(signature, signed);
+  await writeNewFile(output, bytes);
+  await writeNewFile(signature, signed);
   return { output, signature, sha256 };
 }
 

@@ -10,13 +10,13 @@ import {
 } from '../../core/html.ts';
 import {
   groupSimilarBreaches,
-  type UnverifiedItem,
+  type SeparationCoverageGap,
   type SeparationProof,
   type AccessMatrixRow,
 } from '../prove/findings.ts';
-import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import type { WalletTopology, WalletShareLayout } from '../topology.ts';
 import type { SeparationExport } from '../export-schema.ts';
-import { describeCustodianQuorum, describeSmallestSetMember, describeSmallestSetSize } from './custodian-labels.ts';
+import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './custodian-labels.ts';
 
 /** An export as it was found, and who signed it. */
 export interface LoadedSeparationExport {
@@ -75,7 +75,7 @@ function verdict({ breaches, doubts }: SeparationProof): Html {
 
 const ACCESS_LABELS = { read: 'reads', overwrite: 'overwrites', destroy: 'destroys' } as const;
 
-function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: SeparationProof): Html {
+function walletTable({ name, threshold, nodes }: WalletShareLayout, { rows }: SeparationProof): Html {
   const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
   const cell = ({ reach }: AccessMatrixRow, node: string): HtmlContent => {
     const found = reach.find((one) => one.wallet === name && one.node === node);
@@ -112,8 +112,8 @@ function custodyPart(name: string, { custodians, smallestSets }: SeparationProof
   const smallest = smallestSets
     .filter(({ wallet }) => wallet === name)
     .map(
-      (set) => markup`<p>Fewest people who can together reconstruct the key: ${describeSmallestSetSize(set)}</p>
-        <ul>${set.people.map((person) => markup`<li>${describeSmallestSetMember(person)}</li>`)}</ul> `,
+      (set) => markup`<p>Fewest people who can together reconstruct the key: ${describeColludingSetSize(set)}</p>
+        <ul>${set.people.map((person) => markup`<li>${describeColludingSetMember(person)}</li>`)}</ul> `,
     );
   return markup`${rows.length === 0 ? undefined : renderHtmlTable(['Share', 'Also readable by', 'Custodians'], rows)}${smallest}`;
 }
@@ -142,7 +142,7 @@ function listed<T>(items: readonly T[], render: (item: T) => Html): Html | undef
   return items.length === 0 ? undefined : markup`${items.map(render)}`;
 }
 
-function doubtTable(doubts: readonly UnverifiedItem[]): Html | undefined {
+function doubtTable(doubts: readonly SeparationCoverageGap[]): Html | undefined {
   if (doubts.length === 0) return undefined;
   return renderHtmlTable(
     ['Cluster', 'Problem', 'Fix'],

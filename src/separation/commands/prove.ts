@@ -19,8 +19,8 @@ import {
   parseSeparationExport,
   type SeparationExport,
 } from '../export-schema.ts';
-import type { UnverifiedItem, SeparationNote, SeparationProof } from '../prove/findings.ts';
-import type { SealCustodians, TopologyCustodian, WalletTopology, TopologyNode } from '../topology.ts';
+import type { SeparationCoverageGap, SeparationNote, SeparationProof } from '../prove/findings.ts';
+import type { SealCustodians, ConfiguredCustodianIdentity, WalletTopology, NodeShareLocation } from '../topology.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 
 /** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
@@ -86,11 +86,11 @@ export const command = defineCommand({
       [...ages.notes, ...(allowed === undefined ? [SIGNATURES_UNCHECKED] : [])],
     );
     if (values.output !== undefined) {
-      const [{ renderSeparationHtml }, { writeExclusive }] = await Promise.all([
+      const [{ renderSeparationHtml }, { writeNewFile }] = await Promise.all([
         import('./html-report.ts'),
         import('../../core/files/files.ts'),
       ]);
-      await writeExclusive(resolve(context.cwd, values.output), renderSeparationHtml(whole, topology, exports));
+      await writeNewFile(resolve(context.cwd, values.output), renderSeparationHtml(whole, topology, exports));
     }
     return report(context, topology, whole, exports, comparison);
   },
@@ -130,12 +130,14 @@ async function runProof(
     const what = `the policies were not checked with a server: ${comparison.why}`;
     return { proof: { ...proof, notes: [...proof.notes, { code: 'server-not-asked', what }] } };
   }
-  const disagreements = comparison.disagreements.map(({ cluster, policies, path, ours, theirs }): UnverifiedItem => ({
-    code: 'engines-disagree',
-    cluster,
-    what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server reports ${theirs.join(' ')}`,
-    mend: 'This is a bug: please report it.',
-  }));
+  const disagreements = comparison.disagreements.map(
+    ({ cluster, policies, path, ours, theirs }): SeparationCoverageGap => ({
+      code: 'engines-disagree',
+      cluster,
+      what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server reports ${theirs.join(' ')}`,
+      mend: 'This is a bug: please report it.',
+    }),
+  );
   return { proof: { ...proof, doubts: [...proof.doubts, ...disagreements] }, comparison };
 }
 
@@ -168,7 +170,7 @@ const SIGNATURES_UNCHECKED: SeparationNote = {
 
 function withFindings(
   proof: SeparationProof,
-  doubts: readonly UnverifiedItem[],
+  doubts: readonly SeparationCoverageGap[],
   notes: readonly SeparationNote[],
 ): SeparationProof {
   return { ...proof, doubts: [...doubts, ...proof.doubts], notes: [...proof.notes, ...notes] };
@@ -228,9 +230,9 @@ async function readExports(
   context: CommandContext,
   files: readonly string[],
   allowedSigners: string | undefined,
-): Promise<{ readonly exports: readonly LoadedSeparationExport[]; readonly doubts: readonly UnverifiedItem[] }> {
+): Promise<{ readonly exports: readonly LoadedSeparationExport[]; readonly doubts: readonly SeparationCoverageGap[] }> {
   const exports: LoadedSeparationExport[] = [];
-  const doubts: UnverifiedItem[] = [];
+  const doubts: SeparationCoverageGap[] = [];
   for (const file of files) {
     const path = resolve(context.cwd, file);
     const bytes = await readFileWithLimit(path, MAX_EXPORT_BYTES);
@@ -306,7 +308,7 @@ function topologyNode(
   wallet: string,
   name: string,
   { cluster, namespace, mount, auth, role, backup }: DescribedNode,
-): TopologyNode {
+): NodeShareLocation {
   const login = resolveNodeAuth(wallet, name, { role, auth });
   return {
     name,
@@ -320,7 +322,7 @@ function topologyNode(
   };
 }
 
-function toHolder({ name, pgp, ssh }: BackupCustodian): TopologyCustodian {
+function toHolder({ name, pgp, ssh }: BackupCustodian): ConfiguredCustodianIdentity {
   return { name, keys: [pgp.fingerprint, ssh?.fingerprint].filter((key) => key !== undefined) };
 }
 

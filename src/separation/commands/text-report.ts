@@ -2,13 +2,13 @@ import { formatCount, wrapWithHangingIndent, formatTable, wrapLines } from '../.
 import {
   groupSimilarBreaches,
   type SeparationBreach,
-  type UnverifiedItem,
+  type SeparationCoverageGap,
   type SeparationProof,
   type AccessMatrixRow,
 } from '../prove/findings.ts';
-import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import type { WalletTopology, WalletShareLayout } from '../topology.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
-import { describeCustodianQuorum, describeSmallestSetMember, describeSmallestSetSize } from './custodian-labels.ts';
+import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './custodian-labels.ts';
 
 const LINE_WIDTH_COLUMNS = 80;
 /** Rows that are shown of those that break nothing, and findings of one kind. */
@@ -36,7 +36,7 @@ export function formatSeparationProof(
 }
 
 function walletLines(
-  { name, threshold, nodes }: TopologyWallet,
+  { name, threshold, nodes }: WalletShareLayout,
   { rows, breaches }: SeparationProof,
   paint: TextColours,
 ): string[] {
@@ -78,11 +78,11 @@ function custodyLines(name: string, { custodians, smallestSets }: SeparationProo
     .filter(({ wallet }) => wallet === name)
     .flatMap((set) => [
       ...wrapLines(
-        `fewest people who can together reconstruct the key: ${describeSmallestSetSize(set)}`,
+        `fewest people who can together reconstruct the key: ${describeColludingSetSize(set)}`,
         LINE_WIDTH_COLUMNS,
         '',
       ),
-      ...set.people.flatMap((person) => wrapLines(describeSmallestSetMember(person), LINE_WIDTH_COLUMNS, '  ')),
+      ...set.people.flatMap((person) => wrapLines(describeColludingSetMember(person), LINE_WIDTH_COLUMNS, '  ')),
     ]);
   return [quorums, smallest].flatMap((lines) => (lines.length === 0 ? [] : [...lines, '']));
 }
@@ -127,7 +127,7 @@ function breachLines({ code, what, ways, mend }: SeparationBreach, paint: TextCo
   ];
 }
 
-function doubtLines({ code, what, mend }: UnverifiedItem, paint: TextColours): string[] {
+function doubtLines({ code, what, mend }: SeparationCoverageGap, paint: TextColours): string[] {
   return [
     ...wrapWithHangingIndent(`${paint.warn('UNREAD')}  `, `${what} (${code})`),
     ...wrapLines(`hint: ${mend}`, LINE_WIDTH_COLUMNS, '  '),

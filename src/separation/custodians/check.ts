@@ -2,7 +2,7 @@ import type { SeparationBreach, SeparationNote, SeparationProof, SmallestColludi
 import type { PrincipalOwner } from '../prove/principal-owners.ts';
 import type { IdentityProfile } from '../prove/identity-matching.ts';
 import type { ClusterAccessModel } from '../prove/cluster-model.ts';
-import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import type { WalletTopology, WalletShareLayout } from '../topology.ts';
 import { CustodianIdentityResolver } from './identities.ts';
 import { findCustodianOverlaps } from './overlaps.ts';
 import { listCustodianQuorums, type CustodianQuorum } from './quorums.ts';
@@ -54,7 +54,7 @@ function toAccess(
 
 /** Lists, for each node, the people who read its share by a login. Machines, jobs and bare tokens are not people. */
 function listReaders(
-  wallet: TopologyWallet,
+  wallet: WalletShareLayout,
   persons: readonly PrincipalOwner[],
   identities: CustodianIdentityResolver,
 ): readonly ShareAccessGroup[] {
@@ -96,7 +96,7 @@ function noteCustodianLogins(
 
 /** One person who fills a quorum alone and reads the other shares by logins. Other checks report the unmixed cases. */
 function findLoneCustodian(
-  { name: wallet, threshold }: TopologyWallet,
+  { name: wallet, threshold }: WalletShareLayout,
   smallest: SmallestColludingSet | undefined,
 ): readonly SeparationBreach[] {
   const [person, second] = smallest?.people ?? [];

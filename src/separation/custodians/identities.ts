@@ -1,17 +1,17 @@
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
-import { linkIdentityNames } from '../prove/principal-owners.ts';
-import { type IdentityNameSets, type IdentityProfile, buildPersonProfile } from '../prove/identity-matching.ts';
-import type { TopologyCustodian, WalletTopology } from '../topology.ts';
+import { groupNamesOfSamePerson } from '../prove/principal-owners.ts';
+import { type SamePersonNameSets, type IdentityProfile, buildPersonProfile } from '../prove/identity-matching.ts';
+import type { ConfiguredCustodianIdentity, WalletTopology } from '../topology.ts';
 
 /** Decides which custodians and logins are one person: by name, by `people` in quorate.yaml, by entity, or by key. */
 export class CustodianIdentityResolver {
-  readonly #names: IdentityNameSets;
+  readonly #names: SamePersonNameSets;
 
   /** @param logins the names of all logins and entities in the exports. */
   constructor({ wallets, custodians, people = [] }: WalletTopology, logins: readonly IdentityProfile[]) {
     const backups = wallets.flatMap(({ nodes }) => nodes.flatMap(({ backup }) => backup ?? []));
     const holders = [...custodians, ...backups].flatMap((one) => one.holders);
-    this.#names = linkIdentityNames([
+    this.#names = groupNamesOfSamePerson([
       ...logins,
       ...people.map((names) => buildPersonProfile(names.flatMap(listSpellings))),
       ...holders.map(describeCustodian),
@@ -19,7 +19,7 @@ export class CustodianIdentityResolver {
   }
 
   /** Returns a value that is equal for all entries of one person. */
-  identifyHolder(holder: TopologyCustodian): string {
+  identifyHolder(holder: ConfiguredCustodianIdentity): string {
     return this.identifyLogin(describeCustodian(holder)) ?? holder.name;
   }
 
@@ -30,7 +30,7 @@ export class CustodianIdentityResolver {
   }
 }
 
-function describeCustodian({ name, keys }: TopologyCustodian): IdentityProfile {
+function describeCustodian({ name, keys }: ConfiguredCustodianIdentity): IdentityProfile {
   const whom = buildPersonProfile(listSpellings(name));
   return { ...whom, names: [...(whom.names ?? []), ...keys.map((key) => `key ${key}`)] };
 }

@@ -1,5 +1,11 @@
 import type { ClusterAccessModel } from '../prove/cluster-model.ts';
-import type { SealCustodians, TopologyCustodian, WalletTopology, TopologyNode, TopologyWallet } from '../topology.ts';
+import type {
+  SealCustodians,
+  ConfiguredCustodianIdentity,
+  WalletTopology,
+  NodeShareLocation,
+  WalletShareLayout,
+} from '../topology.ts';
 
 /** Custodians of whom `threshold` together can read one node's share. */
 export interface CustodianQuorum {
@@ -9,7 +15,7 @@ export interface CustodianQuorum {
   /** The seal's name, or the node's for a backup. Nodes behind one seal have the same source. */
   readonly source: string;
   readonly threshold: number;
-  readonly holders: readonly TopologyCustodian[];
+  readonly holders: readonly ConfiguredCustodianIdentity[];
 }
 
 export function formatSealName({ cluster, namespace }: Pick<SealCustodians, 'cluster' | 'namespace'>): string {
@@ -18,7 +24,7 @@ export function formatSealName({ cluster, namespace }: Pick<SealCustodians, 'clu
 
 /** Names the innermost seal in front of a node's store. */
 export function findNodeSealName(
-  { cluster, namespace }: TopologyNode,
+  { cluster, namespace }: NodeShareLocation,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
 ): string {
   const inside = worlds
@@ -29,7 +35,7 @@ export function findNodeSealName(
 
 /** Lists each node's seal quorum, where its roster is known, and its backup quorum, where it has one. */
 export function listCustodianQuorums(
-  { nodes }: TopologyWallet,
+  { nodes }: WalletShareLayout,
   { custodians }: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
 ): readonly CustodianQuorum[] {

@@ -1,4 +1,4 @@
-import type { UnverifiedItem } from '../prove/findings.ts';
+import type { SeparationCoverageGap } from '../prove/findings.ts';
 import type { ClusterAccessModel } from '../prove/cluster-model.ts';
 import type { WalletTopology } from '../topology.ts';
 import { findNodeSealName, formatSealName } from './quorums.ts';
@@ -7,8 +7,8 @@ import { findNodeSealName, formatSealName } from './quorums.ts';
 export function findUnverifiedRosters(
   { wallets, custodians }: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly UnverifiedItem[] {
-  const doubts: UnverifiedItem[] = [];
+): readonly SeparationCoverageGap[] {
+  const doubts: SeparationCoverageGap[] = [];
   const known = new Set(custodians.map(formatSealName));
   for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findNodeSealName(node, worlds))))) {
     if (known.has(seal)) continue;

@@ -1,24 +1,24 @@
 import type { WalletNodeRef, WalletTopology } from '../topology.ts';
 import type { NamespacedPolicyRule } from '../policy/acl.ts';
 import { CAPABILITY_BITS } from '../policy/parse.ts';
-import { type PermissionEffect, certRoleTrustsCa, type ShareOperation } from './sensitive-endpoints.ts';
+import { type SensitiveEndpointEffect, certRoleTrustsCa, type ShareOperation } from './sensitive-endpoints.ts';
 import type { PolicyEvaluator, EffectivePermission } from './policy-evaluator.ts';
 import {
   tokenRoleAllowsPolicy,
-  listEntityBaseCredentials,
+  listEntityCredentialsWithoutRolePolicies,
   hasTokenRolePolicyLists,
   listTokenRoleCredentials,
 } from './role-credentials.ts';
 import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
 import { DenyRemovalSearch } from './removal/deny-removal-search.ts';
-import { joinAccessSteps, type ObtainedCredential, type AccessStep } from './access-steps.ts';
+import { joinAccessSteps, type TokenWithAccessSteps, type AccessStep } from './access-steps.ts';
 import {
-  type ModelledCredential,
+  type SimulatedVaultToken,
   getPolicyName,
   getPolicyNamespace,
   type NamespacedRole,
-  type PolicyKey,
-  buildPolicyKey,
+  type NamespacedPolicyName,
+  buildNamespacedPolicyName,
   type ClusterAccessModel,
 } from './cluster-model.ts';
 
@@ -44,11 +44,11 @@ export class AccessPathSearch {
   readonly #nodes: readonly (WalletNodeRef & { readonly namespace: string; readonly mount: string })[];
   readonly #ways = new Map<string, ShareAccessPath>();
   readonly #seen = new Set<string>();
-  readonly #queue: ObtainedCredential[] = [];
-  readonly #visited: ObtainedCredential[] = [];
+  readonly #queue: TokenWithAccessSteps[] = [];
+  readonly #visited: TokenWithAccessSteps[] = [];
   readonly #removals: DenyRemovalSearch;
   /** What takes two credentials: asked of each that there is, and of each that comes. */
-  readonly #pending = new Map<string, (other: ObtainedCredential) => void>();
+  readonly #pending = new Map<string, (other: TokenWithAccessSteps) => void>();
   /** Namespaces in which any policy can be had, and those in which everything can. */
   readonly #policies = new Set<string>();
   readonly #attachable: {
@@ -58,7 +58,7 @@ export class AccessPathSearch {
   }[] = [];
   readonly #admin = new Set<string>();
   /** Policies that can be written and that nobody holds. */
-  readonly #written = new Map<PolicyKey, readonly AccessStep[]>();
+  readonly #written = new Map<NamespacedPolicyName, readonly AccessStep[]>();
 
   constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator, { wallets }: WalletTopology) {
     this.#world = world;
@@ -76,8 +76,8 @@ export class AccessPathSearch {
    * @param editors the same person's other credentials, which can remove a deny from these.
    */
   from(
-    credentials: readonly ModelledCredential[],
-    editors: readonly ModelledCredential[] = [],
+    credentials: readonly SimulatedVaultToken[],
+    editors: readonly SimulatedVaultToken[] = [],
   ): readonly ShareAccessPath[] {
     for (const credential of editors) this.#removals.addEditor({ credential, trail: [] });
     for (const credential of credentials) this.#push(credential, []);
@@ -96,7 +96,7 @@ export class AccessPathSearch {
     return this.#ways.size === this.#nodes.length * ALL_OPERATIONS.length;
   }
 
-  #push(credential: ModelledCredential, trail: readonly AccessStep[]): void {
+  #push(credential: SimulatedVaultToken, trail: readonly AccessStep[]): void {
     if (!this.#evaluator.leads(credential)) return;
     const key = this.#evaluator.searchKey(credential);
     if (this.#seen.has(key)) return;
@@ -104,7 +104,7 @@ export class AccessPathSearch {
     this.#queue.push({ credential, trail });
   }
 
-  #visit(open: ObtainedCredential): void {
+  #visit(open: TokenWithAccessSteps): void {
     const { credential, trail } = open;
     this.#visited.push(open);
     for (const meet of this.#pending.values()) meet(open);
@@ -119,7 +119,7 @@ export class AccessPathSearch {
     }
   }
 
-  #apply(finding: EffectivePermission, credential: ModelledCredential, trail: readonly AccessStep[]): void {
+  #apply(finding: EffectivePermission, credential: SimulatedVaultToken, trail: readonly AccessStep[]): void {
     const { effect, path, rule } = finding;
     const step = (text: string): readonly AccessStep[] => [...trail, { text, rule }];
     switch (effect.kind) {
@@ -136,7 +136,10 @@ export class AccessPathSearch {
         this.#takePolicies(effect.namespace, step(`grants itself policies with ${formatPlaceholderPath(path)}`));
         break;
       case 'writes':
-        this.#write(buildPolicyKey(effect.namespace, effect.name), step(`writes ${formatPlaceholderPath(path)}`));
+        this.#write(
+          buildNamespacedPolicyName(effect.namespace, effect.name),
+          step(`writes ${formatPlaceholderPath(path)}`),
+        );
         break;
       case 'edits':
         // `DenyRemovalSearch` has taken note of the credential.
@@ -234,7 +237,7 @@ export class AccessPathSearch {
   }
 
   /** A text of its own choice in a policy that somebody holds, or that it can take. */
-  #write(key: PolicyKey, trail: readonly AccessStep[]): void {
+  #write(key: NamespacedPolicyName, trail: readonly AccessStep[]): void {
     const namespace = getPolicyNamespace(key);
     const taken = this.#attachable.find((one) => one.namespace === namespace && one.accepts(getPolicyName(key)));
     if (this.#world.held.has(key)) this.#becomeAdmin(namespace, trail);
@@ -243,14 +246,14 @@ export class AccessPathSearch {
   }
 
   /** Asks each credential that there is, and each that comes; once for all that is called the same. */
-  #meet(name: string, meet: (other: ObtainedCredential) => void): void {
+  #meet(name: string, meet: (other: TokenWithAccessSteps) => void): void {
     if (this.#pending.has(name)) return;
     this.#pending.set(name, meet);
     for (const open of [...this.#visited]) meet(open);
   }
 
   /** With `maker`, and any other credential: any policy of the namespace, where both together get it. */
-  #together(what: string, namespace: string, maker: ObtainedCredential, by: typeof escalateViaTokenRole): void {
+  #together(what: string, namespace: string, maker: TokenWithAccessSteps, by: typeof escalateViaTokenRole): void {
     const meet = by(this.#world, this.#evaluator, namespace, maker);
     this.#meet(`${what} ${namespace} ${this.#evaluator.keyOf(maker.credential)}`, (user) => {
       const steps = this.#policies.has(namespace) ? undefined : meet(user);
@@ -265,18 +268,18 @@ export class AccessPathSearch {
   #enterMount(accessor: string, trail: readonly AccessStep[]): void {
     for (const role of this.#world.rolesAt(accessor)) this.#logIn(role, trail);
     for (const entity of this.#world.entitiesAt(accessor)) {
-      for (const one of listEntityBaseCredentials(entity)) this.#push(one, trail);
+      for (const one of listEntityCredentialsWithoutRolePolicies(entity)) this.#push(one, trail);
     }
   }
 
   #takeIdentity(
-    effect: PermissionEffect & { readonly kind: 'entities' | 'groups' },
+    effect: SensitiveEndpointEffect & { readonly kind: 'entities' | 'groups' },
     trail: readonly AccessStep[],
   ): void {
     if (effect.kind === 'entities') {
       for (const entity of this.#world.entities()) {
         if (entity.namespace !== effect.namespace) continue;
-        for (const one of listEntityBaseCredentials(entity)) this.#push(one, trail);
+        for (const one of listEntityCredentialsWithoutRolePolicies(entity)) this.#push(one, trail);
       }
       return;
     }
@@ -290,7 +293,7 @@ export class AccessPathSearch {
   #makeChildren(
     { namespace, orphan }: { readonly namespace: string; readonly orphan: boolean },
     { sudo }: EffectivePermission,
-    credential: ModelledCredential,
+    credential: SimulatedVaultToken,
     trail: readonly AccessStep[],
   ): void {
     if (sudo) this.#takePolicies(namespace, trail);
@@ -327,8 +330,8 @@ function escalateViaTokenRole(
   _world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   namespace: string,
-  maker: ObtainedCredential,
-): (user: ObtainedCredential) => readonly AccessStep[] | undefined {
+  maker: TokenWithAccessSteps,
+): (user: TokenWithAccessSteps) => readonly AccessStep[] | undefined {
   const [roles, create] = [`${namespace}auth/token/roles/`, `${namespace}auth/token/create/`];
   const own = evaluator.names(maker.credential, parseApiPathPattern(`${roles}{}`));
   return (user) => {
@@ -349,8 +352,8 @@ function escalateViaNewAuthMethod(
   world: ClusterAccessModel,
   evaluator: PolicyEvaluator,
   namespace: string,
-  maker: ObtainedCredential,
-): (user: ObtainedCredential) => readonly AccessStep[] | undefined {
+  maker: TokenWithAccessSteps,
+): (user: TokenWithAccessSteps) => readonly AccessStep[] | undefined {
   const mounts = `${namespace}sys/auth/`;
   // An auth method that can be disabled can be replaced by one of another type.
   const there = (world.namespace(namespace)?.auth ?? []).filter(
@@ -377,7 +380,7 @@ function escalateViaNewAuthMethod(
 
 function writesLogin(
   evaluator: PolicyEvaluator,
-  credential: ModelledCredential,
+  credential: SimulatedVaultToken,
   mount: string,
 ): AccessStep | undefined {
   for (const kind of ['role/{}', 'users/{...}', 'certs/{}', 'groups/{...}', 'cel/role/{}']) {

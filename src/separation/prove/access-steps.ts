@@ -1,5 +1,5 @@
 import type { NamespacedPolicyRule } from '../policy/acl.ts';
-import type { ModelledCredential } from './cluster-model.ts';
+import type { SimulatedVaultToken } from './cluster-model.ts';
 
 /** One step of the chain that leads to a share. */
 export interface AccessStep {
@@ -10,8 +10,8 @@ export interface AccessStep {
 }
 
 /** A credential, and the steps that obtain it. */
-export interface ObtainedCredential {
-  readonly credential: ModelledCredential;
+export interface TokenWithAccessSteps {
+  readonly credential: SimulatedVaultToken;
   readonly trail: readonly AccessStep[];
 }
 

@@ -12,22 +12,22 @@ import { parseAclPolicy } from '../policy/parse.ts';
 import type { PolicyTemplateEntity, PolicyTemplateOptions } from '../policy/template.ts';
 
 /** A policy in its namespace: `team/a/|node-1`. */
-export type PolicyKey = string;
+export type NamespacedPolicyName = string;
 
-export const buildPolicyKey = (namespace: string, name: string): PolicyKey =>
+export const buildNamespacedPolicyName = (namespace: string, name: string): NamespacedPolicyName =>
   `${namespace}|${name.trim().toLowerCase()}`;
-export const getPolicyNamespace = (key: PolicyKey): string => key.slice(0, key.indexOf('|'));
-export const getPolicyName = (key: PolicyKey): string => key.slice(key.indexOf('|') + 1);
+export const getPolicyNamespace = (key: NamespacedPolicyName): string => key.slice(0, key.indexOf('|'));
+export const getPolicyName = (key: NamespacedPolicyName): string => key.slice(key.indexOf('|') + 1);
 
 export interface ParsedPolicy {
-  readonly key: PolicyKey;
+  readonly key: NamespacedPolicyName;
   readonly allow: PolicyTemplateOptions;
   /** Without those that had expired when the export was made. */
   readonly rules: readonly NamespacedPolicyRule[];
 }
 
 /** Names a rule among all of a cluster. */
-export const buildRuleKey = ({ namespace, policy, path, written = path }: NamespacedPolicyRule): string =>
+export const buildPolicyRuleId = ({ namespace, policy, path, written = path }: NamespacedPolicyRule): string =>
   [namespace, policy, written].join(' ');
 
 export interface NamespacedRole extends ExportedRole {
@@ -37,7 +37,7 @@ export interface NamespacedRole extends ExportedRole {
 }
 
 /** The name by which the server knows everybody who logs in by the role, where that is one name. */
-export function getFixedAliasName({ type, kind, name, roleId }: NamespacedRole): string | undefined {
+export function getRoleEntityAliasName({ type, kind, name, roleId }: NamespacedRole): string | undefined {
   if (type === 'approle') return roleId;
   return kind === 'user' ? name : undefined;
 }
@@ -46,20 +46,20 @@ export interface ResolvedEntity {
   readonly entity: ExportedEntity;
   readonly namespace: string;
   /** From the entity itself and all groups that it is in, directly or not. */
-  readonly policies: readonly PolicyKey[];
+  readonly policies: readonly NamespacedPolicyName[];
   readonly template: PolicyTemplateEntity;
 }
 
 /** One cluster as its export tells it, looked up from every side. */
 export class ClusterAccessModel {
   readonly export: SeparationExport;
-  readonly policies = new Map<PolicyKey, ParsedPolicy>();
+  readonly policies = new Map<NamespacedPolicyName, ParsedPolicy>();
   /** Policies whose text could not be understood. */
-  readonly strange: { readonly key: PolicyKey; readonly why: string }[] = [];
+  readonly strange: { readonly key: NamespacedPolicyName; readonly why: string }[] = [];
   readonly roles: readonly NamespacedRole[];
   readonly groups: readonly { readonly group: ExportedGroup; readonly namespace: string }[];
   /** Policies that somebody has, or can be given by what stands in the export. */
-  readonly held = new Set<PolicyKey>();
+  readonly held = new Set<NamespacedPolicyName>();
   readonly #entities = new Map<string, ResolvedEntity>();
   readonly #byAccessor = new Map<string, ResolvedEntity[]>();
   readonly #byAlias = new Map<string, ResolvedEntity[]>();
@@ -74,9 +74,9 @@ export class ClusterAccessModel {
   readonly #groupsById = new Map<string, { readonly group: ExportedGroup; readonly namespace: string }>();
 
   /** Policies that are not as the export has them, for a change is tried. */
-  readonly changed = new Set<PolicyKey>();
+  readonly changed = new Set<NamespacedPolicyName>();
 
-  /** @param without a rule that is left out, by `buildRuleKey`. */
+  /** @param without a rule that is left out, by `buildPolicyRuleId`. */
   constructor(exported: SeparationExport, without?: string) {
     this.export = exported;
     const { namespaces } = exported;
@@ -87,7 +87,7 @@ export class ClusterAccessModel {
     }
     this.roles = namespaces.flatMap(listNamespacedRoles);
     this.#rolesAt = Map.groupBy(this.roles, ({ accessor }) => accessor);
-    const open = this.roles.filter((role) => getFixedAliasName(role) === undefined && role.kind !== 'token');
+    const open = this.roles.filter((role) => getRoleEntityAliasName(role) === undefined && role.kind !== 'token');
     this.#openRolesAt = Map.groupBy(open, ({ accessor }) => accessor);
     this.groups = namespaces.flatMap((one) => one.groups.map((group) => ({ group, namespace: one.path })));
     for (const placed of this.groups) {
@@ -144,8 +144,8 @@ export class ClusterAccessModel {
   }
 
   /** The policies of a group's members: its own, and those of the groups that it is in. */
-  groupPolicies(id: string): readonly PolicyKey[] {
-    return this.#upwards([id]).flatMap(({ group, namespace }) => buildPolicyKeys(namespace, group.policies));
+  groupPolicies(id: string): readonly NamespacedPolicyName[] {
+    return this.#upwards([id]).flatMap(({ group, namespace }) => buildNamespacedPolicyNames(namespace, group.policies));
   }
 
   directGroups(entityId: string): ClusterAccessModel['groups'] {
@@ -158,12 +158,12 @@ export class ClusterAccessModel {
 
   #readPolicies({ path, policies }: ExportedNamespace, now: number, without: string | undefined): void {
     for (const { name, text, slashes, wildcards } of policies) {
-      const key = buildPolicyKey(path, name);
+      const key = buildNamespacedPolicyName(path, name);
       try {
         const all = parseAclPolicy(text, name)
           .filter(({ expires }) => expires === undefined || expires > now)
           .map((rule): NamespacedPolicyRule => ({ ...rule, policy: name, namespace: path, written: rule.path }));
-        const rules = without === undefined ? all : all.filter((rule) => buildRuleKey(rule) !== without);
+        const rules = without === undefined ? all : all.filter((rule) => buildPolicyRuleId(rule) !== without);
         if (rules.length < all.length) this.changed.add(key);
         this.policies.set(key, { key, allow: { slashes, wildcards }, rules });
       } catch (error) {
@@ -179,8 +179,8 @@ export class ClusterAccessModel {
       for (const entity of entities) {
         const groups = this.#upwards(this.#memberships.get(entity.id) ?? []);
         const policies = [
-          ...buildPolicyKeys(path, entity.policies),
-          ...groups.flatMap(({ group, namespace }) => buildPolicyKeys(namespace, group.policies)),
+          ...buildNamespacedPolicyNames(path, entity.policies),
+          ...groups.flatMap(({ group, namespace }) => buildNamespacedPolicyNames(namespace, group.policies)),
         ];
         const template = {
           ...entity,
@@ -205,7 +205,7 @@ export class ClusterAccessModel {
 
   #collectHeld(): void {
     const add = (namespace: string, names: readonly string[]): void => {
-      for (const key of buildPolicyKeys(namespace, names)) this.held.add(key);
+      for (const key of buildNamespacedPolicyNames(namespace, names)) this.held.add(key);
     };
     for (const { namespace, policies, identityPolicies } of this.export.tokens) {
       add(namespace, policies);
@@ -222,8 +222,11 @@ export class ClusterAccessModel {
   }
 }
 
-export function buildPolicyKeys(namespace: string, names: readonly string[]): readonly PolicyKey[] {
-  return names.map((name) => buildPolicyKey(namespace, name));
+export function buildNamespacedPolicyNames(
+  namespace: string,
+  names: readonly string[],
+): readonly NamespacedPolicyName[] {
+  return names.map((name) => buildNamespacedPolicyName(namespace, name));
 }
 
 function listNamespacedRoles({ path, auth, roles }: ExportedNamespace): readonly NamespacedRole[] {
@@ -241,11 +244,11 @@ function append<V>(map: Map<string, V[]>, key: string, value: V): void {
 }
 
 /** What somebody holds at one moment: a token's own policies, and those of who it belongs to. */
-export interface ModelledCredential {
+export interface SimulatedVaultToken {
   /** Where the token lives: a token without sudo makes others only there. */
   readonly namespace: string;
-  readonly token: readonly PolicyKey[];
-  readonly identity: readonly PolicyKey[];
+  readonly token: readonly NamespacedPolicyName[];
+  readonly identity: readonly NamespacedPolicyName[];
   readonly entity?: ResolvedEntity;
   /** The role by which the holder can log in again; none for a bare token. */
   readonly role?: NamespacedRole;

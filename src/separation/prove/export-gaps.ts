@@ -1,8 +1,8 @@
 import { isLegacyExport, type SeparationExport } from '../export-schema.ts';
 import { formatDuration } from '../../core/duration.ts';
-import type { WalletTopology, TopologyNode } from '../topology.ts';
+import type { WalletTopology, NodeShareLocation } from '../topology.ts';
 import { certRoleTrustsCa } from './sensitive-endpoints.ts';
-import type { UnverifiedItem, SeparationNote } from './findings.ts';
+import type { SeparationCoverageGap, SeparationNote } from './findings.ts';
 import type { PrincipalAccess } from './principal-owners.ts';
 import { isNodeRole } from './principals.ts';
 import { getPolicyName, type ClusterAccessModel } from './cluster-model.ts';
@@ -12,9 +12,9 @@ import { formatUtcMinute } from '../../core/text-layout.ts';
 export function findExportGaps(
   topology: WalletTopology,
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly UnverifiedItem[] {
+): readonly SeparationCoverageGap[] {
   const nodes = topology.wallets.flatMap((wallet) => wallet.nodes);
-  const doubts: UnverifiedItem[] = [];
+  const doubts: SeparationCoverageGap[] = [];
   for (const cluster of new Set(nodes.map((node) => node.cluster))) {
     const world = worlds.get(cluster);
     if (world === undefined) {
@@ -34,7 +34,7 @@ export function findExportGaps(
 function findClusterMismatch(
   { export: { cluster, clusterId } }: ClusterAccessModel,
   pinned = clusterId,
-): readonly UnverifiedItem[] {
+): readonly SeparationCoverageGap[] {
   if (pinned === clusterId) return [];
   const what = `the export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
   return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
@@ -52,8 +52,8 @@ export function checkExportAges(
   exports: readonly Pick<SeparationExport, 'cluster' | 'to'>[],
   now: number,
   oldest?: number,
-): { readonly doubts: readonly UnverifiedItem[]; readonly notes: readonly SeparationNote[] } {
-  const found = exports.flatMap(({ cluster, to }): readonly UnverifiedItem[] => {
+): { readonly doubts: readonly SeparationCoverageGap[]; readonly notes: readonly SeparationNote[] } {
+  const found = exports.flatMap(({ cluster, to }): readonly SeparationCoverageGap[] => {
     const age = (now - Date.parse(to)) / 1000;
     if (age >= -MAX_CLOCK_SKEW_SECONDS && age <= (oldest ?? DAY_SECONDS)) return [];
     const time = `${formatUtcMinute(to)} UTC`;
@@ -70,7 +70,7 @@ export function checkExportAges(
 }
 
 /** Who lets whom in, where that matters and is not in the export: the first version had no place for it. */
-function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopology): readonly UnverifiedItem[] {
+function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
   const { cluster, namespaces } = world.export;
   const byCertificate = world.roles.some(({ type }) => type === 'cert');
   const hasAuthority = namespaces.some(({ mounts }) => mounts.some(({ type }) => type === 'pki'));
@@ -92,10 +92,10 @@ function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopolog
   }));
 }
 
-function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopology): readonly UnverifiedItem[] {
+function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
   const { cluster, scope, unread } = world.export;
   const mend = 'Export it again with a token that has the policy from quorate separation export --print-policy.';
-  const whole: readonly UnverifiedItem[] =
+  const whole: readonly SeparationCoverageGap[] =
     scope === ''
       ? []
       : [
@@ -109,13 +109,13 @@ function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopolo
   return [
     ...whole,
     ...findMissingTrustData(world, topology),
-    ...unread.map(({ namespace, path, why }): UnverifiedItem => ({
+    ...unread.map(({ namespace, path, why }): SeparationCoverageGap => ({
       code: 'export-partial',
       cluster,
       what: `${namespace}${path} could not be read: ${why}`,
       mend,
     })),
-    ...world.strange.map(({ key, why }): UnverifiedItem => ({
+    ...world.strange.map(({ key, why }): SeparationCoverageGap => ({
       code: 'policy-strange',
       cluster,
       what: `policy ${getPolicyName(key)} is not valid: ${why}`,
@@ -126,8 +126,8 @@ function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopolo
 
 function findMissingStores(
   world: ClusterAccessModel,
-  { name, cluster, namespace, mount }: TopologyNode,
-): readonly UnverifiedItem[] {
+  { name, cluster, namespace, mount }: NodeShareLocation,
+): readonly SeparationCoverageGap[] {
   const place = world.namespace(namespace);
   if (place === undefined) {
     const what = `${name} stores its share in ${namespace}, which is not in the export of ${cluster}`;
@@ -157,7 +157,7 @@ function findMissingStores(
 export function findCrossClusterCaTrust(
   all: readonly PrincipalAccess[],
   worlds: ReadonlyMap<string, ClusterAccessModel>,
-): readonly UnverifiedItem[] {
+): readonly SeparationCoverageGap[] {
   return all.flatMap(({ principal: { cluster, name, role }, ways }) => {
     if (role?.type !== 'cert' || ways.length === 0) return [];
     const others = [...worlds.values()].filter((world) => world.export.cluster !== cluster);
@@ -165,7 +165,7 @@ export function findCrossClusterCaTrust(
       namespaces.flatMap(({ path, mounts }) =>
         mounts
           .filter(({ type, signs }) => type === 'pki' && certRoleTrustsCa(role, signs))
-          .map((mount): UnverifiedItem => ({
+          .map((mount): SeparationCoverageGap => ({
             code: 'logins-uncertain',
             cluster,
             what: `${name} may accept certificates issued at ${path}${mount.path} on ${other}`,

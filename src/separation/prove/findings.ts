@@ -51,7 +51,7 @@ export interface ReportedAccessPath {
 export interface SuggestedFix {
   readonly cluster: string;
   readonly text: string;
-  /** As `buildRuleKey` names it. */
+  /** As `buildPolicyRuleId` names it. */
   readonly rule?: string;
   /** By its name. */
   readonly principal?: string;
@@ -71,7 +71,7 @@ export interface SeparationBreach {
   readonly changes?: readonly SuggestedFix[];
 }
 
-export interface UnverifiedItem {
+export interface SeparationCoverageGap {
   readonly code: UnverifiedCode;
   readonly cluster: string;
   readonly what: string;
@@ -115,7 +115,7 @@ export interface SmallestColludingSet {
 
 export interface SeparationProof {
   readonly breaches: readonly SeparationBreach[];
-  readonly doubts: readonly UnverifiedItem[];
+  readonly doubts: readonly SeparationCoverageGap[];
   readonly notes: readonly SeparationNote[];
   readonly rows: readonly AccessMatrixRow[];
   readonly custodians: readonly ReportedQuorum[];

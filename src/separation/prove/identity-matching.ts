@@ -11,7 +11,7 @@ export interface IdentityProfile {
   /** A token has several names of its owner: a role that asks for another of them can let in the same one. */
   readonly isCalledOtherwise?: true;
   readonly kinds: readonly IdentityKind[];
-  readonly marks: IdentityConstraints;
+  readonly marks: LoginConstraints;
 }
 
 /** A machine has a secret of one cluster; a job and a person have what somebody else signs, or what they know. */
@@ -80,7 +80,7 @@ export function buildRoleProfile(world: ClusterAccessModel, role: NamespacedRole
   return buildClaimsProfile(role, trusts);
 }
 
-function serviceAccount(bound: NamespacedRole['bound']): IdentityConstraints {
+function serviceAccount(bound: NamespacedRole['bound']): LoginConstraints {
   const [names, namespaces] = [bound['bound_service_account_names'], bound['bound_service_account_namespaces']];
   // A selector lets in namespaces that are not named.
   const open = bound['bound_service_account_namespace_selector'] !== undefined;
@@ -121,7 +121,7 @@ function buildClaimsProfile({ bound, type }: NamespacedRole, trusts: readonly st
 }
 
 /** An issuer is told by its name or by its keys: only what is told in the same way can be compared. */
-function issuerMarks(trusts: readonly string[] = []): IdentityConstraints {
+function issuerMarks(trusts: readonly string[] = []): LoginConstraints {
   const [names, keys] = ['issuer:', 'key:'].map((start) => trusts.filter((one) => one.startsWith(start)));
   return {
     ...(names === undefined || names.length === 0 ? {} : { issuer: names }),
@@ -182,10 +182,10 @@ function trustsOf(world: ClusterAccessModel, accessor: string): readonly string[
  * What is so of whom a login lets in: for each mark the values of which they have one, where `*` is any text. What is not
  * marked can be anything: what is not known separates nobody.
  */
-export type IdentityConstraints = Readonly<Record<string, readonly string[]>>;
+export type LoginConstraints = Readonly<Record<string, readonly string[]>>;
 
-export interface ConstrainedIdentity {
-  readonly marks: IdentityConstraints;
+export interface IdentityWithLoginConstraints {
+  readonly marks: LoginConstraints;
 }
 
 /** How many steps a search may take before it gives up. */
@@ -203,7 +203,7 @@ interface CompatibleIdentitySets<T> {
  * All logins that can be one somebody's together, in every way in which marks separate some. Sets that are not
  * `enough` are not looked into.
  */
-export function groupCompatibleIdentities<T extends ConstrainedIdentity>(
+export function groupCompatibleIdentities<T extends IdentityWithLoginConstraints>(
   all: readonly T[],
   enough: (some: readonly T[]) => boolean,
 ): CompatibleIdentitySets<T> {
@@ -226,7 +226,7 @@ export function groupCompatibleIdentities<T extends ConstrainedIdentity>(
 
 /** The mark that most have, of those that separate some. */
 function findSeparatingConstraint(
-  some: readonly ConstrainedIdentity[],
+  some: readonly IdentityWithLoginConstraints[],
   settled: readonly string[],
 ): string | undefined {
   const counts = new Map<string, { count: number; readonly values: Set<string> }>();
@@ -247,7 +247,7 @@ function findSeparatingConstraint(
  * Who is let in for each value of a mark. A text that several globs allow is looked at by the narrowest of them: a wider
  * one lets it in too.
  */
-function partitionByConstraint<T extends ConstrainedIdentity>(
+function partitionByConstraint<T extends IdentityWithLoginConstraints>(
   some: readonly T[],
   mark: string,
 ): readonly (readonly T[])[] {
@@ -282,7 +282,7 @@ function append<T>(map: Map<string, Set<T>>, key: string, value: T): void {
 }
 
 /** Names, and which of them are known to be of one somebody. */
-export class IdentityNameSets {
+export class SamePersonNameSets {
   readonly #parents = new Map<string, string>();
 
   /** Says that all these are one's. */

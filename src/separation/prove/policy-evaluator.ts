@@ -18,19 +18,19 @@ import {
   parsePolicyRulePath,
 } from './path-patterns.ts';
 import {
-  type ModelledCredential,
+  type SimulatedVaultToken,
   type ParsedPolicy,
   getPolicyName,
   getPolicyNamespace,
   type NamespacedRole,
-  type PolicyKey,
+  type NamespacedPolicyName,
   type ClusterAccessModel,
 } from './cluster-model.ts';
-import type { PermissionEffect, SensitiveEndpoint } from './sensitive-endpoints.ts';
+import type { SensitiveEndpointEffect, SensitiveEndpoint } from './sensitive-endpoints.ts';
 
 /** One permission that leads somewhere. */
 export interface EffectivePermission {
-  readonly effect: PermissionEffect;
+  readonly effect: SensitiveEndpointEffect;
   /** The request's path, from the root. */
   readonly path: string;
   readonly rule: NamespacedPolicyRule;
@@ -39,14 +39,14 @@ export interface EffectivePermission {
 
 /** What a question was, for the second engine. */
 export interface CapabilityProbe {
-  readonly credential: ModelledCredential;
+  readonly credential: SimulatedVaultToken;
   readonly path: string;
 }
 
 /** A policy's rules, filled in for who holds it; undefined where one is not there for them. */
 export function renderPolicyRules(
   { rules, allow }: ParsedPolicy,
-  { entity, isFree }: ModelledCredential,
+  { entity, isFree }: SimulatedVaultToken,
 ): readonly (NamespacedPolicyRule | undefined)[] {
   return rules.map((rule) => {
     const own = isFree === true ? renderRuleForEditableEntity(rule) : rule;
@@ -57,8 +57,8 @@ export function renderPolicyRules(
 /** The rules of what somebody holds, by policy, as `renderPolicyRules`. */
 export function renderCredentialRules(
   world: ClusterAccessModel,
-  credential: ModelledCredential,
-): readonly { readonly key: PolicyKey; readonly rules: readonly (NamespacedPolicyRule | undefined)[] }[] {
+  credential: SimulatedVaultToken,
+): readonly { readonly key: NamespacedPolicyName; readonly rules: readonly (NamespacedPolicyRule | undefined)[] }[] {
   return [...new Set([...credential.token, ...credential.identity])].flatMap((key) => {
     const policy = world.policies.get(key);
     return policy === undefined ? [] : [{ key, rules: renderPolicyRules(policy, credential) }];
@@ -78,15 +78,15 @@ function memoise<K, V>(make: (key: K) => V): (key: K) => V {
 /** Says what credentials on one cluster lead to; every set of policies is looked at once. */
 export class PolicyEvaluator {
   readonly #world: ClusterAccessModel;
-  readonly #interests = new Map<PolicyKey, readonly RuleTarget[]>();
-  readonly #templated = new Set<PolicyKey>();
+  readonly #interests = new Map<NamespacedPolicyName, readonly RuleTarget[]>();
+  readonly #templated = new Set<NamespacedPolicyName>();
   /** The targets that a policy's templated rules cover, whether these allow anything or not. */
-  readonly #templatedTargets = new Map<PolicyKey, Set<SensitiveEndpoint>>();
+  readonly #templatedTargets = new Map<NamespacedPolicyName, Set<SensitiveEndpoint>>();
   readonly #known = new Map<string, Evaluation>();
   /** Weak, because a search creates many short-lived credentials. */
-  readonly #keys = new WeakMap<ModelledCredential, string>();
+  readonly #keys = new WeakMap<SimulatedVaultToken, string>();
   readonly #acls = new Map<string, Acl>();
-  readonly #speaking = new Set<PolicyKey>();
+  readonly #speaking = new Set<NamespacedPolicyName>();
   readonly #onProbe: ((probe: CapabilityProbe) => void) | undefined;
 
   constructor(
@@ -116,39 +116,39 @@ export class PolicyEvaluator {
   }
 
   /** Whether a policy can matter at all. */
-  matters(key: PolicyKey): boolean {
+  matters(key: NamespacedPolicyName): boolean {
     return this.#interests.has(key);
   }
 
   /** A token with one policy, and nobody's. */
-  readonly alone = memoise((key: PolicyKey): ModelledCredential => ({
+  readonly alone = memoise((key: NamespacedPolicyName): SimulatedVaultToken => ({
     namespace: getPolicyNamespace(key),
     token: [key],
     identity: [],
   }));
 
   /** The same for each that it may belong to, where that makes a difference. */
-  readonly forEach = memoise((key: PolicyKey): readonly ModelledCredential[] =>
+  readonly forEach = memoise((key: NamespacedPolicyName): readonly SimulatedVaultToken[] =>
     this.#templated.has(key) ? this.#world.entities().map((entity) => ({ ...this.alone(key), entity })) : [],
   );
 
   /** Policies of a namespace that can matter. */
-  readonly mattering = memoise((namespace: string): readonly PolicyKey[] =>
+  readonly mattering = memoise((namespace: string): readonly NamespacedPolicyName[] =>
     [...this.#interests.keys()].filter((key) => getPolicyNamespace(key) === namespace),
   );
 
-  leads({ token, identity }: ModelledCredential): boolean {
+  leads({ token, identity }: SimulatedVaultToken): boolean {
     return [token, identity].some((keys) =>
       keys.some((key) => this.#interests.has(key) || getPolicyName(key) === 'root'),
     );
   }
 
-  dependsOnHolder(key: PolicyKey): boolean {
+  dependsOnHolder(key: NamespacedPolicyName): boolean {
     return this.#templated.has(key);
   }
 
   /** Whether the entity's values matter: a templated rule grants something, or may shadow another policy's grant. */
-  usesTemplates({ token, identity }: ModelledCredential): boolean {
+  usesTemplates({ token, identity }: SimulatedVaultToken): boolean {
     const keys = [...token, ...identity];
     return keys.some((key) => {
       if (this.#templated.has(key)) return true;
@@ -159,7 +159,7 @@ export class PolicyEvaluator {
   }
 
   /** What names a credential: the same for those that allow the same. */
-  keyOf(credential: ModelledCredential): string {
+  keyOf(credential: SimulatedVaultToken): string {
     const known = this.#keys.get(credential);
     if (known !== undefined) return known;
     const { namespace, token, identity } = credential;
@@ -170,27 +170,27 @@ export class PolicyEvaluator {
   }
 
   /** As `getAlertKey`, but restricted credentials also differ by origin, which decides how a deny can be removed. */
-  searchKey(credential: ModelledCredential): string {
+  searchKey(credential: SimulatedVaultToken): string {
     const key = this.keyOf(credential);
     if (!this.isRestricted(credential)) return key;
     const { entity, role, group } = credential;
     return [key, entity?.entity.id, role && getRoleApiPath(role), group].join(' ');
   }
 
-  findings(credential: ModelledCredential): readonly EffectivePermission[] {
+  findings(credential: SimulatedVaultToken): readonly EffectivePermission[] {
     return this.#evaluation(credential).findings;
   }
 
-  isEditor(credential: ModelledCredential): boolean {
+  isEditor(credential: SimulatedVaultToken): boolean {
     return this.findings(credential).some(({ effect }) => effect.kind === 'edits');
   }
 
   /** Whether a deny, a more specific rule or a parameter constraint overrides one of the credential's grants. */
-  isRestricted(credential: ModelledCredential): boolean {
+  isRestricted(credential: SimulatedVaultToken): boolean {
     return this.#evaluation(credential).isRestricted;
   }
 
-  #evaluation(credential: ModelledCredential): Evaluation {
+  #evaluation(credential: SimulatedVaultToken): Evaluation {
     if (!this.leads(credential)) return { findings: [], isRestricted: false };
     const key = this.keyOf(credential);
     const known = this.#known.get(key) ?? this.#evaluate(credential);
@@ -205,23 +205,23 @@ export class PolicyEvaluator {
   });
 
   /** The same for whoever can be anybody that the role lets in. */
-  login(role: NamespacedRole): readonly ModelledCredential[] {
+  login(role: NamespacedRole): readonly SimulatedVaultToken[] {
     const { own, known } = this.logins(role);
     return [...own, ...known];
   }
 
   /** Those policies that have a word to say of what matters, be it a refusal. */
-  speaking(keys: readonly PolicyKey[]): readonly PolicyKey[] {
+  speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[] {
     return keys.filter((key) => this.#speaking.has(key) || getPolicyName(key) === 'root');
   }
 
   /** The names by which its rules treat paths of a kind in different ways. */
-  names(credential: ModelledCredential, kind: ApiPathPattern): readonly string[] {
+  names(credential: SimulatedVaultToken, kind: ApiPathPattern): readonly string[] {
     return listNamesMatchingRules(this.rulesOf(credential).map(pathOf), kind);
   }
 
   /** The rule that lets a credential do one of `bits` at a path, where none refuses it. */
-  allows(credential: ModelledCredential, path: string, bits: number, sudo = false): NamespacedPolicyRule | undefined {
+  allows(credential: SimulatedVaultToken, path: string, bits: number, sudo = false): NamespacedPolicyRule | undefined {
     const permissions = this.#aclOf(credential).at(path);
     if (permissions === undefined || (permissions.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
     if (sudo && (permissions.bits & CAPABILITY_BITS.sudo) === 0) return undefined;
@@ -230,7 +230,7 @@ export class PolicyEvaluator {
 
   /** As `allows`, for a request that needs one of `parameters`. The second engine checks the answers that allow it. */
   allowsRequest(
-    credential: ModelledCredential,
+    credential: SimulatedVaultToken,
     path: string,
     bits: number,
     parameters?: readonly string[],
@@ -242,7 +242,7 @@ export class PolicyEvaluator {
     return parameters === undefined || allowsParameters(permissions, parameters) ? rule : undefined;
   }
 
-  #aclOf(credential: ModelledCredential): Acl {
+  #aclOf(credential: SimulatedVaultToken): Acl {
     const key = this.keyOf(credential);
     const acl = this.#acls.get(key) ?? new Acl(this.rulesOf(credential));
     this.#acls.set(key, acl);
@@ -250,13 +250,13 @@ export class PolicyEvaluator {
   }
 
   /** The rules of a credential, filled in for its holder. */
-  rulesOf(credential: ModelledCredential): readonly NamespacedPolicyRule[] {
+  rulesOf(credential: SimulatedVaultToken): readonly NamespacedPolicyRule[] {
     return renderCredentialRules(this.#world, credential).flatMap(({ rules }) =>
       rules.filter((rule) => rule !== undefined),
     );
   }
 
-  #evaluate(credential: ModelledCredential): Evaluation {
+  #evaluate(credential: SimulatedVaultToken): Evaluation {
     const filled = renderCredentialRules(this.#world, credential);
     const acl = new Acl(filled.flatMap(({ rules }) => rules.filter((rule) => rule !== undefined)));
     const speaking = new Map<SensitiveEndpoint, Grant[]>();
@@ -287,7 +287,7 @@ export class PolicyEvaluator {
   }
 
   #try(
-    credential: ModelledCredential,
+    credential: SimulatedVaultToken,
     acl: Acl,
     target: SensitiveEndpoint,
     name: string,
@@ -328,7 +328,7 @@ function isOverridden(acl: Acl, grants: readonly Grant[], path: string): boolean
 }
 
 /** Identifies the values that a credential's templates are filled in with. */
-export function buildTemplateCacheKey({ entity, isFree }: ModelledCredential): string {
+export function buildTemplateCacheKey({ entity, isFree }: SimulatedVaultToken): string {
   const { id = 'nobody', groups = [], aliases = [] } = entity?.template ?? {};
   return [id, ...[...groups, ...aliases].map((one) => one.id), ...(isFree === true ? ['free'] : [])].join(',');
 }

@@ -4,8 +4,8 @@ import {
   globCovers,
   groupCompatibleIdentities,
   type IdentityKind,
-  type ConstrainedIdentity,
-  IdentityNameSets,
+  type IdentityWithLoginConstraints,
+  SamePersonNameSets,
   type IdentityProfile,
 } from './identity-matching.ts';
 
@@ -23,7 +23,7 @@ export interface PrincipalOwner {
 }
 
 /** A login with whom it lets in. */
-interface OwnedPrincipal extends ConstrainedIdentity {
+interface OwnedPrincipal extends IdentityWithLoginConstraints {
   readonly part: PrincipalAccess;
   /** Who has it, where that is one somebody. */
   readonly owner?: string;
@@ -42,7 +42,7 @@ export class PrincipalOwnerIndex {
   /** @param known who is known to be one by several names, be there nothing that they reach by some of them. */
   constructor(all: readonly PrincipalAccess[], known: readonly IdentityProfile[]) {
     const reaching = all.filter(({ ways }) => ways.length > 0);
-    const names = linkIdentityNames([...reaching.map(({ principal }) => principal.whom), ...known]);
+    const names = groupNamesOfSamePerson([...reaching.map(({ principal }) => principal.whom), ...known]);
     const kinds = new Map<string, Set<IdentityKind>>();
     for (const { principal } of reaching) {
       const owner = ownerOf(principal.whom, names);
@@ -134,8 +134,8 @@ function minimisePrincipals(parts: readonly PrincipalAccess[], enough: Enough): 
 }
 
 /** `alice` is `alice@example.com`, wherever both are. */
-export function linkIdentityNames(all: readonly IdentityProfile[]): IdentityNameSets {
-  const names = new IdentityNameSets();
+export function groupNamesOfSamePerson(all: readonly IdentityProfile[]): SamePersonNameSets {
+  const names = new SamePersonNameSets();
   for (const { names: own, oneOf } of all) {
     names.join(own ?? []);
     for (const name of oneOf ?? []) if (!name.includes('*')) names.join([name]);
@@ -148,13 +148,13 @@ export function linkIdentityNames(all: readonly IdentityProfile[]): IdentityName
   return names;
 }
 
-function ownerOf({ names: own }: IdentityProfile, names: IdentityNameSets): string | undefined {
+function ownerOf({ names: own }: IdentityProfile, names: SamePersonNameSets): string | undefined {
   const [first] = own ?? [];
   return first === undefined ? undefined : names.of(first);
 }
 
 /** Who they are of those that have a name, and somebody else where they may be called otherwise too. */
-function someOf({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: IdentityNameSets): readonly string[] {
+function someOf({ oneOf = [], isCalledOtherwise }: IdentityProfile, names: SamePersonNameSets): readonly string[] {
   const found = oneOf.flatMap((pattern) => {
     if (!pattern.includes('*')) return [names.of(pattern)];
     const [user = ''] = pattern.split('@');

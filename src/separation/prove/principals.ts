@@ -12,12 +12,12 @@ import {
   buildTokenProfile,
 } from './identity-matching.ts';
 import {
-  buildPolicyKeys,
+  buildNamespacedPolicyNames,
   getPolicyName,
   type NamespacedRole,
-  type PolicyKey,
+  type NamespacedPolicyName,
   type ClusterAccessModel,
-  type ModelledCredential,
+  type SimulatedVaultToken,
 } from './cluster-model.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 
@@ -29,7 +29,7 @@ export interface Principal {
   readonly kind: PrincipalKind;
   /** `approle node-1`, `token 3v1oBVy4 (userpass-bob)`. */
   readonly name: string;
-  readonly credentials: readonly ModelledCredential[];
+  readonly credentials: readonly SimulatedVaultToken[];
   readonly whom: IdentityProfile;
   /** By which they log in, where that is one. */
   readonly role?: NamespacedRole;
@@ -74,7 +74,7 @@ export function listPrincipals(
   );
 }
 
-function policiesOf({ credentials }: Principal): readonly PolicyKey[] {
+function policiesOf({ credentials }: Principal): readonly NamespacedPolicyName[] {
   return [...new Set(credentials.flatMap(({ token, identity }) => [...token, ...identity]))];
 }
 
@@ -92,7 +92,7 @@ export function listSudoPaths(world: ClusterAccessModel, principal: Principal): 
  * @param byNodes the logins of nodes: each is that node's own, whatever its entity is called elsewhere.
  */
 function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, IdentityProfile>): readonly Principal[] {
-  const alike = new Map<string, { readonly credential: ModelledCredential; readonly tokens: ExportedToken[] }>();
+  const alike = new Map<string, { readonly credential: SimulatedVaultToken; readonly tokens: ExportedToken[] }>();
   for (const token of world.export.tokens) {
     const credential = tokenCredential(world, token);
     if (credential === undefined) continue;
@@ -124,14 +124,14 @@ function tokens(world: ClusterAccessModel, byNodes: ReadonlyMap<string, Identity
 }
 
 /** Undefined for a token of an entity that is disabled: the server refuses it. Exports leave out those of deleted ones. */
-function tokenCredential(world: ClusterAccessModel, token: ExportedToken): ModelledCredential | undefined {
-  const own = [...buildPolicyKeys(token.namespace, token.policies)].sort();
+function tokenCredential(world: ClusterAccessModel, token: ExportedToken): SimulatedVaultToken | undefined {
+  const own = [...buildNamespacedPolicyNames(token.namespace, token.policies)].sort();
   const entity = token.entity === undefined ? undefined : world.entity(token.entity);
   if (entity?.entity.disabled === true) return undefined;
   const reported = [
-    ...buildPolicyKeys(token.namespace, token.identityPolicies),
+    ...buildNamespacedPolicyNames(token.namespace, token.identityPolicies),
     ...Object.entries(token.externalPolicies).flatMap(([id, names]) =>
-      buildPolicyKeys(world.namespaceById(id) ?? id, names),
+      buildNamespacedPolicyNames(world.namespaceById(id) ?? id, names),
     ),
   ];
   const identity = [...new Set([...(entity?.policies ?? []), ...reported])].sort();
@@ -200,13 +200,15 @@ function entities(
 function groups(world: ClusterAccessModel): readonly Principal[] {
   return world.groups.flatMap(({ group, namespace }): readonly Principal[] => {
     if (group.type !== 'external' || group.alias === undefined) return [];
-    const identity: readonly PolicyKey[] = world.groupPolicies(group.id);
+    const identity: readonly NamespacedPolicyName[] = world.groupPolicies(group.id);
     return [
       {
         cluster: world.export.cluster,
         kind: 'group',
         name: `${namespace}group ${group.name} (external)`,
-        credentials: [{ namespace, token: buildPolicyKeys(namespace, ['default']), identity, group: group.id }],
+        credentials: [
+          { namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity, group: group.id },
+        ],
         whom: buildGroupProfile(world, group.alias.mountAccessor),
         narrow: `grant the policies of group ${group.name} to named people instead`,
       },

@@ -2,13 +2,13 @@ import { QuorateError } from '../../core/errors.ts';
 import { checkCustodianSeparation } from '../custodians/check.ts';
 import { findUnverifiedRosters } from '../custodians/unverified-rosters.ts';
 import type { SeparationExport } from '../export-schema.ts';
-import type { WalletTopology, TopologyWallet } from '../topology.ts';
+import type { WalletTopology, WalletShareLayout } from '../topology.ts';
 import { PolicyEvaluator, type CapabilityProbe } from './policy-evaluator.ts';
 import { findCrossClusterCaTrust, findExportGaps } from './export-gaps.ts';
 import type {
   SeparationBreach,
   SuggestedFix,
-  UnverifiedItem,
+  SeparationCoverageGap,
   SeparationNote,
   SeparationProof,
   AccessMatrixRow,
@@ -17,7 +17,7 @@ import { findThresholdBreaches, buildAccessMatrixRow } from './threshold-breache
 import { PrincipalOwnerIndex, type PrincipalOwner, type PrincipalAccess } from './principal-owners.ts';
 import { listPrincipals, listSudoPaths } from './principals.ts';
 import { AccessPathSearch, type ShareAccessPath } from './access-path-search.ts';
-import { indexPolicyEditors } from './removal/policy-editors.ts';
+import { indexWhoCanEditPolicies } from './removal/policy-editors.ts';
 import { listSensitiveEndpoints } from './sensitive-endpoints.ts';
 import { buildEntityProfile, buildPersonProfile } from './identity-matching.ts';
 import { ClusterAccessModel } from './cluster-model.ts';
@@ -46,7 +46,7 @@ export function proveSeparation(
   }
   const { after } = options;
   const worlds = buildClusterModels(exports, after);
-  const doubts: UnverifiedItem[] = [...findExportGaps(topology, worlds)];
+  const doubts: SeparationCoverageGap[] = [...findExportGaps(topology, worlds)];
   const notes: SeparationNote[] = [];
   const all: PrincipalAccess[] = [];
   for (const [cluster, world] of worlds) {
@@ -65,7 +65,7 @@ export function proveSeparation(
     const principals = listPrincipals(world, evaluator, topology).filter(
       ({ name }) => after?.cluster !== cluster || after.principal !== name,
     );
-    const findEditors = indexPolicyEditors(principals, evaluator);
+    const findEditors = indexWhoCanEditPolicies(principals, evaluator);
     for (const principal of principals) {
       const credentials = principal.credentials.filter((one) => evaluator.leads(one));
       const editors = findEditors(principal);
@@ -125,7 +125,7 @@ export function proveSeparation(
 
 /** People who could make up the key if two of their names were one person's: that is in no export. */
 function noteAssumedDistinctPeople(
-  { name, threshold }: TopologyWallet,
+  { name, threshold }: WalletShareLayout,
   people: PrincipalOwnerIndex,
   accused: ReadonlySet<PrincipalAccess>,
 ): readonly SeparationNote[] {
@@ -144,7 +144,7 @@ function noteAssumedDistinctPeople(
 
 const MAX_LISTED_READERS = 20;
 
-const TOO_MANY_COMBINATIONS: UnverifiedItem = {
+const TOO_MANY_COMBINATIONS: SeparationCoverageGap = {
   code: 'logins-uncertain',
   cluster: '',
   what: 'cannot check all combinations: too many roles and users could belong to the same person',

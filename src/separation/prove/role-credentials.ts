@@ -4,29 +4,29 @@ import type { ExportedEntity } from '../export-schema.ts';
 import { globCovers } from './identity-matching.ts';
 import {
   type ResolvedEntity,
-  buildPolicyKeys,
-  getFixedAliasName,
+  buildNamespacedPolicyNames,
+  getRoleEntityAliasName,
   getPolicyName,
   type NamespacedRole,
-  type PolicyKey,
+  type NamespacedPolicyName,
   type ClusterAccessModel,
-  type ModelledCredential,
+  type SimulatedVaultToken,
 } from './cluster-model.ts';
 
 /** What policies lead to: see `PolicyEvaluator`. */
 interface PolicyRelevance {
-  matters(key: PolicyKey): boolean;
-  dependsOnHolder(key: PolicyKey): boolean;
-  speaking(keys: readonly PolicyKey[]): readonly PolicyKey[];
-  searchKey(credential: ModelledCredential): string;
+  matters(key: NamespacedPolicyName): boolean;
+  dependsOnHolder(key: NamespacedPolicyName): boolean;
+  speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[];
+  searchKey(credential: SimulatedVaultToken): string;
 }
 
 /** What a login by a role gives, by who they are. */
 export interface RoleCredentials {
   /** To whom the role belongs, or to somebody whom the server does not know yet. */
-  readonly own: readonly ModelledCredential[];
+  readonly own: readonly SimulatedVaultToken[];
   /** To those whom it knows, and who may be the ones that the role lets in. */
-  readonly known: readonly ModelledCredential[];
+  readonly known: readonly SimulatedVaultToken[];
 }
 
 export function listRoleCredentials(
@@ -37,21 +37,21 @@ export function listRoleCredentials(
   const { namespace, accessor } = role;
   const token = rolePolicies(world, role);
   const depends = token.some((key) => judge.dependsOnHolder(key));
-  const as = (entity: ResolvedEntity): ModelledCredential => ({
+  const as = (entity: ResolvedEntity): SimulatedVaultToken => ({
     namespace,
     token,
     identity: entity.policies,
     entity,
     role,
   });
-  const stranger: ModelledCredential = {
+  const stranger: SimulatedVaultToken = {
     namespace,
     token,
     identity: [],
     role,
-    ...(depends ? { entity: predictNewEntity(role) } : {}),
+    ...(depends ? { entity: predictEntityFromFirstLogin(role) } : {}),
   };
-  const name = getFixedAliasName(role);
+  const name = getRoleEntityAliasName(role);
   if (name !== undefined) {
     // Whoever logs in is always this one, and keeps what their entity is denied.
     const [there] = world.entitiesNamed(accessor, name);
@@ -66,9 +66,9 @@ export function listRoleCredentials(
 }
 
 /** The entity that the server makes at a first login, as far as it can be foretold. Facts: the login paths of OpenBao 2.7. */
-export function predictNewEntity(role: NamespacedRole): ResolvedEntity {
+export function predictEntityFromFirstLogin(role: NamespacedRole): ResolvedEntity {
   const id = `new-${createHash('sha256').update([role.namespace, role.mount, role.kind, role.name].join(' ')).digest('hex').slice(0, 16)}`;
-  const name = getFixedAliasName(role);
+  const name = getRoleEntityAliasName(role);
   const isUser = role.type === 'userpass';
   const alias = {
     id: `${id}-alias`,
@@ -98,13 +98,13 @@ export function listDirectoryGroups(world: ClusterAccessModel, role: NamespacedR
   return world.rolesAt(role.accessor).filter(({ kind, name }) => kind === 'group' && role.groups.includes(name));
 }
 
-function rolePolicies(world: ClusterAccessModel, role: NamespacedRole): readonly PolicyKey[] {
+function rolePolicies(world: ClusterAccessModel, role: NamespacedRole): readonly NamespacedPolicyName[] {
   const names = [
     ...role.policies,
     ...listDirectoryGroups(world, role).flatMap(({ policies }) => policies),
     ...(role.noDefault ? [] : ['default']),
   ];
-  return [...new Set(buildPolicyKeys(role.namespace, names))].sort();
+  return [...new Set(buildNamespacedPolicyNames(role.namespace, names))].sort();
 }
 
 /**
@@ -116,11 +116,11 @@ export function listEntityLoginCredentials(
   judge: PolicyRelevance,
   known: ResolvedEntity,
   but: ReadonlySet<NamespacedRole>,
-): readonly ModelledCredential[] {
+): readonly SimulatedVaultToken[] {
   const { entity, policies } = known;
   if (entity.disabled) return [];
   const matters = policies.some((key) => judge.matters(key));
-  const found = new Map<string, ModelledCredential>();
+  const found = new Map<string, SimulatedVaultToken>();
   for (const { mountAccessor: accessor, name, metadata } of entity.aliases) {
     for (const role of world.openRolesAt(accessor)) {
       if (but.has(role) || !canUseRole(entity, role)) continue;
@@ -133,9 +133,10 @@ export function listEntityLoginCredentials(
     }
     // Who else gets in there is not known to be nobody.
     if (!matters || CLOSED_AUTH_TYPES.has(world.mountType(accessor)) || found.size > 0) continue;
-    const isListed = world.rolesAt(accessor).some((role) => same(getFixedAliasName(role) ?? '', name));
+    const isListed = world.rolesAt(accessor).some((role) => same(getRoleEntityAliasName(role) ?? '', name));
     if (!isListed)
-      for (const credential of listEntityBaseCredentials(known)) found.set(judge.searchKey(credential), credential);
+      for (const credential of listEntityCredentialsWithoutRolePolicies(known))
+        found.set(judge.searchKey(credential), credential);
   }
   return [...found.values()];
 }
@@ -144,10 +145,10 @@ export function listEntityLoginCredentials(
 const CLOSED_AUTH_TYPES = new Set(['approle', 'token']);
 
 /** Who an entity is without what its login adds. */
-export function listEntityBaseCredentials(entity: ResolvedEntity): readonly ModelledCredential[] {
+export function listEntityCredentialsWithoutRolePolicies(entity: ResolvedEntity): readonly SimulatedVaultToken[] {
   if (entity.entity.disabled) return [];
   const { namespace, policies } = entity;
-  return [{ namespace, token: buildPolicyKeys(namespace, ['default']), identity: policies, entity }];
+  return [{ namespace, token: buildNamespacedPolicyNames(namespace, ['default']), identity: policies, entity }];
 }
 
 /** Whether the entity can be the one that logs in by the role. So can one that cannot be distinguished. */
@@ -194,8 +195,8 @@ function fits(allowed: readonly string[] | undefined, value: string | undefined)
 export function listTokenRoleCredentials(
   world: ClusterAccessModel,
   role: NamespacedRole,
-  maker: ModelledCredential,
-): readonly ModelledCredential[] {
+  maker: SimulatedVaultToken,
+): readonly SimulatedVaultToken[] {
   const { namespace, token: rules } = role;
   if (rules === undefined) return [];
   const owner = rules.orphan ? {} : omitUndefined({ entity: maker.entity });
@@ -206,7 +207,7 @@ export function listTokenRoleCredentials(
     (name) => name.includes('*') || world.entitiesNamed(role.accessor, name).length === 0,
   );
   // Each policy alone: what another one denies can be left out.
-  return tokenRolePolicies(world, role, maker).flatMap((key): readonly ModelledCredential[] => [
+  return tokenRolePolicies(world, role, maker).flatMap((key): readonly SimulatedVaultToken[] => [
     { namespace, token: [key], identity, ...owner },
     ...(hasUnusedAlias ? [{ namespace, token: [key], identity: [] }] : []),
     ...others.map((entity) => ({ namespace, token: [key], identity: entity.policies, entity })),
@@ -216,10 +217,10 @@ export function listTokenRoleCredentials(
 function tokenRolePolicies(
   world: ClusterAccessModel,
   role: NamespacedRole,
-  maker: ModelledCredential,
-): readonly PolicyKey[] {
+  maker: SimulatedVaultToken,
+): readonly NamespacedPolicyName[] {
   const own = world.namespace(role.namespace);
-  const there = buildPolicyKeys(role.namespace, own?.policies.map(({ name }) => name) ?? []);
+  const there = buildNamespacedPolicyNames(role.namespace, own?.policies.map(({ name }) => name) ?? []);
   // Without lists a part of what its maker has, as with auth/token/create.
   if (!hasTokenRolePolicyLists(role)) return maker.namespace === role.namespace ? maker.token : [];
   return there.filter((key) => tokenRoleAllowsPolicy(role, getPolicyName(key)));

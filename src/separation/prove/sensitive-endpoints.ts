@@ -1,4 +1,4 @@
-import type { WalletNodeRef, WalletTopology, TopologyNode } from '../topology.ts';
+import type { WalletNodeRef, WalletTopology, NodeShareLocation } from '../topology.ts';
 import { CAPABILITY_BITS } from '../policy/parse.ts';
 import { type ExportedMount, isLegacyExport } from '../export-schema.ts';
 import { ANY_NAME_PLACEHOLDER, type ApiPathPattern, parseApiPathPattern } from './path-patterns.ts';
@@ -9,7 +9,7 @@ import { getPolicyName, getPolicyNamespace, type NamespacedRole, type ClusterAcc
 export type ShareOperation = 'read' | 'overwrite' | 'destroy';
 
 /** What a permission leads to. */
-export type PermissionEffect =
+export type SensitiveEndpointEffect =
   | { readonly kind: 'node'; readonly node: WalletNodeRef; readonly power: ShareOperation }
   /** Every node whose store is in this namespace or below. */
   | { readonly kind: 'all'; readonly namespace: string; readonly powers: readonly ShareOperation[] }
@@ -51,7 +51,7 @@ export interface SensitiveEndpoint {
   readonly names?: readonly string[];
   /** False for a name in a rule that makes the rule none of this target's. */
   readonly about?: (name: string) => boolean;
-  readonly effect: (name: string) => PermissionEffect | undefined;
+  readonly effect: (name: string) => SensitiveEndpointEffect | undefined;
 }
 
 const ALL_OPERATIONS: readonly ShareOperation[] = ['read', 'overwrite', 'destroy'];
@@ -81,7 +81,7 @@ export function listSensitiveEndpoints(
 }
 
 /** The store of `createKvNodeStore`: envelopes hold the shares; the statements beside them are public. */
-function shareTargets(node: TopologyNode & { readonly wallet: string }): readonly SensitiveEndpoint[] {
+function shareTargets(node: NodeShareLocation & { readonly wallet: string }): readonly SensitiveEndpoint[] {
   const base = `${node.namespace}${node.mount}`;
   const entry = `${node.wallet}/envelopes`;
   const ref = { wallet: node.wallet, node: node.name };
@@ -104,12 +104,12 @@ function shareTargets(node: TopologyNode & { readonly wallet: string }): readonl
 }
 
 function mountTargets(
-  { namespace, mount, cluster }: TopologyNode,
-  nodes: readonly (TopologyNode & { readonly wallet: string })[],
+  { namespace, mount, cluster }: NodeShareLocation,
+  nodes: readonly (NodeShareLocation & { readonly wallet: string })[],
 ): readonly SensitiveEndpoint[] {
   const inside = nodes.filter((one) => one.cluster === cluster && one.namespace === namespace && one.mount === mount);
   return inside.flatMap(({ wallet, name }) => {
-    const effect = (): PermissionEffect => ({ kind: 'node', node: { wallet, node: name }, power: 'destroy' });
+    const effect = (): SensitiveEndpointEffect => ({ kind: 'node', node: { wallet, node: name }, power: 'destroy' });
     return [
       { path: parseApiPathPattern(`${namespace}${mount}/config`), bits: WRITE_BITS, effect },
       { path: parseApiPathPattern(`${namespace}sys/mounts/${mount}`), bits: CAPABILITY_BITS.delete, effect },
@@ -144,7 +144,7 @@ function rootTargets({ export: { server, namespaces } }: ClusterAccessModel): re
       const inside = namespaces.filter((one) => one.path.startsWith(path) && one.path !== path);
       return inside.flatMap((one) => {
         const below = one.path.slice(path.length, -1);
-        const effect = (): PermissionEffect => ({ kind: 'all', namespace: one.path, powers: ['destroy'] });
+        const effect = (): SensitiveEndpointEffect => ({ kind: 'all', namespace: one.path, powers: ['destroy'] });
         return [
           { path: parseApiPathPattern(`${path}sys/namespaces/${below}`), bits: CAPABILITY_BITS.delete, effect },
           {
@@ -178,17 +178,17 @@ function namespaceTargets(world: ClusterAccessModel, namespace: string): readonl
   const policyNames = own.policies.map(({ name }) => name);
   // Somebody can hold one that is not there: whoever writes it gives it to them.
   const heldNames = [...world.held].filter((key) => getPolicyNamespace(key) === namespace).map(getPolicyName);
-  const writes = (name: string): PermissionEffect | undefined =>
+  const writes = (name: string): SensitiveEndpointEffect | undefined =>
     IMMUTABLE_POLICIES.has(name.toLowerCase()) ? undefined : { kind: 'writes', namespace, name };
   // Of the ways to write a policy, this one wants it to be there.
-  const patches = (name: string): PermissionEffect | undefined =>
+  const patches = (name: string): SensitiveEndpointEffect | undefined =>
     policyNames.includes(name) ? writes(name) : undefined;
-  const policies = (): PermissionEffect => ({ kind: 'policies', namespace });
-  const groups = (): PermissionEffect => ({ kind: 'groups', namespace });
-  const entities = (): PermissionEffect => ({ kind: 'entities', namespace });
+  const policies = (): SensitiveEndpointEffect => ({ kind: 'policies', namespace });
+  const groups = (): SensitiveEndpointEffect => ({ kind: 'groups', namespace });
+  const entities = (): SensitiveEndpointEffect => ({ kind: 'entities', namespace });
   const groupTargets = own.groups.flatMap(({ id, name }) =>
     [`identity/group/id/${id}`, `identity/group/name/${name}`].map((path): SensitiveEndpoint => {
-      const effect = (): PermissionEffect => ({ kind: 'groups', namespace, group: id });
+      const effect = (): SensitiveEndpointEffect => ({ kind: 'groups', namespace, group: id });
       return { path: at(path), bits: WRITE_BITS, parameters: ['member_entity_ids', 'member_group_ids'], effect };
     }),
   );
@@ -272,8 +272,8 @@ function authMethodTargets(
   const at = (below: string): ApiPathPattern => parseApiPathPattern(`${namespace}auth/${path}${below}`);
   const roles = world.roles.filter((role) => role.namespace === namespace && role.mount === path);
   const names = roles.map(({ name }) => name);
-  const policies = (): PermissionEffect => ({ kind: 'policies', namespace });
-  const config = (): PermissionEffect => ({ kind: 'mount', accessor });
+  const policies = (): SensitiveEndpointEffect => ({ kind: 'policies', namespace });
+  const config = (): SensitiveEndpointEffect => ({ kind: 'mount', accessor });
   /** Writing what hands out policies, and what belongs to it. */
   const sets = (below: string, also: readonly string[] = []): readonly SensitiveEndpoint[] => [
     { path: at(below), bits: WRITE_OR_PATCH_BITS, parameters: ['token_policies', 'policies'], names, effect: policies },

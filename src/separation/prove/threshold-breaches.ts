@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { TopologyWallet } from '../topology.ts';
+import type { WalletShareLayout } from '../topology.ts';
 import type {
   SeparationBreach,
   SuggestedFix,
@@ -10,7 +10,7 @@ import type {
 import type { PrincipalOwnerIndex, PrincipalOwner, PrincipalAccess } from './principal-owners.ts';
 import type { ShareAccessPath } from './access-path-search.ts';
 import type { AccessStep } from './access-steps.ts';
-import { buildRuleKey } from './cluster-model.ts';
+import { buildPolicyRuleId } from './cluster-model.ts';
 import type { ShareOperation } from './sensitive-endpoints.ts';
 
 interface PrincipalPath {
@@ -28,7 +28,7 @@ interface WalletEvaluation {
  * What somebody breaks of one wallet: reading as many shares as make the key, or being able to overwrite or destroy so
  * many that fewer remain. Power over one node alone is no lack of separation, though a wallet without a spare may stop.
  */
-export function findThresholdBreaches(wallet: TopologyWallet, people: PrincipalOwnerIndex): WalletEvaluation {
+export function findThresholdBreaches(wallet: WalletShareLayout, people: PrincipalOwnerIndex): WalletEvaluation {
   const { name, threshold, nodes } = wallet;
   const needed = Math.max(2, nodes.length - threshold + 1);
   const readers = people.reaching((parts) => reaches(wallet, parts, ['read'], threshold));
@@ -56,7 +56,7 @@ const DESTRUCTIVE_OPERATIONS: readonly ShareOperation[] = ['overwrite', 'destroy
 
 /** Whether they have that power over so many nodes. That the root of one cluster has it over all there can be accepted. */
 function reaches(
-  { name, acceptSharedRoot }: TopologyWallet,
+  { name, acceptSharedRoot }: WalletShareLayout,
   parts: readonly PrincipalAccess[],
   powers: readonly ShareOperation[],
   needed: number,
@@ -123,7 +123,7 @@ function suggestFixes(found: readonly PrincipalPath[]): readonly SuggestedFix[] 
     if (rule === undefined) return [];
     const inside = rule.namespace === '' ? '' : ` of ${rule.namespace}`;
     const text = `remove \`${rule.written ?? rule.path}\` from policy ${rule.policy}${inside} on ${principal.cluster}, or remove the policy from ${principal.name}`;
-    return [{ cluster: principal.cluster, rule: buildRuleKey(rule), text }];
+    return [{ cluster: principal.cluster, rule: buildPolicyRuleId(rule), text }];
   });
   return [...logins, ...rules];
 }
@@ -145,7 +145,7 @@ function toReportedStep({ text, rule }: AccessStep): ReportedAccessStep {
 }
 
 export function buildAccessMatrixRow(
-  wallets: readonly TopologyWallet[],
+  wallets: readonly WalletShareLayout[],
   person: PrincipalOwner,
   breach: boolean,
 ): AccessMatrixRow {

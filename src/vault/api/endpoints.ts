@@ -108,7 +108,7 @@ export const ADDED_ENDPOINTS = {
   submitRecoveryTokenShare: ['PUT', '/sys/generate-recovery-token/update'],
 
   // `operation` is the path that `Peer.endpoint` selects for the server's product and version, such as `sys/rekey`.
-  // PUT on an `init` or `attempt` path starts the operation (`requestOperationStart`), and DELETE cancels it.
+  // PUT on an `init` or `attempt` path starts the operation (`requestKeyOperationStart`), and DELETE cancels it.
   readRotationStatus: ['GET', '/{{operation}}/init'],
   readRootAttempt: ['GET', '/{{operation}}/attempt'],
   submitShare: ['PUT', '/{{operation}}/update'],

@@ -9,7 +9,7 @@ const MAX_LINE_BYTES = 64 << 20;
 const MAX_COLLECTORS = 4;
 const MAX_SPLIT_LINES = 64;
 
-export interface TimedAuditEntry {
+export interface AuditEntryWithTimestamp {
   readonly entry: AuditEntry;
   /** Milliseconds since 1970. */
   readonly at: number;
@@ -56,7 +56,7 @@ export class AuditLogParser {
   /** The bytes since the last line feed; undefined once they exceed the limit. */
   #unfinished: Buffer[] | undefined = [];
   readonly #splitLines = new Map<string, SplitLine>();
-  #found: TimedAuditEntry[] = [];
+  #found: AuditEntryWithTimestamp[] = [];
 
   get counts(): LogLineCounts {
     return {
@@ -84,7 +84,7 @@ export class AuditLogParser {
   }
 
   /** The caller may reuse `chunk` afterwards. */
-  push(chunk: Buffer): TimedAuditEntry[] {
+  push(chunk: Buffer): AuditEntryWithTimestamp[] {
     let start = 0;
     for (let end = chunk.indexOf(LINE_FEED); end !== -1; end = chunk.indexOf(LINE_FEED, start)) {
       this.#finishLine(chunk.subarray(start, end));
@@ -98,7 +98,7 @@ export class AuditLogParser {
   }
 
   /** Parses a last line without a line feed, and lines whose last part never came. */
-  end(): TimedAuditEntry[] {
+  end(): AuditEntryWithTimestamp[] {
     if (this.#received > this.#lineOffset) this.#finishLine(Buffer.alloc(0));
     this.#lineOffset = this.#received;
     const splitLines = [...this.#splitLines.values()];

@@ -5,7 +5,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { AuditLogParser, type LogLineCounts, type TimedAuditEntry } from './parser.ts';
+import { AuditLogParser, type LogLineCounts, type AuditEntryWithTimestamp } from './parser.ts';
 
 /** Smaller chunks cost a tenth of the speed, and larger ones memory. */
 const CHUNK_BYTES = 1 << 18;
@@ -68,7 +68,7 @@ async function* readChunks(path: string): AsyncGenerator<Buffer, undefined> {
 }
 
 /** Yields a log as UTF-8: decompressed, and converted from the UTF-16 that redirection in Windows PowerShell writes. */
-export async function* decodeLog(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, undefined> {
+export async function* decodeAuditLogStream(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, undefined> {
   let decoder: InstanceType<typeof TextDecoder> | null | undefined;
   for await (const chunk of decompress(stream)) {
     if (decoder === undefined) {
@@ -86,7 +86,7 @@ export async function* decodeLog(stream: AsyncIterable<Buffer>): AsyncGenerator<
  */
 export async function readAuditLogs(
   logs: readonly AuditLogInput[],
-  visit: (timed: TimedAuditEntry, name: string) => void,
+  visit: (timed: AuditEntryWithTimestamp, name: string) => void,
   signal?: AbortSignal,
 ): Promise<AuditLogSummary[]> {
   const cursors = logs.map((log) => new Cursor(log));
@@ -127,15 +127,15 @@ class Cursor {
   readonly #name: string;
   readonly #parser = new AuditLogParser();
   readonly #chunks: AsyncGenerator<Buffer, undefined>;
-  #entries: readonly TimedAuditEntry[] = [];
+  #entries: readonly AuditEntryWithTimestamp[] = [];
   #next = 0;
   #hasEnded = false;
   #isTruncated = false;
-  #span: { from: TimedAuditEntry; to: TimedAuditEntry } | undefined;
+  #span: { from: AuditEntryWithTimestamp; to: AuditEntryWithTimestamp } | undefined;
 
   constructor({ name, stream }: AuditLogInput) {
     this.#name = name;
-    this.#chunks = decodeLog(stream);
+    this.#chunks = decodeAuditLogStream(stream);
   }
 
   /** The time of the next buffered entry; infinite if there is none. */
@@ -164,7 +164,7 @@ class Cursor {
   }
 
   /** Visits the next entry, and the following ones up to a time. */
-  visitUntil(time: number, visit: (timed: TimedAuditEntry, name: string) => void): void {
+  visitUntil(time: number, visit: (timed: AuditEntryWithTimestamp, name: string) => void): void {
     do {
       const timed = this.#entries[this.#next];
       if (timed === undefined) return;

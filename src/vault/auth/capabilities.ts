@@ -9,7 +9,7 @@ import { getResponseData } from '../responses/parse.ts';
  * @param reading only what it takes to look.
  * @throws QuorateError `denied` when the server does not tell.
  */
-export async function missingRules(
+export async function fetchMissingCapabilities(
   session: PeerSession,
   rules: readonly PolicyRule[],
   { reading, signal }: { readonly reading: boolean; readonly signal: AbortSignal },
@@ -24,11 +24,11 @@ export async function missingRules(
   const looks = (needs: readonly string[]): readonly string[] =>
     needs.includes('read') ? needs.filter((one) => one === 'read' || one === 'sudo') : [];
   const wanted = reading ? rules.map(([path, ...needs]): PolicyRule => [path, ...looks(needs)]) : rules;
-  return lackedRules(getResponseData(reply), wanted);
+  return computeMissingCapabilities(getResponseData(reply), wanted);
 }
 
 /** The rules that a token lacks, each path with what is missing there, by the answer of `sys/capabilities-self`. */
-export function lackedRules(
+export function computeMissingCapabilities(
   granted: Readonly<Record<string, unknown>>,
   rules: readonly PolicyRule[],
 ): readonly PolicyRule[] {

@@ -1,11 +1,11 @@
-import { rethrowBug } from '../../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { apiCall, endpointPath } from '../api/commands.ts';
 import type { VaultRequestOptions, ClusterSession, VaultResponse, PeerSession } from '../cluster/peer.ts';
 import { isInvalidTokenResponse, toResponseError } from '../responses/errors.ts';
 import { type ResponseFields, getResponseSection, getResponseData } from '../responses/parse.ts';
 
 /** The part of a cluster session that credentials use. */
-export type TokenSession = Pick<ClusterSession, 'request' | 'atOthers' | 'withToken' | 'close'>;
+export type VaultTokenSession = Pick<ClusterSession, 'request' | 'atOthers' | 'withToken' | 'close'>;
 
 type Requester = Pick<PeerSession, 'request'>;
 
@@ -36,7 +36,7 @@ export const isTokenRejected = (reply: VaultResponse): boolean =>
  * auto-auth token on every request with `use_auto_auth_token = "force"`, and remove its accessor from the reply
  * (OpenBao 2.7.2, Vault 2.0.1).
  */
-export function isTokenSubstituted(reply: VaultResponse, accessor?: string): boolean {
+export function isTokenReplacedByVaultAgent(reply: VaultResponse, accessor?: string): boolean {
   const actual = getResponseData(reply)['accessor'];
   return reply.status === 200 && (actual === undefined || (accessor !== undefined && actual !== accessor));
 }
@@ -92,10 +92,12 @@ export async function revokeOwnToken(
   const limited = { timeout: REVOKE_TIMEOUT_MS, ...options };
   const before = await requestTokenLookupSelf(session, limited);
   if (isTokenRejected(before)) return 'rejected';
-  if (isTokenSubstituted(before, accessor)) return 'substituted';
+  if (isTokenReplacedByVaultAgent(before, accessor)) return 'substituted';
   if (before.status !== 200 && before.status !== 403) throw toResponseError('the server', `GET ${LOOKUP_PATH}`, before);
   // The look-up that follows settles a lost reply.
-  await session.request(...apiCall('tokenRevokeSelf'), {}, { ...limited, repeatable: true }).catch(rethrowBug);
+  await session
+    .request(...apiCall('tokenRevokeSelf'), {}, { ...limited, repeatable: true })
+    .catch(rethrowUnlessQuorateError);
   return isTokenRejected(await requestTokenLookupSelf(session, limited)) ? 'revoked' : 'valid';
 }
 
@@ -104,7 +106,7 @@ export async function tryRevokeOwnToken(session: Requester, accessor?: string): 
   try {
     return ['revoked', 'rejected'].includes(await revokeOwnToken(session, accessor));
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return false;
   }
 }

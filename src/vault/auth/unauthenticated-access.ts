@@ -1,5 +1,5 @@
 import { apiCall } from '../api/commands.ts';
-import { isLegacyEndpoint, type EndpointPurpose } from '../cluster/server-product.ts';
+import { isLegacyEndpoint, type ProductSpecificEndpointName } from '../cluster/server-product.ts';
 import type { Peer } from '../cluster/peer.ts';
 import { toResponseError } from '../responses/errors.ts';
 
@@ -11,7 +11,7 @@ import { toResponseError } from '../responses/errors.ts';
  */
 export async function allowsUnauthenticatedAccess(
   peer: Peer,
-  purpose: EndpointPurpose,
+  purpose: ProductSpecificEndpointName,
   signal?: AbortSignal,
 ): Promise<boolean> {
   if (peer.namespace !== '') return false;

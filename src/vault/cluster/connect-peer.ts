@@ -1,5 +1,5 @@
 import { apiCall, type ApiCall, endpointPath } from '../api/commands.ts';
-import { type VaultRequest, type TimedVaultResponse, VaultClient } from '../http/client.ts';
+import { type VaultRequest, type VaultResponseWithTiming, VaultClient } from '../http/client.ts';
 import { resolveEndpointPath, identifyServer, type ServerInfo } from './server-product.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions, InitResponse, InitRequest, Peer, SealStatus } from './peer.ts';
@@ -131,7 +131,7 @@ export function connectPeer(settings: PeerSettings): Peer {
 /** @throws QuorateError as the calls of a peer. */
 async function identify(
   client: VaultClient,
-  sealStatus: TimedVaultResponse,
+  sealStatus: VaultResponseWithTiming,
   options?: VaultRequestOptions,
 ): Promise<ServerInfo> {
   const said = getResponseData(sealStatus);
@@ -158,7 +158,7 @@ async function initialise(
   options?: VaultRequestOptions,
 ): Promise<InitResponse> {
   const seen: { sent: boolean; raw?: Secret } = { sent: false };
-  let reply: TimedVaultResponse | undefined;
+  let reply: VaultResponseWithTiming | undefined;
   try {
     reply = await client.call({
       ...options,
@@ -200,7 +200,7 @@ function initBody(request: InitRequest): Readonly<Record<string, unknown>> {
     : { ...common, secret_shares: shares, secret_threshold: threshold, pgp_keys: pgpKeys };
 }
 
-function initError(name: string, reply: TimedVaultResponse): QuorateError {
+function initError(name: string, reply: VaultResponseWithTiming): QuorateError {
   if (reply.errors.some((line) => line.includes('already initialized'))) {
     return new QuorateError('already-initialised', `${name} is already initialised`, {
       hint: 'Its key shares were issued when it was initialised. Run quorate status to see its state.',
@@ -229,7 +229,7 @@ const NOT_A_SHARE = ['shorter than minimum', 'longer than maximum', 'must be a v
 const WRONG_SET = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
 
 /** What a refused share means: `not-initialised`, `share-invalid`, `shares-wrong`, a `AutoUnsealError`, or as `refusal`. */
-export function toUnsealError(name: string, reply: Pick<TimedVaultResponse, 'status' | 'errors'>): QuorateError {
+export function toUnsealError(name: string, reply: Pick<VaultResponseWithTiming, 'status' | 'errors'>): QuorateError {
   const says = (texts: readonly string[]): boolean =>
     reply.errors.some((line) => texts.some((text) => line.toLowerCase().includes(text)));
   if (says(['is not initialized'])) {

@@ -3,9 +3,9 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseServerAddress } from '../http/address.ts';
 import { getVaultVariableName } from './cli-name.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { createContentAsPathError } from '../../core/files/file-errors.ts';
-import { detectContentAsPath } from '../../core/secret-detection.ts';
-import { exposeProxyUrl, parseProxyUrl } from '../http/proxy.ts';
+import { createFileContentGivenAsPathError } from '../../core/files/file-errors.ts';
+import { detectFileContentGivenAsPath } from '../../core/secret-detection.ts';
+import { formatProxyUrlWithCredentials, parseProxyUrl } from '../http/proxy.ts';
 import type { PeerSettings } from './peer-settings.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -40,9 +40,9 @@ export function readVaultVariable(env: Environment, name: string): string | unde
  */
 export function readVaultPathVariable(env: Environment, name: string): string | undefined {
   const value = readVaultVariable(env, name);
-  const content = value === undefined ? undefined : detectContentAsPath(value);
+  const content = value === undefined ? undefined : detectFileContentGivenAsPath(value);
   if (value === undefined || content === undefined || existsSync(value)) return value;
-  throw createContentAsPathError(content, getEffectiveVariableName(env, name));
+  throw createFileContentGivenAsPathError(content, getEffectiveVariableName(env, name));
 }
 
 /** The one of the two variables that counts. */
@@ -143,7 +143,7 @@ export function buildVaultClientEnv(settings: PeerSettings, address: string): Re
     CLIENT_CERT: clientCertificate,
     CLIENT_KEY: clientKey,
     NAMESPACE: namespace,
-    PROXY_ADDR: proxy === undefined ? undefined : exposeProxyUrl(proxy),
+    PROXY_ADDR: proxy === undefined ? undefined : formatProxyUrlWithCredentials(proxy),
   };
   const variables = new Map<string, string>();
   for (const [name, value] of Object.entries(values)) {

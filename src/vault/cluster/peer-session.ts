@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { VaultRequest, TimedVaultResponse, VaultClient } from '../http/client.ts';
-import { isWholeListRequest, readAllListPages } from '../http/list-pagination.ts';
+import type { VaultRequest, VaultResponseWithTiming, VaultClient } from '../http/client.ts';
+import { isUnpaginatedListRequest, readAllListPages } from '../http/list-pagination.ts';
 import { encodeApiPath } from '../http/path-encoding.ts';
 import type { VaultRequestOptions, HttpMethod, Peer, VaultResponse, PeerSession } from './peer.ts';
 import { unwrapResponseData, parseListResponse } from '../responses/parse.ts';
@@ -36,11 +36,11 @@ export function openPeerSession(
     path: string,
     body?: unknown,
     options?: VaultRequestOptions,
-  ): Promise<TimedVaultResponse> => {
+  ): Promise<VaultResponseWithTiming> => {
     if (inner !== '') await host.proveNamespaces(options);
     const call: VaultRequest = { ...options, method, path, body, token, namespace: inner };
-    const send = (): Promise<TimedVaultResponse> =>
-      isWholeListRequest(method, options)
+    const send = (): Promise<VaultResponseWithTiming> =>
+      isUnpaginatedListRequest(method, options)
         ? readAllListPages(peer.name, path, (query) => client.call({ ...call, query: { ...call.query, ...query } }))
         : client.call(call);
     return inner !== '' && isBuiltInMountPath(path) ? retryUntilMounted(send, options) : send();

@@ -1,5 +1,5 @@
 import type { Secret } from '../../core/secret.ts';
-import type { ServerProduct, EndpointPurpose } from './server-product.ts';
+import type { ServerProduct, ProductSpecificEndpointName } from './server-product.ts';
 import type { PeerSettings } from './peer-settings.ts';
 
 /** What a call may be told beside its arguments. */
@@ -129,7 +129,7 @@ export interface UploadSource {
 }
 
 /** What came of a download, or was sent by an upload. */
-export interface TransferDigest {
+export interface FileTransferDigest {
   /** 64 lower-case hexadecimal digits. */
   readonly sha256: string;
   /** Bytes. */
@@ -167,7 +167,7 @@ export interface PeerSession {
     path: string,
     sink: (chunk: Uint8Array) => Promise<void>,
     options?: VaultRequestOptions,
-  ): Promise<TransferDigest>;
+  ): Promise<FileTransferDigest>;
   /**
    * POST of something that is no JSON and may be large (a snapshot), piece by piece. Sent once, with an hour's time
    * where `options` name none. Whatever `source` throws ends it.
@@ -175,7 +175,7 @@ export interface PeerSession {
    * @throws `denied`, `server-error`; `file-invalid` when `source` has not `size` bytes. Without a reply nobody knows
    *   whether it was taken.
    */
-  upload(path: string, source: UploadSource, options?: VaultRequestOptions): Promise<TransferDigest>;
+  upload(path: string, source: UploadSource, options?: VaultRequestOptions): Promise<FileTransferDigest>;
   /**
    * The same login in another namespace, named from the root; `''` is the root itself, where Raft, health, audit and the
    * ceremony lock are (OpenBao, or Vault Enterprise; elsewhere its requests
@@ -250,7 +250,7 @@ export interface Peer {
   /** Drops the shares given so far. */
   resetUnseal(options?: VaultRequestOptions): Promise<SealStatus>;
   /** The path that serves `purpose` on this flavour. @throws `server-unsupported` when none does. */
-  endpoint(purpose: EndpointPurpose): Promise<string>;
+  endpoint(purpose: ProductSpecificEndpointName): Promise<string>;
   /** A session with a token that the caller has; the token is copied. Without one, requests go without. */
   session(token?: Secret): PeerSession;
   /** Has the next request make a connection of its own. */

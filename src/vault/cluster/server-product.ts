@@ -28,7 +28,7 @@ const ENDPOINTS = {
   'namespaces': { openbao: 'sys/namespaces', since: 6, vault: undefined },
 } as const satisfies Record<string, { openbao: string; since: number; vault: string | undefined }>;
 
-export type EndpointPurpose = keyof typeof ENDPOINTS;
+export type ProductSpecificEndpointName = keyof typeof ENDPOINTS;
 
 /** OpenBao's first release with namespaces; with a seal of their own they came later. */
 const FIRST_NAMESPACE_VERSION = '2.3';
@@ -39,7 +39,7 @@ const FIRST_NAMESPACE_VERSION = '2.3';
  */
 export function resolveEndpointPath(
   { flavour, version }: Pick<ServerInfo, 'flavour' | 'version'>,
-  purpose: EndpointPurpose,
+  purpose: ProductSpecificEndpointName,
 ): string {
   const { openbao, since, vault } = ENDPOINTS[purpose];
   const path = flavour === 'openbao' && !isVersionOlderThan(version, `2.${since}`) ? openbao : vault;

@@ -27,7 +27,7 @@ export interface VaultRequest extends VaultRequestOptions {
   readonly source?: UploadSource;
 }
 
-export interface TimedVaultResponse extends VaultResponse {
+export interface VaultResponseWithTiming extends VaultResponse {
   /** Local clock, milliseconds. */
   readonly sentAt: number;
   readonly receivedAt: number;
@@ -84,7 +84,7 @@ export class VaultClient {
    * @throws QuorateError as `HttpTransport`; `server-response` for a success that is no JSON; `usage` for a bad path;
    *   `edge-refused`.
    */
-  async call(call: VaultRequest): Promise<TimedVaultResponse> {
+  async call(call: VaultRequest): Promise<VaultResponseWithTiming> {
     const options: Options = {
       path: `/${encodeApiPath(call.path)}${encodeQueryString(call.query)}`,
       method: call.method,
@@ -164,7 +164,7 @@ export class VaultClient {
     }
   }
 
-  #understand(call: VaultRequest, reply: TransportResponse): TimedVaultResponse {
+  #understand(call: VaultRequest, reply: TransportResponse): VaultResponseWithTiming {
     const { status, body: bytes, sentAt, receivedAt } = reply;
     const failed = status >= 400;
     if (failed) {

@@ -7,7 +7,7 @@ import { isQuorateError, QuorateError, readSystemErrorCode } from '../../core/er
 import { type ForwardProxy, addIgnoredProxyToError, addProxyToError } from './proxy.ts';
 import type { PortForwarder } from '../kubernetes/port-forward.ts';
 import {
-  findCertifiedPodName,
+  findPodNameInCertificate,
   getLeafFingerprint,
   openTlsConnection,
   findTlsVerificationError,
@@ -146,7 +146,7 @@ export class PeerHttpAgent extends Agent {
         const refused = findTlsVerificationError(name, socket, identity, isPod);
         const fingerprint = getLeafFingerprint(socket);
         if (refused === undefined && fingerprint !== undefined) {
-          const podName = isPod ? findCertifiedPodName(identity, socket.getPeerCertificate()) : undefined;
+          const podName = isPod ? findPodNameInCertificate(identity, socket.getPeerCertificate()) : undefined;
           onCertificate(fingerprint, podName ?? identity.expected);
         }
         settle(refused);

@@ -23,7 +23,7 @@ const SECRET_ID_LIST = /^auth\/.+\/role\/[^/]+\/secret-id\/?$/;
 const CERTIFICATE_LIST = /^(?!auth\/|.*\/metadata\/).+\/certs(?:\/revoked|\/detailed)?\/?$/;
 
 /** Checks that a request asks for a whole list, not for a page that its caller chose. */
-export function isWholeListRequest(method: HttpMethod, { query = {} }: VaultRequestOptions = {}): boolean {
+export function isUnpaginatedListRequest(method: HttpMethod, { query = {} }: VaultRequestOptions = {}): boolean {
   const isList = method === 'LIST' || (method === 'GET' && query['list'] === 'true');
   return isList && !('after' in query) && !('limit' in query);
 }

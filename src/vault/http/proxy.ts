@@ -54,7 +54,7 @@ function invalidProxyError(source: string): QuorateError {
 }
 
 /** The proxy's URL with its credentials, for a program that connects to the same peer. */
-export function exposeProxyUrl({ url, credentials }: ForwardProxy): string {
+export function formatProxyUrlWithCredentials({ url, credentials }: ForwardProxy): string {
   if (credentials === undefined) return url;
   const [user, password] = [credentials.user, credentials.password.exposeText()].map((text) =>
     encodeURIComponent(text),

@@ -91,7 +91,7 @@ export function openTlsConnection(address: ServerAddress, identity: PeerTlsConfi
     secureContext: identity.context,
     rejectUnauthorized: false,
     checkServerIdentity: (_host: string, certificate: PeerCertificate) =>
-      findCertifiedPodName(identity, certificate) === undefined
+      findPodNameInCertificate(identity, certificate) === undefined
         ? checkServerIdentity(expected, certificate)
         : undefined,
     ALPNProtocols: ['http/1.1'],
@@ -100,7 +100,10 @@ export function openTlsConnection(address: ServerAddress, identity: PeerTlsConfi
 }
 
 /** Returns the first of a pod's DNS names for which a certificate is valid. */
-export function findCertifiedPodName({ podNames }: PeerTlsConfig, certificate: PeerCertificate): string | undefined {
+export function findPodNameInCertificate(
+  { podNames }: PeerTlsConfig,
+  certificate: PeerCertificate,
+): string | undefined {
   // Node rejects a wildcard before a single label. Go accepts it, and the charts' guides use *.vault-internal.
   const listed = (certificate.subjectaltname ?? '').split(', ');
   return podNames.find(

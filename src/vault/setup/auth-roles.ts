@@ -2,7 +2,7 @@ import { dirname, resolve } from 'node:path';
 import { readCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { AuthRoleConfig } from './auth-role-schema.ts';
-import { createPlainResource, type VaultResource } from './resource.ts';
+import { createVaultResource, type VaultResource } from './resource.ts';
 
 type Of<M extends AuthRoleConfig['method']> = Extract<AuthRoleConfig, { readonly method: M }>;
 
@@ -39,7 +39,7 @@ export function buildAuthResources(logins: readonly AuthRoleSpec[], files: PemFi
   for (const one of logins) if (!methods.has(one.mount)) methods.set(one.mount, buildAuthMethodResources(one, files));
   return [
     ...[...methods.values()].flat(),
-    ...logins.map((one) => createPlainResource(getAuthRolePath(one), buildRoleData(one, files))),
+    ...logins.map((one) => createVaultResource(getAuthRolePath(one), buildRoleData(one, files))),
   ];
 }
 
@@ -51,7 +51,7 @@ function buildAuthMethodResources(login: AuthRoleSpec, files: PemFileContents): 
   if (login.issuer === undefined) return [{ path, data: { type: method }, kind: 'foreign' }];
   return [
     { path, data: { type: method }, kind: 'mount' },
-    createPlainResource(`auth/${mount}/config`, buildJwtConfig(login, login.issuer, files)),
+    createVaultResource(`auth/${mount}/config`, buildJwtConfig(login, login.issuer, files)),
   ];
 }
 

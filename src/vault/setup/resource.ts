@@ -10,7 +10,7 @@ export interface VaultResource {
   readonly kind: 'mount' | 'foreign' | 'connection' | 'plain';
 }
 
-export const createPlainResource = (path: string, data: VaultResource['data']): VaultResource => ({
+export const createVaultResource = (path: string, data: VaultResource['data']): VaultResource => ({
   path,
   data,
   kind: 'plain',

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { readTextFile, writeExclusive } from '../../core/files/files.ts';
+import { readTextFile, writeNewFile } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { readPath } from '../api/commands.ts';
 import type { AuditEntry } from '../audit/entry.ts';
@@ -42,7 +42,7 @@ const SETUP_WRITABLE_PATH =
  * reads the logs nor may ask for such HMACs, cannot excuse a change with it.
  * @returns why nothing was written, where that is so. @throws QuorateError as files do.
  */
-export async function recordSetup(
+export async function writeSetupChangeRecord(
   records: string,
   session: PeerSession,
   { command, paths }: Pick<Statement, 'command' | 'paths'>,
@@ -54,7 +54,7 @@ export async function recordSetup(
   await ensurePrivateFolder(folder);
   const name = `${time.slice(0, 19).replaceAll(':', '')}Z-${randomBytes(4).toString('hex')}.json`;
   const said: Statement = { version: 1, command, time, paths, login: hashes };
-  await writeExclusive(join(folder, name), `${JSON.stringify(said, undefined, 2)}\n`);
+  await writeNewFile(join(folder, name), `${JSON.stringify(said, undefined, 2)}\n`);
   return undefined;
 }
 
@@ -75,8 +75,8 @@ interface Setup extends Statement {
   readonly made: Map<string, Set<string>>;
 }
 
-/** The setups that `recordSetup` has left word of. */
-export class RecordedSetups {
+/** The setups that `writeSetupChangeRecord` has left word of. */
+export class SetupChangeRecords {
   readonly #folder: string;
   /** Files never change once they are there. */
   readonly #read = new Set<string>();

@@ -5,26 +5,26 @@ import type { BackupConfig } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { syncFolder, writeExclusive } from '../../core/files/files.ts';
-import { hashStatementText } from '../shares/envelope.ts';
+import { syncFolder, writeNewFile } from '../../core/files/files.ts';
+import { hashEpochStatementText } from '../shares/envelope.ts';
 import type { BackupReport, EpochState, Wallet } from '../shares/epochs.ts';
 import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
 import { publishBackupReport } from '../shares/confirm-and-retire.ts';
-import { type ShareBackup, type BackupTools, createShareBackup } from './create.ts';
+import { type ShareBackup, type ShareBackupDependencies, createShareBackup } from './create.ts';
 import {
   listEncryptedFiles,
   BACKUP_MANIFEST_FILE,
-  BACKUP_PIECES_FOLDER,
+  PASSPHRASE_PIECES_FOLDER,
   readBackupFile,
   readBackupManifest,
   BACKUP_SIGNATURE_FILE,
   verifyBackupManifest,
 } from './manifest.ts';
-import { COMBINE_PIECES_SCRIPT, renderRestoreInstructions } from './restore-instructions.ts';
+import { COMBINE_PASSPHRASE_PIECES_SCRIPT, renderRestoreInstructions } from './restore-instructions.ts';
 
 /** Where a node's backups go, and for whom. */
-export interface BackupPlan extends BackupTools {
+export interface BackupPlan extends ShareBackupDependencies {
   /** Its `copies` are absolute paths. */
   readonly config: BackupConfig;
   /** The node's own folder, whose loss the copies must outlive. */
@@ -91,7 +91,7 @@ export async function ensureBackupCopies(
   const report: BackupReport = {
     wallet: wallet.name,
     epoch: epoch.epoch,
-    commit: hashStatementText(epoch.commit ?? ''),
+    commit: hashEpochStatementText(epoch.commit ?? ''),
     manifest: hash,
     custodians: manifest.madeFor,
     copies: copies.map(({ offDisk, region }) => ({ offDisk, ...omitUndefined({ region }) })),
@@ -154,14 +154,14 @@ async function writeCopy(parent: string, { signed, files }: ShareBackup): Promis
   const draft = join(parent, `.${name}.${suffix}`);
   const all = new Map<string, string | Uint8Array>([
     ...files,
-    ['combine.py', COMBINE_PIECES_SCRIPT],
+    ['combine.py', COMBINE_PASSPHRASE_PIECES_SCRIPT],
     ['README.txt', renderRestoreInstructions(signed.manifest)],
     [BACKUP_SIGNATURE_FILE, `${signed.signature}\n`],
     [BACKUP_MANIFEST_FILE, signed.text],
   ]);
   try {
-    await mkdir(join(draft, BACKUP_PIECES_FOLDER), { recursive: true, mode: 0o700 });
-    for (const [file, data] of all) await writeExclusive(join(draft, file), data);
+    await mkdir(join(draft, PASSPHRASE_PIECES_FOLDER), { recursive: true, mode: 0o700 });
+    for (const [file, data] of all) await writeNewFile(join(draft, file), data);
     // A damaged copy keeps its name, and stays for inspection.
     const folder = join(parent, (await readdir(parent)).includes(name) ? `${name}-${suffix}` : name);
     await rename(draft, folder);

@@ -9,13 +9,13 @@ import type { EpochState, Wallet } from '../shares/epochs.ts';
 import { withDecryptedShare } from '../shares/stored-share.ts';
 import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { signStatement } from '../shares/statement.ts';
+import { signNodeStatement } from '../shares/statement.ts';
 import {
   BACKUP_FORMAT,
   type BackupManifest,
   type ManifestCustodian,
   parseBackupManifest,
-  getBackupPiecePath,
+  getPassphrasePiecePath,
   renderBackupManifest,
   BACKUP_SHARES_FILE,
   type SignedBackupManifest,
@@ -30,7 +30,7 @@ export interface ShareBackup {
   readonly files: ReadonlyMap<string, Uint8Array>;
 }
 
-export interface BackupTools {
+export interface ShareBackupDependencies {
   readonly openpgp: Pick<
     OpenPgp,
     'checkPublicKey' | 'encryptToKey' | 'encryptWithPassphrase' | 'decryptWithPassphrase'
@@ -49,7 +49,7 @@ export async function createShareBackup(
   node: MpcNode,
   epoch: EpochState,
   config: BackupConfig,
-  tools: BackupTools,
+  tools: ShareBackupDependencies,
 ): Promise<ShareBackup> {
   const { openpgp } = tools;
   const keys = await loadCustodianKeys(config, tools);
@@ -66,7 +66,7 @@ export async function createShareBackup(
     for (const [at, piece] of pieces.entries()) {
       const { custodian, key } = keys[at] as (typeof keys)[number];
       const encrypted = new TextEncoder().encode(await piece.expose((bytes) => openpgp.encryptToKey(bytes, key)));
-      files.set(getBackupPiecePath(custodian.name), encrypted);
+      files.set(getPassphrasePiecePath(custodian.name), encrypted);
       const ssh = omitUndefined({ ssh: custodian.ssh?.fingerprint });
       custodians.push({
         name: custodian.name,
@@ -87,7 +87,7 @@ export async function createShareBackup(
       statements: [...epoch.record],
     };
     (await decryptBackup(openpgp, manifest, shares, pieces.slice(-config.threshold))).fill(0);
-    const { text, signature } = await signStatement(
+    const { text, signature } = await signNodeStatement(
       BACKUP_FORMAT,
       renderBackupManifest(manifest),
       node.name,
@@ -105,7 +105,7 @@ export async function createShareBackup(
 /** @throws QuorateError `key-unusable` for a key that cannot be used, or is not the pinned one; `file-missing`. */
 async function loadCustodianKeys(
   { custodians }: BackupConfig,
-  { openpgp, readKey }: BackupTools,
+  { openpgp, readKey }: ShareBackupDependencies,
 ): Promise<readonly { readonly custodian: BackupCustodian; readonly key: PgpPublicKeyInfo }[]> {
   const options = { now: new Date(), minimumValidityDays: 0 };
   return Promise.all(

@@ -4,11 +4,11 @@ import { slugifyCustodianName } from '../../config/wallet-backup.ts';
 import { rethrowUnexpected, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import { tryConvertToUtf8 } from '../../core/text-encoding.ts';
-import { hashStatementText, shareHeaderSchema, MAX_MPC_SHARE_BYTES, sha256 } from '../shares/envelope.ts';
+import { hashEpochStatementText, shareHeaderSchema, MAX_MPC_SHARE_BYTES, sha256 } from '../shares/envelope.ts';
 import {
   type EpochState,
   isSignedByNode,
-  publishedStatementSchema,
+  publishedEpochStatementSchema,
   computeWalletState,
   type Wallet,
 } from '../shares/epochs.ts';
@@ -19,9 +19,9 @@ export const BACKUP_FORMAT = 'quorate-backup/1';
 export const BACKUP_MANIFEST_FILE = 'manifest.json';
 export const BACKUP_SIGNATURE_FILE = 'manifest.sig';
 export const BACKUP_SHARES_FILE = 'shares.pgp';
-export const BACKUP_PIECES_FOLDER = 'pieces';
-export const getBackupPiecePath = (custodian: string): string =>
-  `${BACKUP_PIECES_FOLDER}/${slugifyCustodianName(custodian)}.pgp`;
+export const PASSPHRASE_PIECES_FOLDER = 'pieces';
+export const getPassphrasePiecePath = (custodian: string): string =>
+  `${PASSPHRASE_PIECES_FOLDER}/${slugifyCustodianName(custodian)}.pgp`;
 
 const MAX_MANIFEST_BYTES = 2 << 20;
 const MAX_FILE_BYTES = MAX_MPC_SHARE_BYTES + (64 << 10);
@@ -47,7 +47,7 @@ const manifestSchema = v.strictObject({
   /** The hash of the custodians, as statements name them. */
   madeFor: statementHashSchema,
   /** The staged shares and the commit record of the epoch, for the case that every store is lost. */
-  statements: v.array(publishedStatementSchema),
+  statements: v.array(publishedEpochStatementSchema),
 });
 
 export type BackupManifest = v.InferOutput<typeof manifestSchema>;
@@ -70,7 +70,7 @@ export function renderBackupManifest(manifest: BackupManifest): string {
 export function parseBackupManifest(text: string, signature: string): SignedBackupManifest {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), manifestSchema), text);
   if (!result.success) throw invalidBackupError(`${BACKUP_MANIFEST_FILE} is corrupt, or is not a backup manifest`);
-  return { manifest: result.output, text, signature: signature.trim(), hash: hashStatementText(text) };
+  return { manifest: result.output, text, signature: signature.trim(), hash: hashEpochStatementText(text) };
 }
 
 /** @throws QuorateError `file-missing` for a folder without a manifest, `backup-invalid`. */
@@ -125,7 +125,7 @@ export async function readBackupFile(folder: string, file: string, hash?: string
 export function listEncryptedFiles({ shares, custodians }: BackupManifest): readonly (readonly [string, string])[] {
   return [
     [BACKUP_SHARES_FILE, shares],
-    ...custodians.map(({ name, encrypted }) => [getBackupPiecePath(name), encrypted] as const),
+    ...custodians.map(({ name, encrypted }) => [getPassphrasePiecePath(name), encrypted] as const),
   ];
 }
 

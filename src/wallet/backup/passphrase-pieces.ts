@@ -5,7 +5,7 @@ import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
 import type { Secret } from '../../core/secret.ts';
 import { combineShares, splitSecret } from '../../core/shamir.ts';
 import { tryConvertToUtf8, trimWhitespaceBytes } from '../../core/text-encoding.ts';
-import { assertSaltedShare, sha256 } from '../shares/envelope.ts';
+import { assertShareMatchesHeaderHash, sha256 } from '../shares/envelope.ts';
 import { invalidBackupError, type BackupManifest, type ManifestCustodian, BACKUP_SHARES_FILE } from './manifest.ts';
 
 /*
@@ -52,7 +52,7 @@ export function findBackupCustodian({ custodians }: BackupManifest, name: string
  * @returns its custodian, and its x-coordinate in hexadecimal.
  * @throws QuorateError `share-invalid`, `share-unknown`; `share-owner` when it is not the piece of `expected`.
  */
-export function identifyBackupPiece(
+export function identifyPassphrasePieceOwner(
   manifest: BackupManifest,
   piece: Secret,
   expected?: string,
@@ -106,7 +106,7 @@ export async function decryptBackup(
       'Use the backup of another epoch.',
     );
   try {
-    assertSaltedShare(salted, manifest.header);
+    assertShareMatchesHeaderHash(salted, manifest.header);
     return salted;
   } catch (error) {
     salted.fill(0);

@@ -4,7 +4,7 @@ import { Secret } from '../../core/secret.ts';
 import type { Wallet } from '../shares/epochs.ts';
 import { createDecryptorFromPem, hpkeEncrypt } from '../shares/hpke.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { isSignedWith, signStatement } from '../shares/statement.ts';
+import { isStatementSignedWithKey, signNodeStatement } from '../shares/statement.ts';
 import type { SignedBackupManifest } from './manifest.ts';
 
 /** The way of a piece from a remote custodian to the restoring node: HPKE to a key that exists for one invitation. */
@@ -12,7 +12,7 @@ import type { SignedBackupManifest } from './manifest.ts';
 const FORMAT = 'quorate-restore-request/1';
 const INFO = new TextEncoder().encode(FORMAT);
 
-export interface BackupPieceRequest {
+export interface PassphrasePieceRequest {
   readonly nonce: string;
   readonly recipient: string;
   readonly signature: string;
@@ -25,15 +25,15 @@ interface EncryptedPiece {
 }
 
 /** The private key is never stored, so the receipts in a record cannot be opened once the process has ended. */
-export async function createPieceRecipient(
+export async function createPassphrasePieceReceiver(
   node: MpcNode,
   backup: SignedBackupManifest,
-): Promise<{ readonly request: BackupPieceRequest; readonly open: (piece: EncryptedPiece) => Promise<Secret> }> {
+): Promise<{ readonly request: PassphrasePieceRequest; readonly open: (piece: EncryptedPiece) => Promise<Secret> }> {
   const opener = createDecryptorFromPem(
     generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
   );
   const unsigned = { nonce: randomUUID(), recipient: opener.key };
-  const { signature } = await signStatement(FORMAT, requestText(unsigned, backup), node.name, node.keys.signer);
+  const { signature } = await signNodeStatement(FORMAT, requestText(unsigned, backup), node.name, node.keys.signer);
   const open = async ({ enc, ciphertext }: EncryptedPiece): Promise<Secret> => {
     const sealed = { enc: Buffer.from(enc, 'base64'), ciphertext: Buffer.from(ciphertext, 'base64') };
     const bytes = await opener.open(sealed, INFO, new TextEncoder().encode(unsigned.nonce));
@@ -47,10 +47,14 @@ export async function createPieceRecipient(
 }
 
 /** Only the node's present key counts: a former one may be stolen. @throws QuorateError `invitation-invalid`. */
-export function verifyPieceRequest(wallet: Wallet, backup: SignedBackupManifest, request: BackupPieceRequest): void {
+export function verifyPassphrasePieceRequest(
+  wallet: Wallet,
+  backup: SignedBackupManifest,
+  request: PassphrasePieceRequest,
+): void {
   const { node } = backup.manifest.header;
   const signed = { node, text: requestText(request, backup), signature: request.signature };
-  if (isSignedWith(FORMAT, signed, wallet.nodes.get(node))) return;
+  if (isStatementSignedWithKey(FORMAT, signed, wallet.nodes.get(node))) return;
   throw new QuorateError(
     'invitation-invalid',
     `the restore invitation was not signed with ${node}'s signing key in your quorate.yaml`,
@@ -60,8 +64,8 @@ export function verifyPieceRequest(wallet: Wallet, backup: SignedBackupManifest,
   );
 }
 
-export async function encryptBackupPiece(
-  { nonce, recipient }: BackupPieceRequest,
+export async function encryptPassphrasePiece(
+  { nonce, recipient }: PassphrasePieceRequest,
   piece: Secret,
 ): Promise<EncryptedPiece> {
   const { enc, ciphertext } = await piece.expose((bytes) =>
@@ -71,7 +75,7 @@ export async function encryptBackupPiece(
 }
 
 function requestText(
-  { nonce, recipient }: Omit<BackupPieceRequest, 'signature'>,
+  { nonce, recipient }: Omit<PassphrasePieceRequest, 'signature'>,
   { hash }: SignedBackupManifest,
 ): string {
   return JSON.stringify({ nonce, recipient, manifest: hash });

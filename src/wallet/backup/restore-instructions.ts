@@ -1,8 +1,8 @@
-import { type BackupManifest, BACKUP_MANIFEST_FILE, BACKUP_PIECES_FOLDER, BACKUP_SHARES_FILE } from './manifest.ts';
+import { type BackupManifest, BACKUP_MANIFEST_FILE, PASSPHRASE_PIECES_FOLDER, BACKUP_SHARES_FILE } from './manifest.ts';
 
 /** The files with which a backup is opened without quorate. */
 
-export const COMBINE_PIECES_SCRIPT = `# Reads pieces, one on each line, and prints the passphrase of ${BACKUP_SHARES_FILE}.
+export const COMBINE_PASSPHRASE_PIECES_SCRIPT = `# Reads pieces, one on each line, and prints the passphrase of ${BACKUP_SHARES_FILE}.
 # Shamir's scheme over GF(2^8) with the polynomial of AES; the last byte is x.
 import sys
 def mul(a, b):
@@ -32,7 +32,7 @@ With quorate, on the node:
 Without quorate, on an offline machine with GnuPG and Python 3. Work in a copy
 of this folder in memory (/dev/shm). Each custodian decrypts their own piece:
 
-  gpg --decrypt ${BACKUP_PIECES_FOLDER}/NAME.pgp >> pieces.txt
+  gpg --decrypt ${PASSPHRASE_PIECES_FOLDER}/NAME.pgp >> pieces.txt
 
 Then, with the pieces of ${threshold} custodians:
 

@@ -1,5 +1,10 @@
 import { verifyShareCommitment } from '../shares/commitment.ts';
-import { assertSaltedShare, encryptSaltedShare, SHARE_ENVELOPE_FORMAT, stripShareSalt } from '../shares/envelope.ts';
+import {
+  assertShareMatchesHeaderHash,
+  encryptSaltedShare,
+  SHARE_ENVELOPE_FORMAT,
+  stripShareSalt,
+} from '../shares/envelope.ts';
 import { type EpochState, computeWalletState, type Wallet } from '../shares/epochs.ts';
 import {
   readCommittedEpoch,
@@ -12,11 +17,11 @@ import {
   findShareLossError,
   publishEpochAcknowledgement,
   readVerifiedShareHeader,
-  publishShareReadability,
+  reportShareLostOrRestored,
 } from '../shares/stored-share.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { buildRevertShare, stageShare } from '../shares/stage.ts';
-import { signStatement } from '../shares/statement.ts';
+import { buildShareForEpochRevert, stageShare } from '../shares/stage.ts';
+import { signNodeStatement } from '../shares/statement.ts';
 import {
   invalidBackupError,
   type BackupManifest,
@@ -35,7 +40,7 @@ export interface BackupRestoreState {
 }
 
 /** Changes nothing. @throws QuorateError `backup-invalid`, `state-missing`, and as the store does. */
-export async function inspectRestore(
+export async function checkBackupRestorable(
   wallet: Wallet,
   node: MpcNode,
   signed: SignedBackupManifest,
@@ -79,7 +84,7 @@ async function canRead(wallet: Wallet, node: MpcNode, epoch: EpochState): Promis
 /**
  * Stores the share of a backup of the committed epoch again, encrypted to this node, and reads it back. The other nodes
  * have nothing to do. Repeating it changes nothing.
- * @param manifest has passed `inspectRestore`.
+ * @param manifest has passed `checkBackupRestorable`.
  * @throws QuorateError `epoch-conflict` when another epoch is committed; `share-invalid`, `commitment-mismatch`.
  */
 export function restoreShare(
@@ -90,7 +95,7 @@ export function restoreShare(
 ): Promise<void> {
   return node.state.exclusively(async () => {
     const { header, statements } = manifest;
-    assertSaltedShare(salted, header);
+    assertShareMatchesHeaderHash(salted, header);
     await verifyShareCommitment(header, stripShareSalt(salted));
     await node.store.publish(statements);
     const { current } = await readCommittedEpoch(wallet, node);
@@ -105,12 +110,12 @@ export function restoreShare(
       const text = await encryptSaltedShare(salted, header, await node.keys.make(header.epoch));
       await node.store.replaceEnvelope(
         header.epoch,
-        await signStatement(SHARE_ENVELOPE_FORMAT.format, text, node.name, node.keys.signer),
+        await signNodeStatement(SHARE_ENVELOPE_FORMAT.format, text, node.name, node.keys.signer),
       );
       await readVerifiedShareHeader(wallet, node, current);
     }
     await saveCommittedEpoch(wallet, node, current);
-    await publishShareReadability(wallet, node, current, true);
+    await reportShareLostOrRestored(wallet, node, current, true);
     await publishEpochAcknowledgement(wallet, node, current);
   });
 }
@@ -125,6 +130,6 @@ export async function stageShareFromBackup(
   { header }: BackupManifest,
   salted: Uint8Array,
 ): Promise<number> {
-  assertSaltedShare(salted, header);
-  return (await stageShare(wallet, node, buildRevertShare({ header, share: stripShareSalt(salted) }))).epoch;
+  assertShareMatchesHeaderHash(salted, header);
+  return (await stageShare(wallet, node, buildShareForEpochRevert({ header, share: stripShareSalt(salted) }))).epoch;
 }

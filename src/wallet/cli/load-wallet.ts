@@ -27,7 +27,7 @@ export interface ResolvedWallet {
    * Nodes that share a cluster, where that is accepted: by what is described, and by the ids that the clusters give
    * themselves. @throws QuorateError `policy` where it is not accepted.
    */
-  readonly sharedBy: (ids?: ReadonlyMap<string, string>) => SharedClusterGroups;
+  readonly sharedBy: (ids?: ReadonlyMap<string, string>) => NodesSharingClusters;
 }
 
 /** Where a node keeps its share, and how to get there. */
@@ -208,7 +208,7 @@ function findSigningKeyMismatch(wallet: Wallet, node: string, key: string, home:
  * @throws QuorateError `usage` (no such node), `cluster-mismatch` (another cluster than the one that is pinned), and as
  * logins do.
  */
-export async function openNodeStore(
+export async function connectToNodeKvStore(
   context: CommandContext,
   known: ResolvedWallet,
   { name, state, keys }: OpenedNodeKeys,
@@ -238,7 +238,7 @@ export async function openNodeStore(
 type Clusters = Readonly<Record<string, ClusterConfig>>;
 
 /** Nodes that share a cluster; whoever is root there reads the stores of all of them. */
-export type SharedClusterGroups = readonly (readonly string[])[];
+export type NodesSharingClusters = readonly (readonly string[])[];
 
 /**
  * The nodes that share a cluster by what quorate.yaml says: one address or one pinned id is one cluster, whatever names
@@ -248,7 +248,7 @@ function findSharedClusters(
   { nodes }: WalletConfig,
   clusters: Clusters,
   live: ReadonlyMap<string, string> = new Map(),
-): SharedClusterGroups {
+): NodesSharingClusters {
   const groups: { readonly marks: Set<string>; readonly members: string[] }[] = [];
   for (const [node, { cluster }] of Object.entries(nodes)) {
     const described = clusters[cluster];
@@ -270,7 +270,7 @@ function findSharedClusters(
 }
 
 /** @throws QuorateError `policy`, unless that is accepted. */
-function assertSeparateClusters(wallet: string, shared: SharedClusterGroups, accepted: boolean): void {
+function assertSeparateClusters(wallet: string, shared: NodesSharingClusters, accepted: boolean): void {
   const [one] = shared;
   if (one === undefined || accepted) return;
   throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
@@ -294,6 +294,6 @@ function assertDistinctShareLocations(wallet: string, { nodes }: WalletConfig, c
   }
 }
 
-export function formatSharedClusterWarnings(shared: SharedClusterGroups): string[] {
+export function formatSharedClusterWarnings(shared: NodesSharingClusters): string[] {
   return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their stores`);
 }

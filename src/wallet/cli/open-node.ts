@@ -16,7 +16,7 @@ import {
   type NodeOptionValues,
   openNodeKeys,
   type OpenedNodeKeys,
-  openNodeStore,
+  connectToNodeKvStore,
   getShareLocation,
   walletOptions,
 } from './load-wallet.ts';
@@ -26,19 +26,19 @@ export const nodeCommandOptions = { ...nodeOptions, ...walletOptions } as const;
 
 /**
  * This machine as a node of the wallet, with its verifier and its backup folders. It is closed when the command ends.
- * @throws QuorateError as `openNodeKeys` and `openNodeStore`.
+ * @throws QuorateError as `openNodeKeys` and `connectToNodeKvStore`.
  */
-export async function openMpcNode(
+export async function loadMpcNodeAndLogIn(
   context: CommandContext,
   known: ResolvedWallet,
   values: NodeOptionValues,
   options: { readonly reading?: boolean } = {},
 ): Promise<MpcNode> {
-  return (await prepareMpcNode(context, known, values, options))();
+  return (await loadMpcNodeWithDeferredLogin(context, known, values, options))();
 }
 
-/** As `openMpcNode`, but the login waits for the call of the result: its token may not outlast a long input. */
-export async function prepareMpcNode(
+/** As `loadMpcNodeAndLogIn`, but the login waits for the call of the result: its token may not outlast a long input. */
+export async function loadMpcNodeWithDeferredLogin(
   context: CommandContext,
   known: ResolvedWallet,
   values: NodeOptionValues,
@@ -56,7 +56,7 @@ async function connectNode(
   values: NodeOptionValues,
   keys: OpenedNodeKeys,
 ): Promise<MpcNode> {
-  const node = await openNodeStore(context, known, keys);
+  const node = await connectToNodeKvStore(context, known, keys);
   const backUp: MpcNode['backUp'] = async (epoch) => {
     const { ensureBackupCopies } = await import('../backup/copies.ts');
     const plan = await loadBackupPlan(context, known, node.name, values);

@@ -1,6 +1,6 @@
 import { endpointPath } from '../../vault/api/commands.ts';
 import { type PolicyRule, renderPolicyHcl } from '../../vault/setup/resource.ts';
-import { getEnvelopesKvPath, getStatementsKvPath } from '../shares/kv-store.ts';
+import { getEncryptedSharesKvPath, getEpochStatementsKvPath } from '../shares/kv-store.ts';
 
 export const getAclPolicyPath = (name: string): string => endpointPath('writeAclPolicy', { name });
 
@@ -14,13 +14,15 @@ export const getOperatorPolicyName = (wallet: string, node: string): string =>
 const readWrite = (mount: string, path: string): PolicyRule => [`${mount}/data/${path}`, 'create', 'read', 'update'];
 
 export function renderOperatorPolicy(mount: string, wallet: string): string {
-  return renderPolicyHcl([readWrite(mount, getStatementsKvPath(mount, wallet).path)]);
+  return renderPolicyHcl([readWrite(mount, getEpochStatementsKvPath(mount, wallet).path)]);
 }
 
 /** Returns the node policy as versions without shares in parts wrote it. Servers still hold this exact text. */
 export function renderLegacyNodePolicy(mount: string, wallet: string): string {
   return renderPolicyHcl(
-    [getEnvelopesKvPath(mount, wallet), getStatementsKvPath(mount, wallet)].map(({ path }) => readWrite(mount, path)),
+    [getEncryptedSharesKvPath(mount, wallet), getEpochStatementsKvPath(mount, wallet)].map(({ path }) =>
+      readWrite(mount, path),
+    ),
   );
 }
 

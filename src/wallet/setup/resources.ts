@@ -2,7 +2,7 @@ import { resolveAppRoleId, type NodeAuth, resolveNodeAuth, type NodeRoleConfig }
 import { QuorateError } from '../../core/errors.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
-import { createPlainResource, type VaultResource } from '../../vault/setup/resource.ts';
+import { createVaultResource, type VaultResource } from '../../vault/setup/resource.ts';
 import {
   getNodePolicyName,
   renderNodePolicy,
@@ -40,13 +40,13 @@ export function buildNodeResources(
   const { mount } = described;
   return [
     { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
-    createPlainResource(`${mount}/config`, {
+    createVaultResource(`${mount}/config`, {
       cas_required: true,
       max_versions: MAX_KV_VERSIONS,
       delete_version_after: '0s',
     }),
-    createPlainResource(getAclPolicyPath(getNodePolicyName(wallet, node)), { policy: renderNodePolicy(mount, wallet) }),
-    createPlainResource(getAclPolicyPath(getOperatorPolicyName(wallet, node)), {
+    createVaultResource(getAclPolicyPath(getNodePolicyName(wallet, node)), { policy: renderNodePolicy(mount, wallet) }),
+    createVaultResource(getAclPolicyPath(getOperatorPolicyName(wallet, node)), {
       policy: renderOperatorPolicy(mount, wallet),
     }),
     ...roleResources(wallet, node, described, certificate),
@@ -108,7 +108,7 @@ function roleResources(
       // Somebody else must have said whose tokens such a mount believes.
       kind: role.method === 'kubernetes' || role.method === 'jwt' ? 'foreign' : 'mount',
     },
-    createPlainResource(path, {
+    createVaultResource(path, {
       token_policies: [getNodePolicyName(wallet, node)],
       token_no_default_policy: true,
       // Nothing is written for one: a fleet that boots at once costs the server no disk.
@@ -119,7 +119,7 @@ function roleResources(
       ...buildRoleBindings(role, network, certificate),
     }),
     ...(role.method === 'approle'
-      ? [createPlainResource(`${path}/role-id`, { role_id: resolveAppRoleId(wallet, node, auth) })]
+      ? [createVaultResource(`${path}/role-id`, { role_id: resolveAppRoleId(wallet, node, auth) })]
       : []),
   ];
 }

@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import type { WalletConfig } from '../../config/config.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { writeExclusiveWith } from '../../core/files/files.ts';
+import { writeNewFileWithCallback } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
@@ -64,7 +64,7 @@ async function hasEntry(path: string): Promise<boolean> {
 /**
  * Issues a secret id into a new file with mode 0600. The file is created first, so most file errors occur before a secret id
  * exists; after a later error the secret id is destroyed.
- * @throws QuorateError as `writeExclusiveWith` and a request do; `lease-unrevoked` if the secret id could not be destroyed.
+ * @throws QuorateError as `writeNewFileWithCallback` and a request do; `lease-unrevoked` if the secret id could not be destroyed.
  */
 export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): Promise<void> {
   const { node, session, rolePath, file } = target;
@@ -72,7 +72,7 @@ export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): 
   await ensurePrivateFolder(dirname(file));
   let accessor: string | undefined;
   try {
-    await writeExclusiveWith(file, async (handle) => {
+    await writeNewFileWithCallback(file, async (handle) => {
       // Not cancellable: only the reply has the accessor that is needed to destroy the secret id.
       const data = (await session.write(`${rolePath}/secret-id`, {})) as ResponseFields | null;
       const { secret_id: secretId, secret_id_accessor: issued } = data ?? {};

@@ -1,8 +1,8 @@
 import { isVerifiableScheme } from './commitment.ts';
 import type { ShareHeader } from './envelope.ts';
 import {
-  ABANDONED_STATEMENT,
-  buildShareSetKey,
+  EPOCH_ABANDONED_STATEMENT_FORMAT,
+  serialiseCommonShareFields,
   type EpochState,
   isEpochUncommittable,
   type Wallet,
@@ -11,20 +11,20 @@ import {
 import {
   nodeEpochConflictError,
   getLastSignedEpoch,
-  signAndPublishStatement,
+  signAndPublishEpochStatement,
   readNodeWalletState,
   saveCommittedEpoch,
   requireNodeState,
 } from './node-state.ts';
 import {
-  destroyEpoch,
+  destroyEpochShare,
   findShareLossError,
   listStoredEpochs,
   publishEpochAcknowledgement,
-  publishShareReadability,
+  reportShareLostOrRestored,
 } from './stored-share.ts';
 import type { MpcNode, NodeState } from './node-interfaces.ts';
-import { serialiseStatement } from './statement.ts';
+import { serialiseNodeStatement } from './statement.ts';
 
 /**
  * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node has
@@ -46,7 +46,7 @@ export function abandonEpochOrLostShare(wallet: Wallet, node: MpcNode, epoch: nu
       throw nodeEpochConflictError(wallet, epoch, `this node can only abandon its lost share once ${needed}`);
     }
     await saveCommittedEpoch(wallet, node, current);
-    await publishShareReadability(wallet, node, current, false);
+    await reportShareLostOrRestored(wallet, node, current, false);
     await publishEpochAcknowledgement(wallet, node, current);
     return 'share';
   });
@@ -75,12 +75,12 @@ export async function abandonEpoch(wallet: Wallet, node: MpcNode, view: WalletSt
   if ((state.decided?.epoch ?? 0) <= epoch) {
     await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });
   }
-  await signAndPublishStatement(
+  await signAndPublishEpochStatement(
     node,
     'abandoned',
-    serialiseStatement(ABANDONED_STATEMENT, { wallet: wallet.name, epoch }),
+    serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch }),
   );
-  await destroyEpoch(node, epoch);
+  await destroyEpochShare(node, epoch);
 }
 
 /** Whether a node at epoch `committed` signs no commit record of an epoch, or has signed one that cannot be completed. */
@@ -108,12 +108,12 @@ export async function discardFailedEpochs(
     if (epoch === view.committed || epoch <= previous) continue;
     const known = view.epochs.get(epoch);
     if (epoch < view.committed) {
-      await destroyEpoch(node, epoch);
+      await destroyEpochShare(node, epoch);
       continue;
     }
     if (known?.votes.has(node.name) === true || epoch === signed) continue;
     if (known?.abandoned.has(node.name) === true) {
-      await destroyEpoch(node, epoch);
+      await destroyEpochShare(node, epoch);
       continue;
     }
     const isDead =
@@ -130,20 +130,20 @@ export async function discardFailedEpochs(
 /** Whether the node has staged the share of this run again, under a later number. */
 function isRestagedLater({ epoch, staged }: EpochState, node: string, { epochs }: WalletState): boolean {
   const header = staged.get(node)?.header;
-  if (header === undefined || !identifiesProtocolRun(header)) return false;
+  if (header === undefined || !hasUniqueMpcRunIdentity(header)) return false;
   return [...epochs.values()].some((later) => {
     const again = later.staged.get(node)?.header;
     return (
       later.epoch > epoch &&
       again !== undefined &&
       !isEpochUncommittable(later) &&
-      buildShareSetKey(again) === buildShareSetKey(header)
+      serialiseCommonShareFields(again) === serialiseCommonShareFields(header)
     );
   });
 }
 
 /** Whether a header tells its run from all others. Without that, the shares of two runs look the same. */
-export function identifiesProtocolRun({ run, from, scheme }: ShareHeader): boolean {
+export function hasUniqueMpcRunIdentity({ run, from, scheme }: ShareHeader): boolean {
   return (run ?? from) !== undefined || isVerifiableScheme(scheme);
 }
 

@@ -11,13 +11,13 @@ import type { ShareHeader } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
   type EpochState,
-  type PublishedStatement,
+  type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import {
-  limitToFollowedEpoch,
+  limitWalletStateToAcceptedEpoch,
   missingNodeStateError,
   saveCommittedEpoch,
   requireCommittedEpoch,
@@ -46,14 +46,14 @@ export interface NodeBootResult {
 }
 
 /** What stands in for a node's state where that is missing. */
-export interface MissingStateOptions {
+export interface BootWithoutLocalStateOptions {
   /** Believe the store: there was no epoch before that this node could be rolled back to. */
   readonly firstBoot?: boolean;
   /**
    * What each node's store holds. Only the others' count, and all of them have to be there: a thief may have rolled this
    * node's back as a whole, and in it is what the others had acknowledged then.
    */
-  readonly elsewhere?: ReadonlyMap<string, readonly PublishedStatement[]>;
+  readonly elsewhere?: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
 }
 
 /**
@@ -64,12 +64,12 @@ export interface MissingStateOptions {
 export async function bootNode(
   wallet: Wallet,
   node: MpcNode,
-  missing: MissingStateOptions = {},
+  missing: BootWithoutLocalStateOptions = {},
 ): Promise<NodeBootResult> {
   const known = computeWalletState(wallet, await node.store.statements());
   const remembered = await node.state.read();
   const state = remembered ?? assumedState(wallet, node.name, known, missing);
-  const view = limitToFollowedEpoch(wallet, state, known);
+  const view = limitWalletStateToAcceptedEpoch(wallet, state, known);
   const current = requireCommittedEpoch(wallet, view);
   try {
     return await start(wallet, node, view, current);
@@ -151,7 +151,12 @@ async function acknowledgeLate(
   }
 }
 
-function assumedState(wallet: Wallet, node: string, view: WalletState, missing: MissingStateOptions): NodeState {
+function assumedState(
+  wallet: Wallet,
+  node: string,
+  view: WalletState,
+  missing: BootWithoutLocalStateOptions,
+): NodeState {
   if (missing.firstBoot === true) return { committed: 0 };
   if (missing.elsewhere !== undefined) {
     const others = [...wallet.nodes.keys()].filter((name) => name !== node);

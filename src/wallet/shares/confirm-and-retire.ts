@@ -9,24 +9,31 @@ import {
   publishEpochConfirmation,
   listUnconfirmedNodes,
 } from './confirmation.ts';
-import { hashStatementText, type ShareHeader } from './envelope.ts';
+import { hashEpochStatementText, type ShareHeader } from './envelope.ts';
 import {
-  BACKED_UP_STATEMENT,
+  SHARE_BACKED_UP_STATEMENT_FORMAT,
   type BackupReport,
   type EpochState,
   type ConfirmationEvidence,
-  RETIRED_STATEMENT,
+  EPOCH_RETIRED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import { readCommittedEpoch, nodeEpochConflictError, signAndPublishStatement, requireNodeState } from './node-state.ts';
-import { destroyEpoch, listStoredEpochs, readVerifiedShareHeader, withDecryptedShare } from './stored-share.ts';
+import {
+  readCommittedEpoch,
+  nodeEpochConflictError,
+  signAndPublishEpochStatement,
+  requireNodeState,
+} from './node-state.ts';
+import { destroyEpochShare, listStoredEpochs, readVerifiedShareHeader, withDecryptedShare } from './stored-share.ts';
 import type { MpcNode } from './node-interfaces.ts';
-import { serialiseStatement } from './statement.ts';
+import { serialiseNodeStatement } from './statement.ts';
 import { isSamePublicKey } from './wallet-key.ts';
 
 /** Evidence that a person brings: a test signature in hexadecimal, or the decision to go on without any. */
-export type SubmittedEvidence = { readonly signature: string } | Extract<ConfirmationEvidence, { type: 'decision' }>;
+export type TestSignatureOrManualConfirmation =
+  | { readonly signature: string }
+  | Extract<ConfirmationEvidence, { type: 'decision' }>;
 
 /**
  * Confirms the committed epoch for this node.
@@ -36,7 +43,7 @@ export type SubmittedEvidence = { readonly signature: string } | Extract<Confirm
 export function confirmEpoch(
   wallet: Wallet,
   node: MpcNode,
-  offered: SubmittedEvidence,
+  offered: TestSignatureOrManualConfirmation,
   epoch?: number,
 ): Promise<{ readonly epoch: number; readonly evidence: ConfirmationEvidence }> {
   return node.state.exclusively(async () => {
@@ -130,7 +137,7 @@ async function checkSignature(
 async function assertMadeAfterBoot(node: MpcNode, epoch: number, signature: string): Promise<void> {
   const state = await requireNodeState(node);
   const { booted, early = [] } = state;
-  const hash = hashStatementText(signature);
+  const hash = hashEpochStatementText(signature);
   if (booted === epoch && !early.includes(hash)) return;
   if (!early.includes(hash)) await node.state.write({ ...state, early: [...early, hash] });
   throw new QuorateError(
@@ -158,7 +165,11 @@ async function findWalletKey(
 }
 
 export async function publishBackupReport(node: MpcNode, report: BackupReport): Promise<void> {
-  await signAndPublishStatement(node, 'backed-up', serialiseStatement(BACKED_UP_STATEMENT, report));
+  await signAndPublishEpochStatement(
+    node,
+    'backed-up',
+    serialiseNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, report),
+  );
 }
 
 /**
@@ -181,11 +192,11 @@ export async function retireEarlierEpochs(
   // The statements may be old. The backup and the share are read once more, the share last.
   if (node.backUp !== undefined) await publishBackupReport(node, await node.backUp(current));
   await readVerifiedShareHeader(wallet, node, current);
-  for (const epoch of older) await destroyEpoch(node, epoch);
-  await signAndPublishStatement(
+  for (const epoch of older) await destroyEpochShare(node, epoch);
+  await signAndPublishEpochStatement(
     node,
     'retired',
-    serialiseStatement(RETIRED_STATEMENT, { wallet: wallet.name, epoch: previous }),
+    serialiseNodeStatement(EPOCH_RETIRED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: previous }),
   );
   return true;
 }

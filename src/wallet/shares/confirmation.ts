@@ -1,8 +1,8 @@
 import { isVerifiableScheme } from './commitment.ts';
-import { hashStatementText } from './envelope.ts';
+import { hashEpochStatementText } from './envelope.ts';
 import {
   type BackupReport,
-  CONFIRMED_STATEMENT,
+  EPOCH_CONFIRMED_STATEMENT_FORMAT,
   type EpochState,
   type ConfirmationEvidence,
   isEpochUncommittable,
@@ -10,15 +10,15 @@ import {
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import { signAndPublishStatement } from './node-state.ts';
+import { signAndPublishEpochStatement } from './node-state.ts';
 import type { MpcNode } from './node-interfaces.ts';
-import { serialiseStatement } from './statement.ts';
+import { serialiseNodeStatement } from './statement.ts';
 
 /** The conditions for retiring the epochs before a committed one, as far as the statements show them. */
 
 /** The message of an epoch's test signature, in hexadecimal. As a hash of a fixed text, it cannot be a transaction. */
 export function computeEpochChallenge({ commit = '' }: EpochState): string {
-  return hashStatementText(`quorate-challenge/1\n${commit}`);
+  return hashEpochStatementText(`quorate-challenge/1\n${commit}`);
 }
 
 /** The reports of a node's backups that were made for its present custodians. */
@@ -74,13 +74,13 @@ export async function publishEpochConfirmation(
   evidence: ConfirmationEvidence,
 ): Promise<void> {
   const { epoch, commit = '' } = view;
-  await signAndPublishStatement(
+  await signAndPublishEpochStatement(
     node,
     'confirmed',
-    serialiseStatement(CONFIRMED_STATEMENT, {
+    serialiseNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, {
       wallet: wallet.name,
       epoch,
-      commit: hashStatementText(commit),
+      commit: hashEpochStatementText(commit),
       evidence,
     }),
   );

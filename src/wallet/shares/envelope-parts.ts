@@ -3,8 +3,13 @@ import { mapConcurrent } from '../../core/map-concurrent.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
-import { hashStatementText, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
-import { parseStatement, type SignedStatement, signedStatementSchema, serialiseStatement } from './statement.ts';
+import { hashEpochStatementText, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import {
+  parseNodeStatement,
+  type SignedNodeStatement,
+  signedNodeStatementSchema,
+  serialiseNodeStatement,
+} from './statement.ts';
 
 /*
  * Integrated storage limits an entry to 1 MiB, so the ciphertext of a large share is stored in entries of its own. The
@@ -17,15 +22,15 @@ const MAX_PARTS = 12;
 const CONCURRENT_PARTS = 4;
 
 /** An item of the list of envelopes. With `parts`, the ciphertext in its text is empty. */
-export const storedEnvelopeSchema = v.strictObject({
-  ...signedStatementSchema.entries,
+export const storedShareEnvelopeSchema = v.strictObject({
+  ...signedNodeStatementSchema.entries,
   parts: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_PARTS))),
 });
-export type StoredEnvelope = v.InferOutput<typeof storedEnvelopeSchema>;
+export type StoredShareEnvelope = v.InferOutput<typeof storedShareEnvelopeSchema>;
 
 const partSchema = v.strictObject({ part: v.string() });
 
-export class EnvelopePartStore {
+export class ChunkedShareEnvelopeStore {
   readonly #session: PeerSession;
   readonly #mount: string;
   readonly #wallet: string;
@@ -39,10 +44,14 @@ export class EnvelopePartStore {
   }
 
   /** Writes the parts and reads them back. @returns the item for the list, which is written after them. */
-  async write(envelope: SignedStatement): Promise<StoredEnvelope> {
-    const { ciphertext, ...rest } = parseStatement(SHARE_ENVELOPE_FORMAT, envelope.text);
+  async write(envelope: SignedNodeStatement): Promise<StoredShareEnvelope> {
+    const { ciphertext, ...rest } = parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text);
     const parts = Math.ceil(ciphertext.length / PART_CHARACTERS);
-    const stored = { ...envelope, text: serialiseStatement(SHARE_ENVELOPE_FORMAT, { ...rest, ciphertext: '' }), parts };
+    const stored = {
+      ...envelope,
+      text: serialiseNodeStatement(SHARE_ENVELOPE_FORMAT, { ...rest, ciphertext: '' }),
+      parts,
+    };
     await mapConcurrent([...partNames(stored).entries()], CONCURRENT_PARTS, ([number, name]) => {
       const entry = { part: ciphertext.slice(number * PART_CHARACTERS, (number + 1) * PART_CHARACTERS) };
       const change = (data: unknown): object | undefined => (readPart(data) === entry.part ? undefined : entry);
@@ -52,18 +61,21 @@ export class EnvelopePartStore {
   }
 
   /** The whole envelope; undefined when a part is missing. Its signature covers the parts. */
-  async read(stored: StoredEnvelope): Promise<SignedStatement | undefined> {
+  async read(stored: StoredShareEnvelope): Promise<SignedNodeStatement | undefined> {
     if (stored.parts === undefined) return stored;
     const parts = await mapConcurrent(partNames(stored), CONCURRENT_PARTS, async (name) =>
       readPart((await readKvV2Entry(this.#session, this.#place(name), this.#signal)).data),
     );
     if (parts.includes(undefined)) return undefined;
-    const text = JSON.stringify({ ...parseStatement(SHARE_ENVELOPE_FORMAT, stored.text), ciphertext: parts.join('') });
+    const text = JSON.stringify({
+      ...parseNodeStatement(SHARE_ENVELOPE_FORMAT, stored.text),
+      ciphertext: parts.join(''),
+    });
     return { node: stored.node, text, signature: stored.signature };
   }
 
   /** Deletes the parts of epochs up to `epoch` that no item of `kept` needs, those of killed writes included. */
-  async deleteUnused(epoch: number, kept: readonly StoredEnvelope[]): Promise<void> {
+  async deleteUnused(epoch: number, kept: readonly StoredShareEnvelope[]): Promise<void> {
     const folder = `${this.#mount}/metadata/${this.#wallet}/parts`;
     const needed = new Set(kept.flatMap(partNames));
     const options = { signal: this.#signal };
@@ -88,9 +100,9 @@ export class EnvelopePartStore {
 }
 
 /** The names differ from envelope to envelope, so a second attempt never overwrites the parts of the first. */
-function partNames({ text, parts = 0 }: StoredEnvelope): string[] {
+function partNames({ text, parts = 0 }: StoredShareEnvelope): string[] {
   if (parts === 0) return [];
-  const prefix = `${parseStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${hashStatementText(text).slice(0, 16)}`;
+  const prefix = `${parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${hashEpochStatementText(text).slice(0, 16)}`;
   return Array.from({ length: parts }, (_, number) => `${prefix}-${number + 1}`);
 }
 

@@ -7,9 +7,9 @@ import {
   epochSchema,
   statementHashSchema,
   walletOrNodeNameSchema,
-  parseSignedStatement,
-  type SignedStatement,
-  serialiseStatement,
+  parseSignedNodeStatement,
+  type SignedNodeStatement,
+  serialiseNodeStatement,
 } from './statement.ts';
 
 /** The commitment schemes whose shares quorate checks itself; any other name is for a verifier program. */
@@ -105,11 +105,16 @@ export async function encryptShareEnvelope(
   }
 }
 
-/** Encrypts a share that has its salt already, as a backup holds it. @throws QuorateError as `assertSaltedShare`. */
+/** Encrypts a share that has its salt already, as a backup holds it. @throws QuorateError as `assertShareMatchesHeaderHash`. */
 export async function encryptSaltedShare(salted: Uint8Array, header: ShareHeader, key: string): Promise<string> {
-  assertSaltedShare(salted, header);
+  assertShareMatchesHeaderHash(salted, header);
   const { enc, ciphertext } = await hpkeEncrypt(key, salted, INFO, headerBytes(header));
-  return serialiseStatement(SHARE_ENVELOPE_FORMAT, { header, key, enc: base64(enc), ciphertext: base64(ciphertext) });
+  return serialiseNodeStatement(SHARE_ENVELOPE_FORMAT, {
+    header,
+    key,
+    enc: base64(enc),
+    ciphertext: base64(ciphertext),
+  });
 }
 
 /**
@@ -117,8 +122,8 @@ export async function encryptSaltedShare(salted: Uint8Array, header: ShareHeader
  * @returns the salt and the share, which the caller wipes.
  * @throws QuorateError `statement-invalid`, `share-undecryptable`, `share-invalid` (its hash does not fit).
  */
-export async function decryptSaltedShare(envelope: SignedStatement, opener: HpkeDecryptor): Promise<Uint8Array> {
-  const { header, key, enc, ciphertext } = parseSignedStatement(SHARE_ENVELOPE_FORMAT, envelope);
+export async function decryptSaltedShare(envelope: SignedNodeStatement, opener: HpkeDecryptor): Promise<Uint8Array> {
+  const { header, key, enc, ciphertext } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
   if (key !== opener.key) {
     throw new QuorateError('share-undecryptable', 'the key share was encrypted to a different key', {
       hint: `Check that this is the right node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
@@ -127,7 +132,7 @@ export async function decryptSaltedShare(envelope: SignedStatement, opener: Hpke
   const sealed = { enc: bytes(enc), ciphertext: bytes(ciphertext) };
   const salted = await opener.open(sealed, INFO, headerBytes(header));
   try {
-    assertSaltedShare(salted, header);
+    assertShareMatchesHeaderHash(salted, header);
     return salted;
   } catch (error) {
     salted.fill(0);
@@ -141,7 +146,7 @@ export function stripShareSalt(salted: Uint8Array): Uint8Array {
 }
 
 /** @throws QuorateError `share-invalid` unless these are the salt and the share that the header names. */
-export function assertSaltedShare(salted: Uint8Array, header: ShareHeader): void {
+export function assertShareMatchesHeaderHash(salted: Uint8Array, header: ShareHeader): void {
   if (salted.length > SALT_BYTES && sha256(salted) === header.hash) return;
   throw new QuorateError('share-invalid', 'the decrypted key share does not match the hash in its header', {
     hint: 'Do not start the node with this share: the program that encrypted it is faulty.',
@@ -149,7 +154,7 @@ export function assertSaltedShare(salted: Uint8Array, header: ShareHeader): void
 }
 
 /** SHA-256 of a statement's text, in hexadecimal: how other statements name it. */
-export function hashStatementText(text: string): string {
+export function hashEpochStatementText(text: string): string {
   return createHash('sha256').update(text, 'utf8').digest('hex');
 }
 
@@ -159,7 +164,7 @@ export function sha256(data: Uint8Array): string {
 
 function headerBytes(header: ShareHeader): Uint8Array {
   return new TextEncoder().encode(
-    serialiseStatement({ format: SHARE_ENVELOPE_FORMAT.format, schema: shareHeaderSchema }, header),
+    serialiseNodeStatement({ format: SHARE_ENVELOPE_FORMAT.format, schema: shareHeaderSchema }, header),
   );
 }
 

@@ -1,19 +1,19 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hashStatementText, shareHeaderSchema, type ShareHeader, curvePointSchema } from './envelope.ts';
+import { hashEpochStatementText, shareHeaderSchema, type ShareHeader, curvePointSchema } from './envelope.ts';
 import type { PinnedSigningKey } from './signing.ts';
 import {
   epochSchema,
   statementHashSchema,
-  isSignedWith,
+  isStatementSignedWithKey,
   walletOrNodeNameSchema,
-  parseSignedStatement,
-  type SignedStatement,
-  signedStatementSchema,
+  parseSignedNodeStatement,
+  type SignedNodeStatement,
+  signedNodeStatementSchema,
 } from './statement.ts';
 
 /** "My share of this epoch is stored under this hash, and I can read it." */
-export const STAGED_STATEMENT = {
+export const SHARE_STAGED_STATEMENT_FORMAT = {
   format: 'quorate-staged/1',
   schema: v.strictObject({ header: shareHeaderSchema, envelope: statementHashSchema }),
 } as const;
@@ -22,7 +22,7 @@ export const STAGED_STATEMENT = {
  * The commit record of an epoch: all nodes sign this same text. It exists, and decides, once every node has: a node
  * that signed it for an epoch signs nothing else for that epoch, and a node that abandoned the epoch never signs it.
  */
-export const COMMIT_STATEMENT = {
+export const EPOCH_COMMIT_STATEMENT_FORMAT = {
   format: 'quorate-commit/1',
   schema: v.strictObject({
     wallet: walletOrNodeNameSchema,
@@ -34,19 +34,19 @@ export const COMMIT_STATEMENT = {
 } as const;
 
 /** "I have not signed the commit record of this epoch, and never will." */
-export const ABANDONED_STATEMENT = {
+export const EPOCH_ABANDONED_STATEMENT_FORMAT = {
   format: 'quorate-abandoned/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
 
 /** "I hold the commit record of this epoch, and a share of it that I can read." */
-export const ACKNOWLEDGED_STATEMENT = {
+export const EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT = {
   format: 'quorate-acknowledged/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema, commit: statementHashSchema }),
 } as const;
 
 /** "I have destroyed my private keys of this epoch and of all earlier ones." */
-export const RETIRED_STATEMENT = {
+export const EPOCH_RETIRED_STATEMENT_FORMAT = {
   format: 'quorate-retired/1',
   schema: v.strictObject({ wallet: walletOrNodeNameSchema, epoch: epochSchema }),
 } as const;
@@ -74,7 +74,7 @@ const evidenceSchema = v.variant('type', [
 export type ConfirmationEvidence = v.InferOutput<typeof evidenceSchema>;
 
 /** "I have this evidence, all backups are reported, and I have read my share again since." */
-export const CONFIRMED_STATEMENT = {
+export const EPOCH_CONFIRMED_STATEMENT_FORMAT = {
   format: 'quorate-confirmed/1',
   schema: v.strictObject({
     wallet: walletOrNodeNameSchema,
@@ -85,7 +85,7 @@ export const CONFIRMED_STATEMENT = {
 } as const;
 
 /** "I have read these copies of the backup of my share back." */
-export const BACKED_UP_STATEMENT = {
+export const SHARE_BACKED_UP_STATEMENT_FORMAT = {
   format: 'quorate-backed-up/1',
   schema: v.strictObject({
     wallet: walletOrNodeNameSchema,
@@ -97,10 +97,10 @@ export const BACKED_UP_STATEMENT = {
     copies: v.array(v.strictObject({ offDisk: v.boolean(), region: v.exactOptional(plainText(64)) })),
   }),
 } as const;
-export type BackupReport = v.InferOutput<typeof BACKED_UP_STATEMENT.schema>;
+export type BackupReport = v.InferOutput<typeof SHARE_BACKED_UP_STATEMENT_FORMAT.schema>;
 
 /** "I cannot read my share of this epoch", or, after a restore, "I can again". The highest `sequence` counts. */
-export const READABLE_STATEMENT = {
+export const SHARE_READABILITY_STATEMENT_FORMAT = {
   format: 'quorate-readable/1',
   schema: v.strictObject({
     wallet: walletOrNodeNameSchema,
@@ -110,24 +110,24 @@ export const READABLE_STATEMENT = {
   }),
 } as const;
 
-export const STATEMENT_FORMATS = {
-  'staged': STAGED_STATEMENT,
-  'commit': COMMIT_STATEMENT,
-  'abandoned': ABANDONED_STATEMENT,
-  'acknowledged': ACKNOWLEDGED_STATEMENT,
-  'retired': RETIRED_STATEMENT,
-  'confirmed': CONFIRMED_STATEMENT,
-  'backed-up': BACKED_UP_STATEMENT,
-  'readable': READABLE_STATEMENT,
+export const EPOCH_STATEMENT_FORMATS = {
+  'staged': SHARE_STAGED_STATEMENT_FORMAT,
+  'commit': EPOCH_COMMIT_STATEMENT_FORMAT,
+  'abandoned': EPOCH_ABANDONED_STATEMENT_FORMAT,
+  'acknowledged': EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
+  'retired': EPOCH_RETIRED_STATEMENT_FORMAT,
+  'confirmed': EPOCH_CONFIRMED_STATEMENT_FORMAT,
+  'backed-up': SHARE_BACKED_UP_STATEMENT_FORMAT,
+  'readable': SHARE_READABILITY_STATEMENT_FORMAT,
 };
-export type StatementType = keyof typeof STATEMENT_FORMATS;
+export type EpochStatementType = keyof typeof EPOCH_STATEMENT_FORMATS;
 
 /** A signed statement as the stores hold it; every store's list grows towards the union of all. */
-export const publishedStatementSchema = v.strictObject({
-  kind: v.picklist(Object.keys(STATEMENT_FORMATS) as StatementType[]),
-  ...signedStatementSchema.entries,
+export const publishedEpochStatementSchema = v.strictObject({
+  kind: v.picklist(Object.keys(EPOCH_STATEMENT_FORMATS) as EpochStatementType[]),
+  ...signedNodeStatementSchema.entries,
 });
-export type PublishedStatement = v.InferOutput<typeof publishedStatementSchema>;
+export type PublishedEpochStatement = v.InferOutput<typeof publishedEpochStatementSchema>;
 
 /** The wallet as it is pinned: who its nodes are, and the threshold of its scheme. */
 export interface Wallet {
@@ -151,12 +151,13 @@ export interface FormerSigningKey {
 }
 
 /** Whether the statement's node signed it, with a key that counts for the epoch. */
-export function isSignedByNode(wallet: Wallet, format: string, signed: SignedStatement, epoch: number): boolean {
+export function isSignedByNode(wallet: Wallet, format: string, signed: SignedNodeStatement, epoch: number): boolean {
   if (!wallet.nodes.has(signed.node)) return false;
   return (
-    isSignedWith(format, signed, wallet.nodes.get(signed.node)) ||
+    isStatementSignedWithKey(format, signed, wallet.nodes.get(signed.node)) ||
     (wallet.formerKeys ?? []).some(
-      ({ node, key, lastEpoch }) => node === signed.node && epoch <= lastEpoch && isSignedWith(format, signed, key),
+      ({ node, key, lastEpoch }) =>
+        node === signed.node && epoch <= lastEpoch && isStatementSignedWithKey(format, signed, key),
     )
   );
 }
@@ -183,7 +184,7 @@ export interface EpochState {
   /** The committed epoch that this one follows; 0 for a first epoch, and for one without a commit record. */
   readonly previous: number;
   /** The signed statements that make up the staged shares and the commit record. */
-  readonly record: readonly PublishedStatement[];
+  readonly record: readonly PublishedEpochStatement[];
 }
 
 export interface WalletState {
@@ -199,7 +200,7 @@ export interface WalletState {
  * does what makes no sense. No single node can make this fail.
  * @throws QuorateError `epoch-conflict` when every node signed two commit records of one epoch.
  */
-export function computeWalletState(wallet: Wallet, statements: readonly PublishedStatement[]): WalletState {
+export function computeWalletState(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
   const known = views.get(statements);
   if (known?.wallet === wallet) return known.view;
   const view = evaluate(wallet, statements);
@@ -208,9 +209,12 @@ export function computeWalletState(wallet: Wallet, statements: readonly Publishe
 }
 
 /** A store returns the same list while nothing changes, and a waiting node evaluates it at every step. */
-const views = new WeakMap<readonly PublishedStatement[], { readonly wallet: Wallet; readonly view: WalletState }>();
+const views = new WeakMap<
+  readonly PublishedEpochStatement[],
+  { readonly wallet: Wallet; readonly view: WalletState }
+>();
 
-function evaluate(wallet: Wallet, statements: readonly PublishedStatement[]): WalletState {
+function evaluate(wallet: Wallet, statements: readonly PublishedEpochStatement[]): WalletState {
   const epochs = new Map<number, Draft>();
   let rejected = 0;
   for (const one of statements) {
@@ -237,7 +241,7 @@ export function isEpochUncommittable({ commit, abandoned, contradicted }: EpochS
 }
 
 /** The values that all shares of one epoch have in common, as a text that can be compared. */
-export function buildShareSetKey({
+export function serialiseCommonShareFields({
   previous,
   scheme,
   threshold,
@@ -261,7 +265,7 @@ export function createEmptyEpochState(epoch: number): EpochState {
 export function buildCommitRecord(
   wallet: Wallet,
   view: EpochState,
-): v.InferOutput<typeof COMMIT_STATEMENT.schema> | undefined {
+): v.InferOutput<typeof EPOCH_COMMIT_STATEMENT_FORMAT.schema> | undefined {
   const names = [...wallet.nodes.keys()].sort();
   const staged = names.map((node) => ({ node, found: view.staged.get(node) }));
   const [first] = staged;
@@ -280,7 +284,7 @@ export function buildCommitRecord(
       throw epochConflictError(wallet, view.epoch, `${node} and ${first.node} did not revert to the same epoch`, hint);
     }
     if (
-      buildShareSetKey(found.header) !== buildShareSetKey(first.found.header) ||
+      serialiseCommonShareFields(found.header) !== serialiseCommonShareFields(first.found.header) ||
       found.header.threshold !== wallet.threshold
     ) {
       const what = found.header.run === first.found.header.run ? 'sets' : 'runs';
@@ -309,7 +313,7 @@ interface Draft extends EpochState {
   readonly confirmed: Map<string, ConfirmationEvidence>;
   readonly backups: Map<string, BackupReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
-  readonly record: PublishedStatement[];
+  readonly record: PublishedEpochStatement[];
   /** Statements that count only if they name the epoch's commit record. */
   readonly pending: { readonly commit: string; readonly apply: () => void }[];
   /** All that a node staged, by text. */
@@ -338,13 +342,15 @@ function newDraft(epoch: number): Draft {
 }
 
 /** The epoch that a statement is about; undefined where no pinned node of the wallet signed it, or it makes no sense. */
-export function getVerifiedStatementEpoch(wallet: Wallet, one: PublishedStatement): number | undefined {
+export function getVerifiedStatementEpoch(wallet: Wallet, one: PublishedEpochStatement): number | undefined {
   const subject = readSubject(one);
   if (subject?.wallet !== wallet.name || (subject.node ?? one.node) !== one.node) return undefined;
-  return isSignedByNode(wallet, STATEMENT_FORMATS[one.kind].format, one, subject.epoch) ? subject.epoch : undefined;
+  return isSignedByNode(wallet, EPOCH_STATEMENT_FORMATS[one.kind].format, one, subject.epoch)
+    ? subject.epoch
+    : undefined;
 }
 
-function accept(wallet: Wallet, one: PublishedStatement, epochs: Map<number, Draft>): boolean {
+function accept(wallet: Wallet, one: PublishedEpochStatement, epochs: Map<number, Draft>): boolean {
   const epoch = getVerifiedStatementEpoch(wallet, one);
   if (epoch === undefined) return false;
   const draft = epochs.get(epoch) ?? newDraft(epoch);
@@ -355,10 +361,10 @@ function accept(wallet: Wallet, one: PublishedStatement, epochs: Map<number, Dra
 }
 
 /** The wallet and the epoch that a statement is about; undefined for nonsense, which must not stop other nodes. */
-function readSubject(one: PublishedStatement): { wallet: string; epoch: number; node?: string } | undefined {
+function readSubject(one: PublishedEpochStatement): { wallet: string; epoch: number; node?: string } | undefined {
   try {
-    const statement = parseSignedStatement<(typeof STATEMENT_FORMATS)[StatementType]['schema']>(
-      STATEMENT_FORMATS[one.kind],
+    const statement = parseSignedNodeStatement<(typeof EPOCH_STATEMENT_FORMATS)[EpochStatementType]['schema']>(
+      EPOCH_STATEMENT_FORMATS[one.kind],
       one,
     );
     return 'header' in statement ? statement.header : statement;
@@ -368,12 +374,12 @@ function readSubject(one: PublishedStatement): { wallet: string; epoch: number; 
   }
 }
 
-function applyStatement(one: PublishedStatement, draft: Draft): void {
+function applyStatement(one: PublishedEpochStatement, draft: Draft): void {
   const { node, text } = one;
   switch (one.kind) {
     case 'staged': {
       const own = draft.stagings.get(node) ?? new Map<string, Staged>();
-      draft.stagings.set(node, own.set(text, parseSignedStatement(STAGED_STATEMENT, one)));
+      draft.stagings.set(node, own.set(text, parseSignedNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, one)));
       return;
     }
     case 'commit':
@@ -381,12 +387,12 @@ function applyStatement(one: PublishedStatement, draft: Draft): void {
       return;
     case 'acknowledged':
       draft.pending.push({
-        commit: parseSignedStatement(ACKNOWLEDGED_STATEMENT, one).commit,
+        commit: parseSignedNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, one).commit,
         apply: () => draft.acknowledged.add(node),
       });
       return;
     case 'confirmed': {
-      const { commit, evidence } = parseSignedStatement(CONFIRMED_STATEMENT, one);
+      const { commit, evidence } = parseSignedNodeStatement(EPOCH_CONFIRMED_STATEMENT_FORMAT, one);
       const apply = (): void => {
         // Evidence that comes later takes the place of a decision, in any order of the statements.
         if (evidence.type !== 'decision' || !draft.confirmed.has(node)) draft.confirmed.set(node, evidence);
@@ -395,13 +401,13 @@ function applyStatement(one: PublishedStatement, draft: Draft): void {
       return;
     }
     case 'backed-up': {
-      const report = parseSignedStatement(BACKED_UP_STATEMENT, one);
+      const report = parseSignedNodeStatement(SHARE_BACKED_UP_STATEMENT_FORMAT, one);
       const apply = (): unknown => draft.backups.set(node, [...(draft.backups.get(node) ?? []), report]);
       draft.pending.push({ commit: report.commit, apply });
       return;
     }
     case 'readable': {
-      const { sequence, readable } = parseSignedStatement(READABLE_STATEMENT, one);
+      const { sequence, readable } = parseSignedNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, one);
       const last = draft.readable.get(node)?.sequence ?? 0;
       // A store that was rolled back can make a node use a number twice: then the loss counts.
       if (sequence > last || (sequence === last && !readable)) draft.readable.set(node, { sequence, readable });
@@ -420,7 +426,7 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;
     // A record that names other nodes is of another wallet with the same name.
     return (
-      parseSignedStatement(COMMIT_STATEMENT, one)
+      parseSignedNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, one)
         .staged.map(({ node }) => node)
         .join() === nodes.join()
     );
@@ -434,11 +440,11 @@ function finaliseEpoch(wallet: Wallet, draft: Draft): void {
     );
   }
   const [vote] = decided;
-  const record = vote && parseSignedStatement(COMMIT_STATEMENT, vote);
+  const record = vote && parseSignedNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, vote);
   if (vote !== undefined) {
     draft.commit = vote.text;
     draft.previous = record?.previous ?? 0;
-    const hash = hashStatementText(vote.text);
+    const hash = hashEpochStatementText(vote.text);
     for (const { commit, apply } of draft.pending) if (commit === hash) apply();
   }
   const named = new Map(record?.staged.map(({ node, envelope }) => [node, envelope]));

@@ -15,7 +15,7 @@ const SHARES_DESCRIPTOR = 3;
  * base64, the committed epoch first. The caller wipes it.
  * @param tls JSON: the node's certificate and whom it trusts, as `tls`.
  */
-export function serialiseShareHandover(
+export function serialiseSharesForNodeProgram(
   wallet: string,
   node: string,
   shares: readonly DecryptedBootShare[],

@@ -4,11 +4,16 @@ import { QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
 import { type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
-import { type StatementType, type PublishedStatement, publishedStatementSchema, type Wallet } from './epochs.ts';
-import { addStatementsToList } from './merge-statements.ts';
-import { EnvelopePartStore, type StoredEnvelope, storedEnvelopeSchema } from './envelope-parts.ts';
-import type { NodeStore } from './node-interfaces.ts';
-import { parseSignedStatement, type SignedStatement } from './statement.ts';
+import {
+  type EpochStatementType,
+  type PublishedEpochStatement,
+  publishedEpochStatementSchema,
+  type Wallet,
+} from './epochs.ts';
+import { addEpochStatementsToList } from './merge-statements.ts';
+import { ChunkedShareEnvelopeStore, type StoredShareEnvelope, storedShareEnvelopeSchema } from './envelope-parts.ts';
+import type { NodeShareStore } from './node-interfaces.ts';
+import { parseSignedNodeStatement, type SignedNodeStatement } from './statement.ts';
 
 /** An envelope stays in the list while that is below this size, which leaves room for those that are in parts. */
 const MAX_INLINE_CHARACTERS = 768 << 10;
@@ -19,22 +24,22 @@ const MAX_INLINE_ENVELOPE_CHARACTERS = 380 << 10;
  * Versions up to 47e7b612 refuse a list with a kind that they do not know, and ignore a statement that they cannot verify.
  * So that a node which is not upgraded yet still boots, the later kinds are stored as `retired`, with a prefix to the text.
  */
-const PREFIXED_KINDS: readonly StatementType[] = ['confirmed', 'backed-up', 'readable'];
+const PREFIXED_KINDS: readonly EpochStatementType[] = ['confirmed', 'backed-up', 'readable'];
 
-const envelopesSchema = v.strictObject({ envelopes: v.array(storedEnvelopeSchema) });
-const listSchema = v.array(v.pipe(publishedStatementSchema, v.transform(fromStored)));
+const envelopesSchema = v.strictObject({ envelopes: v.array(storedShareEnvelopeSchema) });
+const listSchema = v.array(v.pipe(publishedEpochStatementSchema, v.transform(fromStored)));
 /** One text, because servers count those of a request (OpenBao 2.7.2 takes 1000); a list as such is read as well. */
 const statementsSchema = v.strictObject({
   statements: v.union([v.pipe(v.string(), v.parseJson(), listSchema), listSchema]),
 });
 
 /** Where a node's envelopes of one wallet are: only the node writes there. */
-export function getEnvelopesKvPath(mount: string, wallet: string): KvV2Location {
+export function getEncryptedSharesKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/envelopes` };
 }
 
 /** Where what all nodes of a wallet have stated is: the node and the operator write there. */
-export function getStatementsKvPath(mount: string, wallet: string): KvV2Location {
+export function getEpochStatementsKvPath(mount: string, wallet: string): KvV2Location {
   return { mount, path: `${wallet}/statements` };
 }
 
@@ -44,16 +49,18 @@ export function createKvNodeStore(
   mount: string,
   wallet: Wallet,
   signal?: AbortSignal,
-): NodeStore {
-  const envelopes = getEnvelopesKvPath(mount, wallet.name);
-  const statements = getStatementsKvPath(mount, wallet.name);
+): NodeShareStore {
+  const envelopes = getEncryptedSharesKvPath(mount, wallet.name);
+  const statements = getEpochStatementsKvPath(mount, wallet.name);
   const before = getStatementCache(wallet);
   /** Most readings find what the one before found. */
-  let last: { readonly data: unknown; readonly list: readonly PublishedStatement[] } | undefined;
-  const parts = new EnvelopePartStore(session, mount, wallet.name, signal);
-  const list = async (): Promise<readonly StoredEnvelope[]> =>
+  let last: { readonly data: unknown; readonly list: readonly PublishedEpochStatement[] } | undefined;
+  const parts = new ChunkedShareEnvelopeStore(session, mount, wallet.name, signal);
+  const list = async (): Promise<readonly StoredShareEnvelope[]> =>
     parseEnvelopes((await readKvV2Entry(session, envelopes, signal)).data);
-  const amend = (change: (there: readonly StoredEnvelope[]) => Promise<readonly StoredEnvelope[]>): Promise<void> =>
+  const amend = (
+    change: (there: readonly StoredShareEnvelope[]) => Promise<readonly StoredShareEnvelope[]>,
+  ): Promise<void> =>
     updateKvV2Entry(
       session,
       envelopes,
@@ -64,18 +71,18 @@ export function createKvNodeStore(
       },
       signal,
     );
-  const put = (epoch: number, envelope: SignedStatement, replace: boolean): Promise<void> => {
-    let item: StoredEnvelope | undefined;
+  const put = (epoch: number, envelope: SignedNodeStatement, replace: boolean): Promise<void> => {
+    let item: StoredShareEnvelope | undefined;
     return amend(async (there) => {
       const others = there.filter((one) => epochOf(one) !== epoch);
       item ??= fitsInline(others, envelope) ? envelope : await parts.write(envelope);
-      return addEnvelopeToList(wallet.name, replace ? others : there, epoch, item);
+      return addEncryptedShareToList(wallet.name, replace ? others : there, epoch, item);
     });
   };
   return {
     headers: async () => (await list()).map(headerOf),
     envelopes: async (epochs) => {
-      const whole: SignedStatement[] = [];
+      const whole: SignedNodeStatement[] = [];
       for (const one of await list()) {
         const envelope = epochs?.includes(epochOf(one)) === false ? undefined : await parts.read(one);
         if (envelope !== undefined) whole.push(envelope);
@@ -104,28 +111,30 @@ export function createKvNodeStore(
         statements,
         (data) => {
           const there = parseStatements(data, before);
-          const all = addStatementsToList(wallet, there, more);
-          return isDeepStrictEqual(all, there) ? undefined : serialiseStatementsEntry(all);
+          const all = addEpochStatementsToList(wallet, there, more);
+          return isDeepStrictEqual(all, there) ? undefined : serialiseEpochStatementsKvEntry(all);
         },
         signal,
       ),
   };
 }
 
-export function serialiseStatementsEntry(statements: readonly PublishedStatement[]): { readonly statements: string } {
+export function serialiseEpochStatementsKvEntry(statements: readonly PublishedEpochStatement[]): {
+  readonly statements: string;
+} {
   return { statements: JSON.stringify(statements.map(toStored)) };
 }
 
-function toStored(one: PublishedStatement): PublishedStatement {
+function toStored(one: PublishedEpochStatement): PublishedEpochStatement {
   return PREFIXED_KINDS.includes(one.kind) ? { ...one, kind: 'retired', text: `${one.kind} ${one.text}` } : one;
 }
 
-function fromStored(one: PublishedStatement): PublishedStatement {
+function fromStored(one: PublishedEpochStatement): PublishedEpochStatement {
   const kind = one.kind === 'retired' ? PREFIXED_KINDS.find((name) => one.text.startsWith(`${name} `)) : undefined;
   return kind === undefined ? one : { ...one, kind, text: one.text.slice(kind.length + 1) };
 }
 
-function fitsInline(others: readonly StoredEnvelope[], { text }: SignedStatement): boolean {
+function fitsInline(others: readonly StoredShareEnvelope[], { text }: SignedNodeStatement): boolean {
   const total = others.reduce((sum, one) => sum + one.text.length, text.length);
   return text.length <= MAX_INLINE_ENVELOPE_CHARACTERS && total <= MAX_INLINE_CHARACTERS;
 }
@@ -134,12 +143,12 @@ function fitsInline(others: readonly StoredEnvelope[], { text }: SignedStatement
  * A store's envelopes with one more; `there` itself where it is one of them.
  * @throws QuorateError `epoch-conflict` when another one of that epoch is stored.
  */
-export function addEnvelopeToList(
+export function addEncryptedShareToList(
   wallet: string,
-  there: readonly SignedStatement[],
+  there: readonly SignedNodeStatement[],
   epoch: number,
-  envelope: SignedStatement,
-): readonly SignedStatement[] {
+  envelope: SignedNodeStatement,
+): readonly SignedNodeStatement[] {
   const same = there.find((one) => epochOf(one) === epoch);
   if (same?.text === envelope.text) return there;
   if (same !== undefined) {
@@ -150,11 +159,11 @@ export function addEnvelopeToList(
   return [...there, envelope].sort((a, b) => epochOf(a) - epochOf(b));
 }
 
-function parseEnvelopes(data: unknown): readonly StoredEnvelope[] {
+function parseEnvelopes(data: unknown): readonly StoredShareEnvelope[] {
   return data === undefined ? [] : parsed(envelopesSchema, data, 'envelopes').envelopes;
 }
 
-function parseStatements(data: unknown, before: StatementCache): readonly PublishedStatement[] {
+function parseStatements(data: unknown, before: StatementCache): readonly PublishedEpochStatement[] {
   return data === undefined
     ? []
     : parsed(statementsSchema, data, 'statements').statements.map((one) => before.same(one));
@@ -162,13 +171,13 @@ function parseStatements(data: unknown, before: StatementCache): readonly Publis
 
 /**
  * The statements of a wallet as they were first read. Every node's store holds the same ones, and is read many times: what
- * was found out about one, such as whose signature it has, is remembered with the object (`isSignedWith`, `parseSignedStatement`).
+ * was found out about one, such as whose signature it has, is remembered with the object (`isStatementSignedWithKey`, `parseSignedNodeStatement`).
  */
 class StatementCache {
-  readonly #bySignature = new Map<string, PublishedStatement>();
+  readonly #bySignature = new Map<string, PublishedEpochStatement>();
   #characters = 0;
 
-  same(one: PublishedStatement): PublishedStatement {
+  same(one: PublishedEpochStatement): PublishedEpochStatement {
     const known = this.#bySignature.get(one.signature);
     if (known !== undefined && isDeepStrictEqual(known, one)) return known;
     this.#characters += one.text.length;
@@ -199,10 +208,10 @@ function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: strin
   });
 }
 
-function headerOf(envelope: SignedStatement): ShareHeader {
-  return parseSignedStatement(SHARE_ENVELOPE_FORMAT, envelope).header;
+function headerOf(envelope: SignedNodeStatement): ShareHeader {
+  return parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope).header;
 }
 
-function epochOf(envelope: SignedStatement): number {
+function epochOf(envelope: SignedNodeStatement): number {
   return headerOf(envelope).epoch;
 }

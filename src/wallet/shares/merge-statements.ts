@@ -2,28 +2,28 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import {
   isAcknowledgedByAllNodes,
   getVerifiedStatementEpoch,
-  type PublishedStatement,
+  type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
 } from './epochs.ts';
 
-type Lists = readonly (readonly PublishedStatement[])[];
+type Lists = readonly (readonly PublishedEpochStatement[])[];
 /** Signed statements by what they state: two signatures of one node under one text are one statement. */
-type SignedStatements = ReadonlyMap<string, { readonly one: PublishedStatement; readonly epoch: number }>;
+type SignedStatements = ReadonlyMap<string, { readonly one: PublishedEpochStatement; readonly epoch: number }>;
 
 /**
  * What the lists say together: every statement once that a pinned node signed, but none about an epoch that all nodes have
  * left behind.
  */
-export function mergeVerifiedStatements(wallet: Wallet, ...lists: Lists): readonly PublishedStatement[] {
+export function mergeVerifiedEpochStatements(wallet: Wallet, ...lists: Lists): readonly PublishedEpochStatement[] {
   return pruneStatements(wallet, indexVerifiedStatements(wallet, lists));
 }
 
 /** How many of the statements that are known a list lacks. */
-export function countMissingStatements(
+export function countMissingEpochStatements(
   wallet: Wallet,
-  list: readonly PublishedStatement[],
-  known: readonly PublishedStatement[],
+  list: readonly PublishedEpochStatement[],
+  known: readonly PublishedEpochStatement[],
 ): number {
   const there = indexVerifiedStatements(wallet, [list]);
   return known.filter((one) => !there.has(getStatementKey(one))).length;
@@ -34,11 +34,11 @@ export function countMissingStatements(
  * the list, because whoever merges may have pinned another key than the nodes.
  * @throws QuorateError `statement-invalid` when one that is to be added is not signed by a pinned node.
  */
-export function addStatementsToList(
+export function addEpochStatementsToList(
   wallet: Wallet,
-  there: readonly PublishedStatement[],
-  more: readonly PublishedStatement[],
-): readonly PublishedStatement[] {
+  there: readonly PublishedEpochStatement[],
+  more: readonly PublishedEpochStatement[],
+): readonly PublishedEpochStatement[] {
   const signed = indexVerifiedStatements(wallet, [there, more]);
   if (!more.every((one) => signed.has(getStatementKey(one)))) {
     throw new QuorateError(
@@ -52,12 +52,12 @@ export function addStatementsToList(
   return [...pruneStatements(wallet, signed), ...there.filter((one) => !signed.has(getStatementKey(one)))];
 }
 
-function getStatementKey({ kind, node, text }: PublishedStatement): string {
+function getStatementKey({ kind, node, text }: PublishedEpochStatement): string {
   return `${kind} ${node} ${text}`;
 }
 
 function indexVerifiedStatements(wallet: Wallet, lists: Lists): SignedStatements {
-  const signed = new Map<string, { one: PublishedStatement; epoch: number }>();
+  const signed = new Map<string, { one: PublishedEpochStatement; epoch: number }>();
   for (const one of lists.flat()) {
     const name = getStatementKey(one);
     const epoch = signed.has(name) ? undefined : getVerifiedStatementEpoch(wallet, one);
@@ -66,7 +66,7 @@ function indexVerifiedStatements(wallet: Wallet, lists: Lists): SignedStatements
   return signed;
 }
 
-function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly PublishedStatement[] {
+function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly PublishedEpochStatement[] {
   const all = [...signed.values()];
   const statements = all.map(({ one }) => one);
   const first = firstNeeded(wallet, statements);
@@ -84,7 +84,7 @@ function pruneStatements(wallet: Wallet, signed: SignedStatements): readonly Pub
  * The epoch before the last one that every node has acknowledged. No node goes back behind that: before it acknowledged, its
  * own state knew the epoch. What is said of older ones would only fill the stores.
  */
-function firstNeeded(wallet: Wallet, statements: readonly PublishedStatement[]): number {
+function firstNeeded(wallet: Wallet, statements: readonly PublishedEpochStatement[]): number {
   try {
     const acknowledged = [...computeWalletState(wallet, statements).epochs.values()]
       .filter((one) => isAcknowledgedByAllNodes(wallet, one))

@@ -1,27 +1,27 @@
 import type { ShareHeader } from './envelope.ts';
-import type { BackupReport, EpochState, PublishedStatement } from './epochs.ts';
+import type { BackupReport, EpochState, PublishedEpochStatement } from './epochs.ts';
 import type { HpkeDecryptor } from './hpke.ts';
 import type { NodeSigner } from './signing.ts';
-import type { SignedStatement } from './statement.ts';
+import type { SignedNodeStatement } from './statement.ts';
 
 /** A node's own place in the store: its envelopes, and what all nodes of the wallet have stated. */
-export interface NodeStore {
+export interface NodeShareStore {
   /** The headers of the stored envelopes, oldest epoch first. Their signatures are not checked. */
   headers(): Promise<readonly ShareHeader[]>;
   /** The signed envelopes of these epochs, or of all, oldest first. One that lacks a part is left out. */
-  envelopes(epochs?: readonly number[]): Promise<readonly SignedStatement[]>;
+  envelopes(epochs?: readonly number[]): Promise<readonly SignedNodeStatement[]>;
   /**
    * Stores an envelope beside those that are there, by check-and-set; a lost reply is settled by reading back.
    * @throws QuorateError `epoch-conflict` when another envelope of that epoch is stored.
    */
-  addEnvelope(epoch: number, envelope: SignedStatement): Promise<void>;
+  addEnvelope(epoch: number, envelope: SignedNodeStatement): Promise<void>;
   /** Stores an envelope in place of the epoch's present one, if there is any. */
-  replaceEnvelope(epoch: number, envelope: SignedStatement): Promise<void>;
+  replaceEnvelope(epoch: number, envelope: SignedNodeStatement): Promise<void>;
   /** Takes an epoch's envelope out of the current version. */
   dropEnvelope(epoch: number): Promise<void>;
-  statements(): Promise<readonly PublishedStatement[]>;
+  statements(): Promise<readonly PublishedEpochStatement[]>;
   /** Adds statements to the list; those that are there already change nothing. Check-and-set, as above. */
-  publish(statements: readonly PublishedStatement[]): Promise<void>;
+  publish(statements: readonly PublishedEpochStatement[]): Promise<void>;
 }
 
 /** What a node must not forget, and what no store can tell it: kept on the node, durable before it is published. */
@@ -48,8 +48,8 @@ export interface NodeStateFile {
   /** On disk when it returns: the old state or the new one after a crash, never half of either. */
   write(state: NodeState): Promise<void>;
   /** The node's copy of the committed epoch's record; empty where it has none. */
-  readRecord(): Promise<readonly PublishedStatement[]>;
-  writeRecord(record: readonly PublishedStatement[]): Promise<void>;
+  readRecord(): Promise<readonly PublishedEpochStatement[]>;
+  writeRecord(record: readonly PublishedEpochStatement[]): Promise<void>;
   /**
    * Runs `work` while no other process of this node is at such work for the wallet: what it reads is still so when it
    * writes, and what it decides nobody else decides otherwise. Not to be nested.
@@ -73,7 +73,7 @@ export interface NodeKeys {
 /** One node, as the steps of a move work on it. */
 export interface MpcNode {
   readonly name: string;
-  readonly store: NodeStore;
+  readonly store: NodeShareStore;
   readonly state: NodeStateFile;
   readonly keys: NodeKeys;
   /** Runs the wallet's verifier, if it has one. @throws QuorateError `commitment-mismatch` when that refuses. */

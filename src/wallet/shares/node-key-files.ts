@@ -150,8 +150,11 @@ export function openNodeStateFile(home: string, wallet: string): NodeStateFile {
     write: (state) => replaceFile(file, `${JSON.stringify(state)}\n`),
     readRecord: async () => {
       const text = await ignoreMissingFile(readTextFile(recordFile, MAX_RECORD_BYTES));
-      const { publishedStatementSchema } = await import('./epochs.ts');
-      const result = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(publishedStatementSchema)), text ?? '[]');
+      const { publishedEpochStatementSchema } = await import('./epochs.ts');
+      const result = v.safeParse(
+        v.pipe(v.string(), v.parseJson(), v.array(publishedEpochStatementSchema)),
+        text ?? '[]',
+      );
       if (result.success) return result.output;
       throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record`, {
         hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',

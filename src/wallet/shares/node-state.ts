@@ -2,15 +2,15 @@ import { QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import {
   type EpochState,
-  type StatementType,
-  STATEMENT_FORMATS,
-  type PublishedStatement,
+  type EpochStatementType,
+  EPOCH_STATEMENT_FORMATS,
+  type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import type { MpcNode, NodeState } from './node-interfaces.ts';
-import { signStatement } from './statement.ts';
+import { signNodeStatement } from './statement.ts';
 
 /** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */
 export async function requireNodeState(node: MpcNode): Promise<NodeState> {
@@ -35,7 +35,7 @@ export function missingNodeStateError(node: string): QuorateError {
  * What the store says, up to the epoch that this node goes to by it.
  * @throws QuorateError `epoch-stale` when the store knows less than this node: it was rolled back, or cut off.
  */
-export function limitToFollowedEpoch(wallet: Wallet, state: NodeState, view: WalletState): WalletState {
+export function limitWalletStateToAcceptedEpoch(wallet: Wallet, state: NodeState, view: WalletState): WalletState {
   const committed = Math.max(
     0,
     ...[...view.epochs.values()].filter((one) => follows(wallet, state, one)).map(({ epoch }) => epoch),
@@ -66,7 +66,7 @@ export async function readNodeWalletState(
   const state = await requireNodeState(node);
   return {
     state,
-    view: limitToFollowedEpoch(wallet, state, computeWalletState(wallet, await node.store.statements())),
+    view: limitWalletStateToAcceptedEpoch(wallet, state, computeWalletState(wallet, await node.store.statements())),
   };
 }
 
@@ -159,10 +159,14 @@ export function nodeEpochConflictError(wallet: Wallet, epoch: number, what: stri
 }
 
 /** Signs a statement as this node and adds it to its store. Throws as the signer and the store do. */
-export async function signAndPublishStatement(node: MpcNode, kind: StatementType, text: string): Promise<void> {
-  const signed: PublishedStatement = {
+export async function signAndPublishEpochStatement(
+  node: MpcNode,
+  kind: EpochStatementType,
+  text: string,
+): Promise<void> {
+  const signed: PublishedEpochStatement = {
     kind,
-    ...(await signStatement(STATEMENT_FORMATS[kind].format, text, node.name, node.keys.signer)),
+    ...(await signNodeStatement(EPOCH_STATEMENT_FORMATS[kind].format, text, node.name, node.keys.signer)),
   };
   await node.store.publish([signed]);
 }

@@ -7,10 +7,10 @@ import {
   listNodesWithoutBackup,
   listUnconfirmedNodes,
 } from './confirmation.ts';
-import { hashStatementText } from './envelope.ts';
+import { hashEpochStatementText } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
-  COMMIT_STATEMENT,
+  EPOCH_COMMIT_STATEMENT_FORMAT,
   buildCommitRecord,
   type EpochState,
   isShareLost,
@@ -19,7 +19,7 @@ import {
 } from './epochs.ts';
 import {
   nodeEpochConflictError,
-  signAndPublishStatement,
+  signAndPublishEpochStatement,
   readNodeWalletState,
   saveCommittedEpoch,
   requireNodeState,
@@ -28,7 +28,7 @@ import {
   findShareLossError,
   publishEpochAcknowledgement,
   readVerifiedShareHeader,
-  publishShareReadability,
+  reportShareLostOrRestored,
 } from './stored-share.ts';
 import type { MpcNode, NodeState } from './node-interfaces.ts';
 import {
@@ -37,8 +37,8 @@ import {
   publishBackupReport,
   retireEarlierEpochs,
 } from './confirm-and-retire.ts';
-import { restageUnderLaterEpoch } from './stage.ts';
-import { parseStatement, serialiseStatement } from './statement.ts';
+import { restageShareAsLaterEpoch } from './stage.ts';
+import { parseNodeStatement, serialiseNodeStatement } from './statement.ts';
 import { assertSameWalletKey } from './wallet-key.ts';
 
 /*
@@ -83,7 +83,7 @@ export function runNextRefreshStep(wallet: Wallet, node: MpcNode): Promise<Refre
     const current = view.epochs.get(view.committed);
     const followedNow = current && (await follow(wallet, node, state, current));
     if (followedNow !== undefined) return followedNow;
-    const joined = await restageUnderLaterEpoch(wallet, node, state, view);
+    const joined = await restageShareAsLaterEpoch(wallet, node, state, view);
     if (joined !== undefined) return { did: 'staged', epoch: joined };
     const abandoned = await discardFailedEpochs(wallet, node, state, view);
     if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
@@ -110,12 +110,12 @@ async function follow(
   const isAcknowledged = current.acknowledged.has(node.name);
   if (loss !== undefined && !isAcknowledged && state.committed < epoch) {
     // The node stays with the previous epoch, which the others hand over as long as it does not acknowledge.
-    await publishShareReadability(wallet, node, current, false);
+    await reportShareLostOrRestored(wallet, node, current, false);
     throw loss;
   }
   // Also for a node whose disk was lost or restored since it acknowledged, which could take part in no later epoch.
   await saveCommittedEpoch(wallet, node, current);
-  if (await publishShareReadability(wallet, node, current, loss === undefined)) {
+  if (await reportShareLostOrRestored(wallet, node, current, loss === undefined)) {
     return { did: loss === undefined ? 'found' : 'lost', epoch };
   }
   if (loss !== undefined || (isAcknowledged && state.committed === epoch)) return undefined;
@@ -142,7 +142,10 @@ async function signNext(
   const commit = buildCommitRecord(wallet, next);
   if (commit === undefined) return { did: 'nothing', waitsFor: 'staging' };
   if (next.votes.has(node.name)) return { did: 'nothing', waitsFor: 'signatures' };
-  await signCommit(wallet, node, state, view, { ...next, commit: serialiseStatement(COMMIT_STATEMENT, commit) });
+  await signCommit(wallet, node, state, view, {
+    ...next,
+    commit: serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, commit),
+  });
   return { did: 'signed', epoch: next.epoch };
 }
 
@@ -155,7 +158,7 @@ async function signCommit(
   next: EpochState & { readonly commit: string },
 ): Promise<void> {
   const { epoch, commit: text } = next;
-  const decision = hashStatementText(text);
+  const decision = hashEpochStatementText(text);
   const { decided } = state;
   if (decided !== undefined && (decided.epoch > epoch || (decided.epoch === epoch && decided.decision !== decision))) {
     throw nodeEpochConflictError(
@@ -165,8 +168,8 @@ async function signCommit(
     );
   }
   // The decision is final, and its signature may be out already. Holding it back now would block every later epoch.
-  if (decided?.epoch === epoch) return signAndPublishStatement(node, 'commit', text);
-  if (parseStatement(COMMIT_STATEMENT, text).previous !== state.committed) {
+  if (decided?.epoch === epoch) return signAndPublishEpochStatement(node, 'commit', text);
+  if (parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, text).previous !== state.committed) {
     throw nodeEpochConflictError(
       wallet,
       epoch,
@@ -182,7 +185,7 @@ async function signCommit(
   await assertSameWalletKey(wallet, view, await readVerifiedShareHeader(wallet, node, next));
   await verifyStoredShare(wallet, node, next);
   await node.state.write({ ...state, decided: { epoch, decision } });
-  await signAndPublishStatement(node, 'commit', text);
+  await signAndPublishEpochStatement(node, 'commit', text);
 }
 
 /** Backs the committed epoch up, and confirms it. */

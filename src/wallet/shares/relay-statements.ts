@@ -1,31 +1,31 @@
-import { getVerifiedStatementEpoch, type PublishedStatement, computeWalletState, type Wallet } from './epochs.ts';
-import { mergeVerifiedStatements, countMissingStatements } from './merge-statements.ts';
-import type { NodeStore } from './node-interfaces.ts';
+import { getVerifiedStatementEpoch, type PublishedEpochStatement, computeWalletState, type Wallet } from './epochs.ts';
+import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-statements.ts';
+import type { NodeShareStore } from './node-interfaces.ts';
 
 /** One node's store, as an operator reaches it; the fault where it cannot be reached. */
 export interface NodeStoreConnection {
   readonly node: string;
-  readonly store?: Pick<NodeStore, 'statements' | 'publish' | 'envelopes'>;
+  readonly store?: Pick<NodeShareStore, 'statements' | 'publish' | 'envelopes'>;
   readonly fault?: Error;
 }
 
 /** What the stores that were reached know together. */
-export interface CollectedStatements {
-  readonly statements: readonly PublishedStatement[];
+export interface CollectedEpochStatements {
+  readonly statements: readonly PublishedEpochStatement[];
   /** What each store holds, by its node: those that were read. */
-  readonly lists: ReadonlyMap<string, readonly PublishedStatement[]>;
+  readonly lists: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
   /** How many of them each store lacks; undefined for one that was not reached. */
   readonly lacks: ReadonlyMap<string, number | undefined>;
   readonly faults: ReadonlyMap<string, Error>;
 }
 
 /** Reads all stores. Nothing secret is in them. */
-export async function collectStatements(
+export async function collectEpochStatements(
   wallet: Wallet,
   reached: readonly NodeStoreConnection[],
-): Promise<CollectedStatements> {
+): Promise<CollectedEpochStatements> {
   const faults = new Map<string, Error>();
-  const lists = new Map<string, readonly PublishedStatement[]>();
+  const lists = new Map<string, readonly PublishedEpochStatement[]>();
   await Promise.all(
     reached.map(async ({ node, store, fault }) => {
       if (store === undefined) {
@@ -39,7 +39,7 @@ export async function collectStatements(
       }
     }),
   );
-  const statements = mergeVerifiedStatements(wallet, ...lists.values());
+  const statements = mergeVerifiedEpochStatements(wallet, ...lists.values());
   const lacks = new Map(
     reached.map(({ node }) => {
       const list = lists.get(node);
@@ -47,7 +47,7 @@ export async function collectStatements(
         node,
         list === undefined
           ? undefined
-          : countMissingStatements(wallet, list, selectStatementsToRelay(node, statements)),
+          : countMissingEpochStatements(wallet, list, selectEpochStatementsToCopy(node, statements)),
       ];
     }),
   );
@@ -58,15 +58,15 @@ export async function collectStatements(
  * The statements that an operator copies into a node's store. The node's own acknowledgements are not among them: it
  * repeats them when it has read its share, and until then their absence shows that the store was rolled back.
  */
-export function selectStatementsToRelay(
+export function selectEpochStatementsToCopy(
   node: string,
-  statements: readonly PublishedStatement[],
-): readonly PublishedStatement[] {
+  statements: readonly PublishedEpochStatement[],
+): readonly PublishedEpochStatement[] {
   return statements.filter((one) => one.node !== node || one.kind !== 'acknowledged');
 }
 
 /** The signs of trouble that only the single stores show, and not their union. */
-export interface StoreAnomalies {
+export interface NodeStoreAnomalies {
   /** The nodes whose own store lacks their acknowledgement of the committed epoch, which another store has. */
   readonly rolledBack: readonly string[];
   /** The nodes in whose name a store has statements that no pinned key has signed. */
@@ -75,10 +75,10 @@ export interface StoreAnomalies {
 
 export function findStoreAnomalies(
   wallet: Wallet,
-  { statements, lists }: Pick<CollectedStatements, 'statements' | 'lists'>,
-): StoreAnomalies {
+  { statements, lists }: Pick<CollectedEpochStatements, 'statements' | 'lists'>,
+): NodeStoreAnomalies {
   const { epochs, committed } = computeWalletState(wallet, statements);
-  const isOwnAcknowledgement = (node: string) => (one: PublishedStatement) =>
+  const isOwnAcknowledgement = (node: string) => (one: PublishedEpochStatement) =>
     one.kind === 'acknowledged' && one.node === node && getVerifiedStatementEpoch(wallet, one) === committed;
   const unsigned = [...lists.values()].flat().filter((one) => getVerifiedStatementEpoch(wallet, one) === undefined);
   return {
@@ -97,12 +97,12 @@ export function findStoreAnomalies(
  * Copies to each store the statements that it lacks.
  * @param check may throw to keep the statements from being copied.
  */
-export async function relayStatements(
+export async function copyEpochStatementsBetweenStores(
   wallet: Wallet,
   reached: readonly NodeStoreConnection[],
-  check?: (statements: readonly PublishedStatement[]) => Promise<void>,
-): Promise<CollectedStatements & { readonly carried: number }> {
-  const gathered = await collectStatements(wallet, reached);
+  check?: (statements: readonly PublishedEpochStatement[]) => Promise<void>,
+): Promise<CollectedEpochStatements & { readonly carried: number }> {
+  const gathered = await collectEpochStatements(wallet, reached);
   await check?.(gathered.statements);
   const faults = new Map(gathered.faults);
   let carried = 0;
@@ -111,7 +111,7 @@ export async function relayStatements(
       const lacks = gathered.lacks.get(node) ?? 0;
       if (store === undefined || faults.has(node) || lacks === 0) return;
       try {
-        await store.publish(selectStatementsToRelay(node, gathered.statements));
+        await store.publish(selectEpochStatementsToCopy(node, gathered.statements));
         carried += lacks;
       } catch (error) {
         faults.set(node, error instanceof Error ? error : new Error("cannot write to the node's KV store"));

@@ -1,20 +1,20 @@
 import { timingSafeEqual } from 'node:crypto';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { abandonEpoch, findPendingSignedEpoch, isEpochUnsignable, identifiesProtocolRun } from './abandon-epoch.ts';
+import { abandonEpoch, findPendingSignedEpoch, isEpochUnsignable, hasUniqueMpcRunIdentity } from './abandon-epoch.ts';
 import { type CommitmentCheckResult, verifyShareCommitment } from './commitment.ts';
 import { assertShareSize, type ShareHeader, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
-  buildShareSetKey,
+  serialiseCommonShareFields,
   createEmptyEpochState,
   isEpochUncommittable,
-  STAGED_STATEMENT,
+  SHARE_STAGED_STATEMENT_FORMAT,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
 import {
   nodeEpochConflictError,
-  signAndPublishStatement,
+  signAndPublishEpochStatement,
   readNodeWalletState,
   saveCommittedEpoch,
   requireNodeState,
@@ -22,13 +22,13 @@ import {
 import {
   findShareLossError,
   listStoredEpochs,
-  readNodeEnvelope,
+  readEncryptedNodeShare,
   type DecryptedNodeShare,
-  publishShareReadability,
+  reportShareLostOrRestored,
   withDecryptedShare,
 } from './stored-share.ts';
 import type { MpcNode, NodeState } from './node-interfaces.ts';
-import { signStatement, serialiseStatement } from './statement.ts';
+import { signNodeStatement, serialiseNodeStatement } from './statement.ts';
 import { assertSameWalletKey } from './wallet-key.ts';
 
 /** A share that a node is given to stage. */
@@ -86,7 +86,7 @@ export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, 
       });
     }
     return withDecryptedShare(wallet, node, from, (own) =>
-      stageLocked(wallet, node, { ...buildRevertShare(own), epoch }),
+      stageLocked(wallet, node, { ...buildShareForEpochRevert(own), epoch }),
     );
   });
 }
@@ -96,7 +96,7 @@ export function stageRevertToEpoch(wallet: Wallet, node: MpcNode, from: number, 
  * numbers when an earlier attempt has not reached all stores. The caller holds the node's lock.
  * @returns the new number; undefined when there is nothing to move.
  */
-export async function restageUnderLaterEpoch(
+export async function restageShareAsLaterEpoch(
   wallet: Wallet,
   node: MpcNode,
   state: NodeState,
@@ -109,14 +109,14 @@ export async function restageUnderLaterEpoch(
   if (last === undefined || isEpochUncommittable(last) || last.staged.has(node.name)) return undefined;
   if (last.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
   if (findPendingSignedEpoch(node.name, state, view) !== undefined) return undefined;
-  const sets = new Set([...last.staged.values()].map(({ header }) => buildShareSetKey(header)));
+  const sets = new Set([...last.staged.values()].map(({ header }) => serialiseCommonShareFields(header)));
   const own = open
     .filter(({ abandoned }) => !abandoned.has(node.name))
     .map(({ staged }) => staged.get(node.name)?.header)
-    .find((header) => header !== undefined && sets.size === 1 && sets.has(buildShareSetKey(header)));
+    .find((header) => header !== undefined && sets.size === 1 && sets.has(serialiseCommonShareFields(header)));
   if (
     own?.previous !== view.committed ||
-    !identifiesProtocolRun(own) ||
+    !hasUniqueMpcRunIdentity(own) ||
     (await findShareLossError(wallet, node, own.epoch)) !== undefined
   )
     return undefined;
@@ -128,7 +128,10 @@ export async function restageUnderLaterEpoch(
 }
 
 /** The share of an earlier epoch, ready to be staged again. */
-export function buildRevertShare({ header, share }: Pick<DecryptedNodeShare, 'header' | 'share'>): ShareToStage {
+export function buildShareForEpochRevert({
+  header,
+  share,
+}: Pick<DecryptedNodeShare, 'header' | 'share'>): ShareToStage {
   const { scheme, index, commitment, run } = header;
   // An epoch that went back has the shares of its source, which other nodes may take from either.
   return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
@@ -188,10 +191,10 @@ async function chooseEpoch(
   const numbers = [...new Set([...view.epochs.keys(), ...held])].filter((one) => one >= lowest).sort((a, b) => a - b);
   for (const epoch of numbers) {
     const known = view.epochs.get(epoch) ?? createEmptyEpochState(epoch);
-    const set = buildShareSetKey(headerAt(epoch));
+    const set = serialiseCommonShareFields(headerAt(epoch));
     if (
       isEpochUncommittable(known) ||
-      [...known.staged.values()].some(({ header }) => buildShareSetKey(header) !== set)
+      [...known.staged.values()].some(({ header }) => serialiseCommonShareFields(header) !== set)
     )
       continue;
     const isUsed = stored.includes(epoch) || known.staged.has(node.name) || decided?.epoch === epoch;
@@ -249,7 +252,7 @@ async function assertStageable(
 async function leaveLostEpoch(wallet: Wallet, node: MpcNode, state: NodeState, view: WalletState): Promise<void> {
   const current = view.epochs.get(view.committed);
   if (current === undefined || view.committed <= state.committed) return;
-  await publishShareReadability(wallet, node, current, false);
+  await reportShareLostOrRestored(wallet, node, current, false);
   await saveCommittedEpoch(wallet, node, current);
 }
 
@@ -286,7 +289,7 @@ async function store(
   share: Uint8Array,
 ): Promise<void> {
   const { epoch } = header;
-  if ((await readNodeEnvelope(wallet, node, epoch)) === undefined) {
+  if ((await readEncryptedNodeShare(wallet, node, epoch)) === undefined) {
     if (
       (await requireNodeState(node)).decided?.epoch === epoch ||
       view.epochs.get(epoch)?.staged.has(node.name) === true
@@ -302,7 +305,7 @@ async function store(
     const text = await encryptShareEnvelope(share, header, await node.keys.make(epoch));
     await node.store.addEnvelope(
       epoch,
-      await signStatement(SHARE_ENVELOPE_FORMAT.format, text, node.name, node.keys.signer),
+      await signNodeStatement(SHARE_ENVELOPE_FORMAT.format, text, node.name, node.keys.signer),
     );
   }
   const staged = await withDecryptedShare(wallet, node, epoch, (own) => {
@@ -315,7 +318,7 @@ async function store(
       },
     );
   });
-  await signAndPublishStatement(node, 'staged', serialiseStatement(STAGED_STATEMENT, staged));
+  await signAndPublishEpochStatement(node, 'staged', serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, staged));
 }
 
 /** Going back is the way out of a store that is full of bad epochs, so the limit does not apply to it. */
@@ -337,6 +340,7 @@ async function assertBelowEpochLimit(
 }
 
 function isSame(own: DecryptedNodeShare, header: Omit<ShareHeader, 'hash'>, share: Uint8Array): boolean {
-  const sameHeader = buildShareSetKey(own.header) === buildShareSetKey(header) && own.header.index === header.index;
+  const sameHeader =
+    serialiseCommonShareFields(own.header) === serialiseCommonShareFields(header) && own.header.index === header.index;
   return sameHeader && own.share.length === share.length && timingSafeEqual(own.share, share);
 }

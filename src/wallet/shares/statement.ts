@@ -20,21 +20,21 @@ const MAX_BASE64_CHARACTERS = 6 << 20;
 export const base64Schema = v.pipe(v.string(), v.maxLength(MAX_BASE64_CHARACTERS), v.regex(/^[A-Za-z0-9+/]*={0,2}$/));
 
 /** A text that a node has signed. The signature covers exactly this text, under the name of its kind. */
-export interface SignedStatement {
+export interface SignedNodeStatement {
   readonly node: string;
   readonly text: string;
   /** Base64, 64 bytes. */
   readonly signature: string;
 }
 
-export const signedStatementSchema = v.strictObject({
+export const signedNodeStatementSchema = v.strictObject({
   node: walletOrNodeNameSchema,
   text: v.pipe(v.string(), v.maxLength(1 << 21)),
   signature: base64Schema,
 });
 
 /** One kind of statement: its schema, in the order in which its keys are written. */
-export interface StatementFormat<S extends v.GenericSchema> {
+export interface NodeStatementFormat<S extends v.GenericSchema> {
   /** What a signature of it is good for, and its version: `quorate-share/1`. */
   readonly format: string;
   readonly schema: S;
@@ -44,8 +44,8 @@ export interface StatementFormat<S extends v.GenericSchema> {
  * The one text of a statement. Values are texts, whole numbers, lists and maps with the order of keys that the schema
  * gives, so that the same statement always has the same bytes.
  */
-export function serialiseStatement<S extends v.GenericSchema>(
-  kind: StatementFormat<S>,
+export function serialiseNodeStatement<S extends v.GenericSchema>(
+  kind: NodeStatementFormat<S>,
   value: v.InferOutput<S>,
 ): string {
   const result = v.safeParse(kind.schema, value);
@@ -57,7 +57,10 @@ export function serialiseStatement<S extends v.GenericSchema>(
  * Reads the text of a statement back. There is one spelling of each: anything else is refused.
  * @throws QuorateError `statement-invalid`.
  */
-export function parseStatement<S extends v.GenericSchema>(kind: StatementFormat<S>, text: string): v.InferOutput<S> {
+export function parseNodeStatement<S extends v.GenericSchema>(
+  kind: NodeStatementFormat<S>,
+  text: string,
+): v.InferOutput<S> {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), kind.schema), text);
   if (!result.success || JSON.stringify(result.output) !== text) {
     throw new QuorateError('statement-invalid', `the data is not a valid ${kind.format} statement`, {
@@ -68,16 +71,16 @@ export function parseStatement<S extends v.GenericSchema>(kind: StatementFormat<
 }
 
 /** What was read from each statement, for those who judge the same ones again and again. */
-const parsedStatements = new WeakMap<SignedStatement, { readonly format: string; readonly value: unknown }>();
+const parsedStatements = new WeakMap<SignedNodeStatement, { readonly format: string; readonly value: unknown }>();
 
-/** As `parseStatement`, of a signed one. It is not to be changed. */
-export function parseSignedStatement<S extends v.GenericSchema>(
-  kind: StatementFormat<S>,
-  signed: SignedStatement,
+/** As `parseNodeStatement`, of a signed one. It is not to be changed. */
+export function parseSignedNodeStatement<S extends v.GenericSchema>(
+  kind: NodeStatementFormat<S>,
+  signed: SignedNodeStatement,
 ): v.InferOutput<S> {
   const known = parsedStatements.get(signed);
   if (known?.format === kind.format) return known.value;
-  const value = parseStatement(kind, signed.text);
+  const value = parseNodeStatement(kind, signed.text);
   parsedStatements.set(signed, { format: kind.format, value });
   return value;
 }
@@ -87,24 +90,28 @@ function signedBytes(format: string, text: string): Uint8Array {
   return new TextEncoder().encode(`${format}\n${text}`);
 }
 
-export async function signStatement(
+export async function signNodeStatement(
   format: string,
   text: string,
   node: string,
   signer: NodeSigner,
-): Promise<SignedStatement> {
+): Promise<SignedNodeStatement> {
   const signature = await signer.sign(signedBytes(format, text));
   return { node, text, signature: Buffer.from(signature).toString('base64') };
 }
 
 /** Statements are read, merged and evaluated many times: the result for each format and key is cached. */
 const signatureResults = new WeakMap<
-  SignedStatement,
+  SignedNodeStatement,
   { readonly format: string; readonly key: PinnedSigningKey; readonly good: boolean }[]
 >();
 
 /** Whether `key` made the signature. A node without a key has signed nothing. */
-export function isSignedWith(format: string, signed: SignedStatement, key: PinnedSigningKey | undefined): boolean {
+export function isStatementSignedWithKey(
+  format: string,
+  signed: SignedNodeStatement,
+  key: PinnedSigningKey | undefined,
+): boolean {
   if (key === undefined) return false;
   const known = signatureResults.get(signed) ?? [];
   const answer = known.find((one) => one.format === format && one.key === key);

@@ -15,7 +15,7 @@ import {
   type WalletState,
 } from './epochs.ts';
 import { findPendingRefreshPhase } from './refresh-steps.ts';
-import type { StoreAnomalies } from './relay-statements.ts';
+import type { NodeStoreAnomalies } from './relay-statements.ts';
 
 /** Where a wallet stands, by the statements of its nodes. */
 export interface WalletStatus {
@@ -29,7 +29,7 @@ export interface WalletStatus {
   readonly kept?: { readonly first: number; readonly last: number };
   readonly publicKey?: string;
   readonly nodes: readonly NodeStatus[];
-  readonly advice: readonly WalletAdvice[];
+  readonly advice: readonly WalletStatusWarning[];
 }
 
 interface NodeStatus {
@@ -50,7 +50,7 @@ interface NodeStatus {
 }
 
 /** Something that a person has to know or to do, with the next step. */
-export interface WalletAdvice {
+export interface WalletStatusWarning {
   readonly code:
     | 'share-lost'
     | 'backup-missing'
@@ -63,10 +63,10 @@ export interface WalletAdvice {
   readonly text: string;
 }
 
-const NO_ANOMALIES: StoreAnomalies = { rolledBack: [], unknownSigners: [] };
+const NO_ANOMALIES: NodeStoreAnomalies = { rolledBack: [], unknownSigners: [] };
 
 /** The view in which the share of a node with a rolled-back store counts as lost, until that node reports otherwise. */
-export function markRolledBackSharesLost(view: WalletState, { rolledBack }: StoreAnomalies): WalletState {
+export function markRolledBackSharesLost(view: WalletState, { rolledBack }: NodeStoreAnomalies): WalletState {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return view;
   const doubts = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
@@ -101,7 +101,7 @@ export function computeWalletStatus(wallet: Wallet, stated: WalletState, signs =
       contradicted: where((one) => one.contradicted.has(node)),
       ...omitUndefined({ evidence: current?.confirmed.get(node) }),
     })),
-    advice: [...listStoreAnomalyAdvice(wallet, stated, signs), ...listWalletAdvice(wallet, stated)],
+    advice: [...listStoreAnomalyWarnings(wallet, stated, signs), ...listWalletStatusWarnings(wallet, stated)],
   };
 }
 
@@ -122,43 +122,43 @@ function keptRange(wallet: Wallet, view: WalletState): WalletStatus['kept'] {
   return { first: Math.min(...keeping.map(lastRetired)) + 1, last: current.previous };
 }
 
-export function listStoreAnomalyAdvice(
+export function listStoreAnomalyWarnings(
   wallet: Wallet,
   { epochs, committed }: WalletState,
-  signs: StoreAnomalies,
-): WalletAdvice[] {
+  signs: NodeStoreAnomalies,
+): WalletStatusWarning[] {
   const current = epochs.get(committed);
   const unreported = signs.rolledBack.filter((node) => current !== undefined && !isShareLost(current, node));
   return [
-    ...unreported.map((node): WalletAdvice => {
+    ...unreported.map((node): WalletStatusWarning => {
       const text = `The store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. On that node, run: quorate shares refresh ${wallet.name} --node ${node}`;
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
-    ...signs.unknownSigners.map((node): WalletAdvice => {
+    ...signs.unknownSigners.map((node): WalletStatusWarning => {
       const text = `${node}'s epoch statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
 }
 
-export function listWalletAdvice(wallet: Wallet, view: WalletState): WalletAdvice[] {
+export function listWalletStatusWarnings(wallet: Wallet, view: WalletState): WalletStatusWarning[] {
   const current = view.epochs.get(view.committed);
   if (current === undefined) return attemptAdvice(wallet, view);
   const { epoch } = current;
   const kept = keptRange(wallet, view);
   const lost = listNodesWithLostShare(wallet, current);
   const missing = listNodesWithoutBackup(wallet, current).filter((node) => !lost.includes(node));
-  const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletAdvice[] => {
+  const decisions = [...current.confirmed].flatMap(([node, evidence]): WalletStatusWarning[] => {
     if (evidence.type !== 'decision') return [];
     const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without evidence, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
     return [{ code: 'no-evidence', severity: 'open', text }];
   });
   return [
-    ...lost.map((node): WalletAdvice => {
+    ...lost.map((node): WalletStatusWarning => {
       const text = `${node} cannot read its share of epoch ${epoch}. ${recoveryStep(wallet, current, node, kept?.last)}`;
       return { code: 'share-lost', severity: 'wrong', text };
     }),
-    ...missing.map((node): WalletAdvice => {
+    ...missing.map((node): WalletStatusWarning => {
       const other = current.backups.has(node) ? ' for the custodians in quorate.yaml' : '';
       const text = `${node} has no backup of epoch ${epoch}${other}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
       return { code: 'backup-missing', severity: 'wrong', text };
@@ -170,7 +170,7 @@ export function listWalletAdvice(wallet: Wallet, view: WalletState): WalletAdvic
 }
 
 /** Every node has staged a share, and yet no epoch has all of them: each node would wait for the others for ever. */
-function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): WalletAdvice[] {
+function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletState): WalletStatusWarning[] {
   const open = [...epochs.values()].filter(
     (one) => one.epoch > committed && !isEpochUncommittable(one) && one.staged.size > 0,
   );
@@ -203,7 +203,7 @@ function keptAdvice(
   view: WalletState,
   current: EpochState,
   { first, last }: NonNullable<WalletStatus['kept']>,
-): WalletAdvice {
+): WalletStatusWarning {
   const which =
     first < last ? `Epochs ${first} to ${last} are kept, and their shares` : `Epoch ${last} is kept, and its shares`;
   const unconfirmed = listUnconfirmedNodes(wallet, view, current);

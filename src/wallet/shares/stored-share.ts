@@ -1,25 +1,30 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
 import {
-  hashStatementText,
+  hashEpochStatementText,
   type ShareHeader,
   decryptSaltedShare,
   SHARE_ENVELOPE_FORMAT,
   stripShareSalt,
 } from './envelope.ts';
 import {
-  ACKNOWLEDGED_STATEMENT,
-  COMMIT_STATEMENT,
+  EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
+  EPOCH_COMMIT_STATEMENT_FORMAT,
   buildCommitRecord,
   type EpochState,
   isShareLost,
   isSignedByNode,
-  READABLE_STATEMENT,
+  SHARE_READABILITY_STATEMENT_FORMAT,
   type Wallet,
 } from './epochs.ts';
-import { nodeEpochConflictError, signAndPublishStatement } from './node-state.ts';
+import { nodeEpochConflictError, signAndPublishEpochStatement } from './node-state.ts';
 import type { MpcNode } from './node-interfaces.ts';
-import { parseSignedStatement, parseStatement, type SignedStatement, serialiseStatement } from './statement.ts';
+import {
+  parseSignedNodeStatement,
+  parseNodeStatement,
+  type SignedNodeStatement,
+  serialiseNodeStatement,
+} from './statement.ts';
 
 /** A node's share after decryption. */
 export interface DecryptedNodeShare {
@@ -43,7 +48,7 @@ export async function withDecryptedShare<T>(
   use: (own: DecryptedNodeShare) => T | Promise<T>,
 ): Promise<T> {
   const number = typeof epoch === 'number' ? epoch : epoch.epoch;
-  const envelope = await readNodeEnvelope(wallet, node, number);
+  const envelope = await readEncryptedNodeShare(wallet, node, number);
   const opener = await node.keys.opener(number);
   if (envelope === undefined || opener === undefined) {
     const what = envelope === undefined ? 'share in the store' : 'private key';
@@ -51,13 +56,18 @@ export async function withDecryptedShare<T>(
       hint: await recoveryHint(wallet, node, epoch, envelope === undefined),
     });
   }
-  const { header } = parseSignedStatement(SHARE_ENVELOPE_FORMAT, envelope);
-  if (typeof epoch !== 'number' && !isCommittedEnvelope(wallet, epoch, envelope, header)) {
+  const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope);
+  if (typeof epoch !== 'number' && !isShareInCommitRecord(wallet, epoch, envelope, header)) {
     throw nodeEpochConflictError(wallet, number, `the stored share of ${node.name} does not match the commit record`);
   }
   const salted = await decryptSaltedShare(envelope, opener);
   try {
-    return await use({ header, envelope: hashStatementText(envelope.text), salted, share: stripShareSalt(salted) });
+    return await use({
+      header,
+      envelope: hashEpochStatementText(envelope.text),
+      salted,
+      share: stripShareSalt(salted),
+    });
   } finally {
     salted.fill(0);
   }
@@ -99,17 +109,17 @@ export async function findShareLossError(
  * Whether an envelope holds the share that the commit record names. A restored share is encrypted again, so its envelope
  * differs, but its header, with the hash of the salted share, is the staged one.
  */
-export function isCommittedEnvelope(
+export function isShareInCommitRecord(
   wallet: Wallet,
   epoch: EpochState,
-  envelope: SignedStatement,
+  envelope: SignedNodeStatement,
   header: ShareHeader,
 ): boolean {
   if (epoch.commit === undefined) return true;
-  const named = parseStatement(COMMIT_STATEMENT, epoch.commit).staged.find(
+  const named = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit).staged.find(
     ({ node }) => node === envelope.node,
   )?.envelope;
-  if (named === hashStatementText(envelope.text)) return true;
+  if (named === hashEpochStatementText(envelope.text)) return true;
   return isDeepStrictEqual(findCommittedShareHeader(wallet, epoch, envelope.node), header);
 }
 
@@ -117,7 +127,8 @@ export function isCommittedEnvelope(
 export function findCommittedShareHeader(wallet: Wallet, epoch: EpochState, node: string): ShareHeader | undefined {
   try {
     const restated = buildCommitRecord(wallet, epoch);
-    const matches = restated !== undefined && serialiseStatement(COMMIT_STATEMENT, restated) === epoch.commit;
+    const matches =
+      restated !== undefined && serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, restated) === epoch.commit;
     return matches ? epoch.staged.get(node)?.header : undefined;
   } catch (error) {
     if (isQuorateError(error, 'epoch-conflict')) return undefined;
@@ -126,14 +137,14 @@ export function findCommittedShareHeader(wallet: Wallet, epoch: EpochState, node
 }
 
 /** The node's envelope of an epoch. @throws QuorateError `statement-invalid` when another key signed it. */
-export async function readNodeEnvelope(
+export async function readEncryptedNodeShare(
   wallet: Wallet,
   node: MpcNode,
   epoch: number,
-): Promise<SignedStatement | undefined> {
+): Promise<SignedNodeStatement | undefined> {
   const [one] = await node.store.envelopes([epoch]);
   if (one === undefined) return undefined;
-  const { header } = parseSignedStatement(SHARE_ENVELOPE_FORMAT, one);
+  const { header } = parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, one);
   const isOwn = one.node === node.name && header.node === node.name && header.wallet === wallet.name;
   if (isOwn && isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch)) return one;
   throw new QuorateError('statement-invalid', `${node.name}'s stored share was not signed by ${node.name}`, {
@@ -148,7 +159,7 @@ export async function listStoredEpochs(node: MpcNode): Promise<readonly number[]
 }
 
 /** The key goes first: if the process is killed in between, the envelope that is left cannot be decrypted. */
-export async function destroyEpoch(node: MpcNode, epoch: number): Promise<void> {
+export async function destroyEpochShare(node: MpcNode, epoch: number): Promise<void> {
   await node.keys.destroy(epoch);
   await node.store.dropEnvelope(epoch);
 }
@@ -159,15 +170,19 @@ export async function publishEpochAcknowledgement(
   node: MpcNode,
   { epoch, commit = '' }: EpochState,
 ): Promise<void> {
-  await signAndPublishStatement(
+  await signAndPublishEpochStatement(
     node,
     'acknowledged',
-    serialiseStatement(ACKNOWLEDGED_STATEMENT, { wallet: wallet.name, epoch, commit: hashStatementText(commit) }),
+    serialiseNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, {
+      wallet: wallet.name,
+      epoch,
+      commit: hashEpochStatementText(commit),
+    }),
   );
 }
 
 /** Reports a lost or a restored share to the other nodes. @returns false when they know that already. */
-export async function publishShareReadability(
+export async function reportShareLostOrRestored(
   wallet: Wallet,
   node: MpcNode,
   view: EpochState,
@@ -175,10 +190,15 @@ export async function publishShareReadability(
 ): Promise<boolean> {
   if (isShareLost(view, node.name) !== readable) return false;
   const sequence = (view.readable.get(node.name)?.sequence ?? 0) + 1;
-  await signAndPublishStatement(
+  await signAndPublishEpochStatement(
     node,
     'readable',
-    serialiseStatement(READABLE_STATEMENT, { wallet: wallet.name, epoch: view.epoch, sequence, readable }),
+    serialiseNodeStatement(SHARE_READABILITY_STATEMENT_FORMAT, {
+      wallet: wallet.name,
+      epoch: view.epoch,
+      sequence,
+      readable,
+    }),
   );
   return true;
 }

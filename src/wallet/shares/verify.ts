@@ -2,32 +2,32 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
 import { listCurrentBackups, listNodesWithoutBackup } from './confirmation.ts';
-import { hashStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import { hashEpochStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
-  COMMIT_STATEMENT,
+  EPOCH_COMMIT_STATEMENT_FORMAT,
   buildCommitRecord,
   type EpochState,
   isEpochUncommittable,
   isShareLost,
   isSignedByNode,
-  type PublishedStatement,
+  type PublishedEpochStatement,
   computeWalletState,
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import { mergeVerifiedStatements, countMissingStatements } from './merge-statements.ts';
-import { isCommittedEnvelope } from './stored-share.ts';
-import { parseStatement, type SignedStatement } from './statement.ts';
-import { findStoreAnomalies, selectStatementsToRelay } from './relay-statements.ts';
-import { listWalletAdvice, listStoreAnomalyAdvice } from './status.ts';
+import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-statements.ts';
+import { isShareInCommitRecord } from './stored-share.ts';
+import { parseNodeStatement, type SignedNodeStatement } from './statement.ts';
+import { findStoreAnomalies, selectEpochStatementsToCopy } from './relay-statements.ts';
+import { listWalletStatusWarnings, listStoreAnomalyWarnings } from './status.ts';
 import { isSamePublicKey } from './wallet-key.ts';
 
 /** What one store holds; each part the fault where it could not be read. */
 export interface NodeStoreContents {
   readonly node: string;
-  readonly statements: readonly PublishedStatement[] | QuorateError;
+  readonly statements: readonly PublishedEpochStatement[] | QuorateError;
   /** An operator may not read them, and need not. */
-  readonly envelopes: readonly SignedStatement[] | QuorateError;
+  readonly envelopes: readonly SignedNodeStatement[] | QuorateError;
 }
 
 /** One thing that was looked at. `open` is no fault: it is not there yet, could not be seen, or nobody can check it. */
@@ -53,7 +53,7 @@ export async function verifyWallet(
   checkPublic: CommitmentChecker,
 ): Promise<readonly WalletFinding[]> {
   const findings: WalletFinding[] = [];
-  const lists = new Map<string, readonly PublishedStatement[]>();
+  const lists = new Map<string, readonly PublishedEpochStatement[]>();
   for (const { node, statements } of stores) {
     if (statements instanceof QuorateError) {
       // What is there and is no list of statements is worse than a server that is away.
@@ -61,7 +61,7 @@ export async function verifyWallet(
       findings.push({ verdict, node, text: `cannot read its store: ${statements.message}` });
     } else lists.set(node, statements);
   }
-  const all = mergeVerifiedStatements(wallet, ...lists.values());
+  const all = mergeVerifiedEpochStatements(wallet, ...lists.values());
   const view = attempt(findings, () => computeWalletState(wallet, all));
   if (view === undefined) return findings;
   findings.push(...storeFindings(wallet, lists, all));
@@ -95,7 +95,10 @@ export async function verifyWallet(
     stores.some(({ node, envelopes }) => node === name && envelopes instanceof QuorateError),
   );
   const signs = { rolledBack, unknownSigners: [] };
-  for (const { severity, text } of [...listStoreAnomalyAdvice(wallet, view, signs), ...listWalletAdvice(wallet, view)])
+  for (const { severity, text } of [
+    ...listStoreAnomalyWarnings(wallet, view, signs),
+    ...listWalletStatusWarnings(wallet, view),
+  ])
     findings.push({ verdict: severity, epoch: view.committed, text });
   return findings;
 }
@@ -115,12 +118,12 @@ function listRelevantEpochs({ epochs, committed }: WalletState): readonly EpochS
 
 function storeFindings(
   wallet: Wallet,
-  lists: ReadonlyMap<string, readonly PublishedStatement[]>,
-  all: readonly PublishedStatement[],
+  lists: ReadonlyMap<string, readonly PublishedEpochStatement[]>,
+  all: readonly PublishedEpochStatement[],
 ): WalletFinding[] {
   return [...lists].flatMap(([node, list]): WalletFinding[] => {
     const rejected = attempt([], () => computeWalletState(wallet, list))?.rejected ?? 0;
-    const lacks = countMissingStatements(wallet, list, selectStatementsToRelay(node, all));
+    const lacks = countMissingEpochStatements(wallet, list, selectEpochStatementsToCopy(node, all));
     if (rejected > 0) {
       return [
         {
@@ -164,7 +167,7 @@ function epochFindings(wallet: Wallet, view: WalletState, epoch: EpochState): Wa
     else if (agreed !== undefined) tell('open', `staged by all nodes; not signed by ${unsigned}`);
     return findings;
   }
-  const named = parseStatement(COMMIT_STATEMENT, epoch.commit);
+  const named = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epoch.commit);
   const restated = attempt(findings, () => buildCommitRecord(wallet, epoch), epoch.epoch);
   if (restated === undefined) {
     // Without all of them in the stores nobody can see that the record is of one set.
@@ -217,9 +220,9 @@ function envelopeFindings(
     return envelopes.code === 'denied' ? [{ verdict: 'open', node, text }] : [];
   }
   const unreadable: WalletFinding[] = [];
-  const stored = new Map<number, SignedStatement>();
+  const stored = new Map<number, SignedNodeStatement>();
   for (const one of envelopes) {
-    const read = attempt(unreadable, () => parseStatement(SHARE_ENVELOPE_FORMAT, one.text), undefined, node);
+    const read = attempt(unreadable, () => parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text), undefined, node);
     if (read !== undefined) stored.set(read.header.epoch, one);
   }
   const found = epochs.flatMap((view): WalletFinding[] => {
@@ -236,10 +239,10 @@ function envelopeFindings(
     if (!isSignedByNode(wallet, SHARE_ENVELOPE_FORMAT.format, one, epoch) || one.node !== node) {
       return [{ verdict: 'wrong', node, epoch, text: 'its stored share was not signed by this node' }];
     }
-    if (hashStatementText(one.text) !== stated.envelope) {
+    if (hashEpochStatementText(one.text) !== stated.envelope) {
       if (
         view.commit !== undefined &&
-        isCommittedEnvelope(wallet, view, one, parseStatement(SHARE_ENVELOPE_FORMAT, one.text).header)
+        isShareInCommitRecord(wallet, view, one, parseNodeStatement(SHARE_ENVELOPE_FORMAT, one.text).header)
       ) {
         return [
           {

@@ -1,7 +1,7 @@
 import type { WalletConfig } from '../../config/config.ts';
 import { type BackupConfig, listCustodianIdentifiers } from '../../config/wallet-backup.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { hashStatementText } from './envelope.ts';
+import { hashEpochStatementText } from './envelope.ts';
 import type { Wallet } from './epochs.ts';
 
 /** The wallet that quorate.yaml describes, as statements are checked against it. */
@@ -27,5 +27,5 @@ export function buildWalletFromConfig(name: string, config: WalletConfig): Walle
 /** The hash by which statements name a backup's threshold and custodians. */
 export function hashBackupCustodians({ threshold, custodians }: BackupConfig): string {
   const people = custodians.map((one) => listCustodianIdentifiers(one).join(' ')).sort();
-  return hashStatementText(JSON.stringify([threshold, people]));
+  return hashEpochStatementText(JSON.stringify([threshold, people]));
 }

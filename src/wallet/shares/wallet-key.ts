@@ -1,8 +1,8 @@
 import { QuorateError } from '../../core/errors.ts';
 import { verifyPublicCommitment } from './commitment.ts';
 import type { ShareHeader } from './envelope.ts';
-import { COMMIT_STATEMENT, type Wallet, type WalletState } from './epochs.ts';
-import { parseStatement } from './statement.ts';
+import { EPOCH_COMMIT_STATEMENT_FORMAT, type Wallet, type WalletState } from './epochs.ts';
+import { parseNodeStatement } from './statement.ts';
 
 type PublicHeader = Omit<ShareHeader, 'hash'>;
 
@@ -39,7 +39,8 @@ export async function assertSameWalletKey(wallet: Wallet, view: WalletState, nex
 
 function previousHeaders(wallet: Wallet, view: WalletState, next: PublicHeader): readonly ShareHeader[] {
   const before = view.epochs.get(next.previous);
-  const committed = before?.commit === undefined ? [] : parseStatement(COMMIT_STATEMENT, before.commit).staged;
+  const committed =
+    before?.commit === undefined ? [] : parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, before.commit).staged;
   const all = committed.flatMap(({ node, envelope }) => {
     const staged = before?.staged.get(node);
     return staged?.envelope === envelope ? [staged.header] : [];

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { SkewTolerantClock } from './skew-tolerant-clock.ts';
-import { logLevelToCount, type IdentityBaseline } from './identity-baseline.ts';
+import { logScaleToCount, type IdentityBaseline } from './identity-baseline.ts';
 import { type RequestKind, REQUEST_KINDS } from './request-kinds.ts';
 import { HOUR_MS, PopulationBaseline, populationBaselineSchema, type RequestSpike } from './population-baseline.ts';
 
@@ -85,7 +85,7 @@ export class UsageBaseline {
   #normalOf(kind: RequestKind, id: string, habit: IdentityBaseline): IdentityBaselineSummary {
     // The first hour of 1970 was on a Thursday.
     const limits = Array.from({ length: HOURS_A_WEEK }, (_, hour) => this.#norms[kind].limit(habit, hour + 4 * 24));
-    return { kind, id, name: habit.name, days: habit.days, usual: logLevelToCount(habit.level), limits };
+    return { kind, id, name: habit.name, days: habit.days, usual: logScaleToCount(habit.level), limits };
   }
 
   /** As JSON. */

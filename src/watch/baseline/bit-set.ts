@@ -7,10 +7,10 @@ const ITEMS = Float64Array.from({ length: SIZE + 1 }, (_, set) =>
 );
 
 /** One of 1,024, the same for the same text. */
-export type BitIndex = number;
+export type HashedBitSetIndex = number;
 
 /** By FNV-1a, mixed once more, as only ten bits of it are used. */
-export function hashToBitIndex(text: string): BitIndex {
+export function hashToBitIndex(text: string): HashedBitSetIndex {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index += 1) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
@@ -26,19 +26,19 @@ export class HashedBitSet {
     return ITEMS[size] ?? 0;
   }
 
-  has(place: BitIndex): boolean {
+  has(place: HashedBitSetIndex): boolean {
     return ((this.#words[place >>> 5] ?? 0) & (1 << (place & 31))) !== 0;
   }
 
   /** Whether it is new. */
-  add(place: BitIndex): boolean {
+  add(place: HashedBitSetIndex): boolean {
     if (this.has(place)) return false;
     this.#words[place >>> 5] = (this.#words[place >>> 5] ?? 0) | (1 << (place & 31));
     this.size += 1;
     return true;
   }
 
-  forEach(use: (place: BitIndex) => void): void {
+  forEach(use: (place: HashedBitSetIndex) => void): void {
     if (this.size === 0) return;
     for (let word = 0; word < WORDS; word += 1) {
       if (this.#words[word] === 0) continue;

@@ -57,20 +57,20 @@ export function createIdentityBaseline(name: string, hour: number): IdentityBase
   return { name, hour, peak: 0, ...levels, days: 0, gap: 1, told: 0, toldOf: 0, doubted: 0 };
 }
 
-export const countToLogLevel = (count: number): number => Math.log(count + COUNT_SMOOTHING_OFFSET);
+export const countToLogScale = (count: number): number => Math.log(count + COUNT_SMOOTHING_OFFSET);
 
-export const logLevelToCount = (level: number): number =>
+export const logScaleToCount = (level: number): number =>
   Math.max(0, Math.floor(Math.exp(level) - COUNT_SMOOTHING_OFFSET));
 
 /** What came up on two days in a row is no surprise on the third: services change, and stay so. */
 const getTypicalLevel = ({ level, last, before }: IdentityBaseline): number => Math.max(level, Math.min(last, before));
 
 /** What is usual for it, as far as it was so for long: nobody raises that step by step without an alert. */
-export const getDriftLimitedLevel = (habit: IdentityBaseline): number =>
+export const getLongTermTypicalLogCount = (habit: IdentityBaseline): number =>
   Math.min(getTypicalLevel(habit), habit.slow + MAX_LOG_DRIFT);
 
 /** Whether a level is so far beyond what is usual that nothing is learnt from it at first. @param factor as `updateBaselineForDay` */
-export const isOutlierLevel = (habit: IdentityBaseline, level: number, factor: number): boolean =>
+export const isOutlierLogCount = (habit: IdentityBaseline, level: number, factor: number): boolean =>
   Math.exp(level - getTypicalLevel(habit)) > OUTLIER_MARGIN_FACTOR * factor;
 
 /**
@@ -82,7 +82,7 @@ export function updateBaselineForDay(habit: IdentityBaseline, day: number, facto
   const { high, days } = habit;
   const isKnown = days >= MIN_BASELINE_DAYS;
   const beyond = Math.exp(high - getTypicalLevel(habit));
-  const wasFar = habit.told === day && isOutlierLevel(habit, high, factor);
+  const wasFar = habit.told === day && isOutlierLogCount(habit, high, factor);
   // People were told. Once may have been a thief; what is there again after a second alert is meant.
   if (wasFar && day - habit.doubted > 14) {
     habit.doubted = day;

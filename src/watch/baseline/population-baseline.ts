@@ -1,23 +1,23 @@
 import * as v from 'valibot';
-import { type BitIndex, hashToBitIndex } from './bit-set.ts';
+import { type HashedBitSetIndex, hashToBitIndex } from './bit-set.ts';
 import { CorrelatedSpikeTracker, type CorrelatedSpikeGroup } from './correlated-spikes.ts';
 import {
-  logLevelToCount,
+  logScaleToCount,
   identityStatisticsSchema,
   updateBaselineForDay,
   type IdentityBaseline,
-  isOutlierLevel,
+  isOutlierLogCount,
   MIN_BASELINE_DAYS,
-  countToLogLevel,
+  countToLogScale,
   createIdentityBaseline,
   finiteNumberSchema,
-  getDriftLimitedLevel,
+  getLongTermTypicalLogCount,
 } from './identity-baseline.ts';
-import { SPIKE_BOUNDS, type RequestKind } from './request-kinds.ts';
+import { SPIKE_THRESHOLD_BOUNDS, type RequestKind } from './request-kinds.ts';
 import { SeenSecretSet } from './seen-secrets.ts';
 import { TailDistribution } from './tail-distribution.ts';
-import { WeeklyProfile } from './weekly-profile.ts';
-import { HALF_WINDOW_MS, SlidingDistinctCounter } from './sliding-window.ts';
+import { WeeklyUsageProfile } from './weekly-profile.ts';
+import { HALF_SLIDING_WINDOW_MS, SlidingDistinctCounter } from './sliding-window.ts';
 
 export const HOUR_MS = 3_600_000;
 
@@ -61,7 +61,7 @@ export class PopulationBaseline {
   ended = 0;
   readonly #crowd = new CorrelatedSpikeTracker();
   #tail = new TailDistribution();
-  #week = new WeeklyProfile();
+  #week = new WeeklyUsageProfile();
   /** How far an identity may go beyond what is usual for it; undefined until enough is known. */
   #factor: number | undefined;
   /** What a newcomer is taken for: one of those twentieth that did most when they were new. */
@@ -73,7 +73,7 @@ export class PopulationBaseline {
 
   see(id: string, name: string, item: string, at: number): RequestSpike | undefined {
     const hour = Math.floor(at / HOUR_MS);
-    const half = Math.floor(at / HALF_WINDOW_MS);
+    const half = Math.floor(at / HALF_SLIDING_WINDOW_MS);
     const habit = this.habits.get(id) ?? this.#meet(id, name, hour);
     this.#turn(habit, half);
     if (hour > habit.hour) this.#endHour(habit, hour);
@@ -85,7 +85,7 @@ export class PopulationBaseline {
     const { count } = window;
     if (count <= habit.peak) return undefined;
     habit.peak = count;
-    return count > SPIKE_BOUNDS[this.kind].floor ? this.#judge(id, habit, at) : undefined;
+    return count > SPIKE_THRESHOLD_BOUNDS[this.kind].floor ? this.#judge(id, habit, at) : undefined;
   }
 
   #judge(id: string, habit: IdentityBaseline, at: number): RequestSpike | undefined {
@@ -97,21 +97,21 @@ export class PopulationBaseline {
     const together = this.#crowd.join(id, at);
     habit.told = day;
     habit.toldOf = count;
-    const usual = days === 0 ? undefined : logLevelToCount(level);
-    const among = together.size > SPIKE_BOUNDS[kind].alone ? { among: together } : {};
+    const usual = days === 0 ? undefined : logScaleToCount(level);
+    const among = together.size > SPIKE_THRESHOLD_BOUNDS[kind].alone ? { among: together } : {};
     return { kind, id, name, count, limit, usual, ...among };
   }
 
   /** How many in ten minutes of an hour are normal at most. */
   limit(habit: IdentityBaseline | undefined, hour: number): number {
-    const { floor, gross } = SPIKE_BOUNDS[this.kind];
+    const { floor, gross } = SPIKE_THRESHOLD_BOUNDS[this.kind];
     const days = habit?.days ?? 0;
-    const own = habit === undefined || days === 0 ? 0 : getDriftLimitedLevel(habit);
-    const highest = Math.max(gross, 2 * logLevelToCount(own));
+    const own = habit === undefined || days === 0 ? 0 : getLongTermTypicalLogCount(habit);
+    const highest = Math.max(gross, 2 * logScaleToCount(own));
     if (this.#factor === undefined) return highest;
     const share = Math.min(1, days / MIN_BASELINE_DAYS);
     const level = share * own + (1 - share) * Math.max(own, this.#newcomer);
-    return Math.min(highest, Math.max(floor, logLevelToCount(level + this.#week.at(hour) + Math.log(this.#factor))));
+    return Math.min(highest, Math.max(floor, logScaleToCount(level + this.#week.at(hour) + Math.log(this.#factor))));
   }
 
   /**
@@ -136,7 +136,7 @@ export class PopulationBaseline {
   /** Lets what is no longer counted become known, but what people were told of as far beyond what is usual. */
   #turn(habit: IdentityBaseline, half: number): void {
     const isLearnt = this.kind === 'secrets' && !(habit.told === dayOf(habit.hour) && this.#isFar(habit));
-    const learn = (place: BitIndex): void => {
+    const learn = (place: HashedBitSetIndex): void => {
       (habit.known ??= new SeenSecretSet()).add(place);
     };
     habit.window?.turn(half, isLearnt ? learn : undefined);
@@ -144,7 +144,7 @@ export class PopulationBaseline {
   }
 
   #isFar(habit: IdentityBaseline): boolean {
-    return isOutlierLevel(habit, Math.max(habit.high, countToLogLevel(habit.peak)), this.#factor ?? 0);
+    return isOutlierLogCount(habit, Math.max(habit.high, countToLogScale(habit.peak)), this.#factor ?? 0);
   }
 
   #meet(id: string, name: string, hour: number): IdentityBaseline {
@@ -164,7 +164,7 @@ export class PopulationBaseline {
   /** Ends the hour that an identity was last seen in, and with the last hour its day. */
   #endHour(habit: IdentityBaseline, hour: number): void {
     if (!this.#crowd.wasThere(habit.hour)) {
-      const level = countToLogLevel(habit.peak);
+      const level = countToLogScale(habit.peak);
       if (habit.days >= MIN_BASELINE_DAYS) this.#week.add(habit.hour, level - habit.level);
       habit.high = Math.max(habit.high, level - this.#week.at(habit.hour));
     }
@@ -196,7 +196,7 @@ export class PopulationBaseline {
 
   restore({ tail, week, habits }: v.InferOutput<typeof populationBaselineSchema>): void {
     this.#tail = TailDistribution.restore(tail);
-    this.#week = WeeklyProfile.restore(week);
+    this.#week = WeeklyUsageProfile.restore(week);
     for (const { id, name, counts, known } of habits) {
       this.habits.set(id, { name, ...counts, ...(known.length === 0 ? {} : { known: new SeenSecretSet(known) }) });
     }

@@ -12,7 +12,7 @@ interface SpikeBounds {
 }
 
 /** Logins and refusals stand out together when something is down; secrets and credentials hardly do. */
-export const SPIKE_BOUNDS: Readonly<Record<RequestKind, SpikeBounds>> = {
+export const SPIKE_THRESHOLD_BOUNDS: Readonly<Record<RequestKind, SpikeBounds>> = {
   secrets: { floor: 10, gross: 200, alone: 3 },
   credentials: { floor: 10, gross: 200, alone: 3 },
   logins: { floor: 20, gross: 500, alone: 1 },

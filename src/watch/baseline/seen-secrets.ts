@@ -1,4 +1,4 @@
-import { HashedBitSet, type BitIndex } from './bit-set.ts';
+import { HashedBitSet, type HashedBitSetIndex } from './bit-set.ts';
 
 /** With more, too many others would be taken for known: then what was not seen for longest is forgotten. */
 const MAX_RECENT_SECRETS = 200;
@@ -8,26 +8,26 @@ export class SeenSecretSet {
   #recent = new HashedBitSet();
   #older = new HashedBitSet();
 
-  constructor(places: readonly BitIndex[] = []) {
+  constructor(places: readonly HashedBitSetIndex[] = []) {
     for (const place of places) this.add(place);
   }
 
-  has(place: BitIndex): boolean {
+  has(place: HashedBitSetIndex): boolean {
     if (this.#recent.has(place)) return true;
     if (!this.#older.has(place)) return false;
     this.add(place);
     return true;
   }
 
-  add(place: BitIndex): void {
+  add(place: HashedBitSetIndex): void {
     if (!this.#recent.add(place) || this.#recent.size < MAX_RECENT_SECRETS) return;
     this.#older = this.#recent;
     this.#recent = new HashedBitSet();
   }
 
   /** For the constructor. */
-  save(): readonly BitIndex[] {
-    const places = new Set<BitIndex>();
+  save(): readonly HashedBitSetIndex[] {
+    const places = new Set<HashedBitSetIndex>();
     for (const bits of [this.#older, this.#recent]) bits.forEach((place) => places.add(place));
     return [...places];
   }

@@ -1,7 +1,7 @@
-import { HashedBitSet, type BitIndex } from './bit-set.ts';
+import { HashedBitSet, type HashedBitSetIndex } from './bit-set.ts';
 
 /** How long half of what is counted together takes. */
-export const HALF_WINDOW_MS = 5 * 60_000;
+export const HALF_SLIDING_WINDOW_MS = 5 * 60_000;
 /** What is older than so many halves is not late: the clock went back. */
 const MAX_LATE_HALF_WINDOWS = 12;
 
@@ -22,7 +22,7 @@ export class SlidingDistinctCounter {
   }
 
   /** Goes on to the present. @param forget gets what is no longer counted */
-  turn(half: number, forget?: (place: BitIndex) => void): void {
+  turn(half: number, forget?: (place: HashedBitSetIndex) => void): void {
     if (half <= this.#half && half >= this.#half - MAX_LATE_HALF_WINDOWS) return;
     this.#drop(forget);
     if (half !== this.#half + 1) this.#drop(forget);
@@ -31,11 +31,11 @@ export class SlidingDistinctCounter {
   }
 
   /** What comes late counts all the same: it may well be what somebody wants to hide. */
-  add(place: BitIndex): void {
+  add(place: HashedBitSetIndex): void {
     if (this.#now.add(place) && !this.#before.has(place)) this.#size += 1;
   }
 
-  #drop(forget?: (place: BitIndex) => void): void {
+  #drop(forget?: (place: HashedBitSetIndex) => void): void {
     if (forget !== undefined) this.#before.forEach(forget);
     this.#before.clear();
     [this.#now, this.#before] = [this.#before, this.#now];

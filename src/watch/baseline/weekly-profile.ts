@@ -6,7 +6,7 @@ const MIN_SAMPLES_PER_HOUR = 20;
  * How much lower than the highest of the week each hour is, for all identities together, as logarithms. Each hour counts
  * as the busiest of itself and its neighbours, so that summer time and late jobs make no difference.
  */
-export class WeeklyProfile {
+export class WeeklyUsageProfile {
   readonly #means = new Float64Array(HOURS);
   readonly #seen = new Float64Array(HOURS);
   readonly #low = new Float64Array(HOURS);
@@ -40,8 +40,8 @@ export class WeeklyProfile {
     return Array.from(this.#means, (mean, hour) => [Math.round(mean * 1000) / 1000, this.#seen[hour] ?? 0] as const);
   }
 
-  static restore(saved: readonly (readonly [number, number])[]): WeeklyProfile {
-    const week = new WeeklyProfile();
+  static restore(saved: readonly (readonly [number, number])[]): WeeklyUsageProfile {
+    const week = new WeeklyUsageProfile();
     for (const [hour, [mean, seen]] of saved.slice(0, HOURS).entries()) {
       week.#means[hour] = mean;
       week.#seen[hour] = seen;

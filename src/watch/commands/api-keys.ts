@@ -1,5 +1,5 @@
-import { openCertificateKeys } from '../../access/certificate-keys.ts';
-import { type AccessKey, filterExpiringKeys, listSecretIds } from '../../access/secret-ids.ts';
+import { createClientCertificateManager } from '../../access/certificate-keys.ts';
+import { type AccessKey, filterExpiringAccessKeys, listSecretIds } from '../../access/secret-ids.ts';
 import type { CommandContext } from '../../cli/context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 import { listPath, readPath } from '../../vault/api/commands.ts';
@@ -62,7 +62,7 @@ export async function listWatchedApiKeys(session: ClusterSession, now: number): 
       for (const role of await session.list(path)) {
         // A role that this login may not read would be taken for one without keys.
         await session.read(`${path}/${role}`);
-        add(`${path}/${role}`, (await (await openCertificateKeys(session, { mount, role }))?.list()) ?? []);
+        add(`${path}/${role}`, (await (await createClientCertificateManager(session, { mount, role }))?.list()) ?? []);
       }
     }
   }
@@ -75,4 +75,4 @@ interface Mounts {
 
 /** A key for a week or two is not about to expire in its first half. */
 const isExpiringSoon = (key: AccessKey, expires: number, now: number): boolean =>
-  filterExpiringKeys([key], Math.min(EXPIRY_WARNING_DAYS, (expires - key.created) / 2 / DAY_MS), now).length > 0;
+  filterExpiringAccessKeys([key], Math.min(EXPIRY_WARNING_DAYS, (expires - key.created) / 2 / DAY_MS), now).length > 0;

@@ -2,7 +2,7 @@ import type { CommandContext } from '../../cli/context.ts';
 import { parseDuration } from '../../core/duration.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import type { TimedAuditEntry } from '../../vault/audit/parser.ts';
+import type { AuditEntryWithTimestamp } from '../../vault/audit/parser.ts';
 import {
   describeAuditLogGaps,
   describeLogsWithoutEntries,
@@ -45,7 +45,7 @@ export async function watchOnce(
     },
   });
   const inputs = openAuditLogArguments(files, context);
-  const evaluate = (timed: TimedAuditEntry, log: string): void => {
+  const evaluate = (timed: AuditEntryWithTimestamp, log: string): void => {
     if (from !== undefined && timed.at < from) return;
     judged += 1;
     watcher.see(timed, { log });

@@ -8,7 +8,7 @@ import type { WatchRuleContext } from '../create-rules.ts';
 const DATABASE = /(?:^|\/)(?:sys\/policies\/acl|auth\/token\/roles)\/quorate-db-[^/]+$/;
 
 /** What `quorate.yaml` tells the rules: the nodes of the wallets, and what their setup writes. */
-export function buildRuleContext(config: Config | undefined): WatchRuleContext {
+export function buildWatchRuleContext(config: Config | undefined): WatchRuleContext {
   const written = new Set<string>();
   const roles = new Map<string, string[]>();
   for (const [wallet, { nodes }] of Object.entries(config?.wallets ?? {})) {

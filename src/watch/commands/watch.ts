@@ -12,9 +12,9 @@ import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
 import { formatAlertJson, formatAlertEvent } from '../alert-format.ts';
 import { AuditLogCanary } from '../audit-log-canary.ts';
-import { DeferredCeremonyFindings, loadCeremonyRecordMatcher } from '../ceremony-matcher.ts';
+import { FindingsAwaitingCeremonyRecord, loadCeremonyRecordMatcher } from '../ceremony-matcher.ts';
 import { findUnmatchableExceptions, findUnmatchableRules } from '../check-settings.ts';
-import { createExceptionMatcher } from '../exceptions.ts';
+import { createAlertExceptionMatcher } from '../exceptions.ts';
 import { ExpiringApiKeyRule } from '../expiring-api-keys.ts';
 import { followAuditLogs } from '../follow/follow.ts';
 import { openNamedPipe } from '../follow/log-stream.ts';
@@ -27,7 +27,7 @@ import { createSealStatusMonitor } from '../seal-status-monitor.ts';
 import { createApiKeyLister } from './api-keys.ts';
 import { createAlertmanagerNotifier } from './alertmanager.ts';
 import { explainBaseline } from './explain.ts';
-import { buildRuleContext } from './rule-context.ts';
+import { buildWatchRuleContext } from './rule-context.ts';
 import { watchOnce } from './once.ts';
 
 /** `quorate watch`: finds who touches the keys outside a ceremony, by the audit logs. */
@@ -74,8 +74,8 @@ export const command = defineCommand({
     findUnmatchableRules(settings.rules).forEach(reportDeadRule);
     for (const problem of findUnmatchableExceptions(settings)) warn(problem);
     const judges = {
-      rules: createWatchRules(buildRuleContext(config), settings, reportDeadRule),
-      isExpected: createExceptionMatcher(settings.exceptions),
+      rules: createWatchRules(buildWatchRuleContext(config), settings, reportDeadRule),
+      isExpected: createAlertExceptionMatcher(settings.exceptions),
     };
     if (values.explain === true) {
       return explainBaseline(
@@ -132,7 +132,7 @@ export const command = defineCommand({
         : await serveMetrics(parseMetricsAddress(values.metrics), () => metrics.text);
     const { records } = config ?? {};
     const ceremonies = records === undefined ? undefined : await loadCeremonyRecordMatcher(records, warn);
-    const underWay = ceremonies === undefined ? undefined : new DeferredCeremonyFindings(ceremonies);
+    const underWay = ceremonies === undefined ? undefined : new FindingsAwaitingCeremonyRecord(ceremonies);
     const busy = (): QuorateError =>
       new QuorateError('usage', `another quorate watch process is using ${stateFile}`, {
         hint: 'Give each process a separate --state FILE.',

@@ -12,7 +12,7 @@ import {
 import { dirname } from 'node:path';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { AuditLogParser, type TimedAuditEntry } from '../../vault/audit/parser.ts';
+import { AuditLogParser, type AuditEntryWithTimestamp } from '../../vault/audit/parser.ts';
 import {
   type LogFingerprint,
   readLogFingerprint,
@@ -89,7 +89,7 @@ export class LogFileFollower {
   }
 
   /** The next entries, at most as many as a megabyte has; undefined when there is nothing more for now. */
-  async next(now: number): Promise<readonly TimedAuditEntry[] | undefined> {
+  async next(now: number): Promise<readonly AuditEntryWithTimestamp[] | undefined> {
     this.#look();
     if (this.#archives.length > 0) return this.#unpack();
     for (const segment of this.#segments) {
@@ -206,7 +206,7 @@ export class LogFileFollower {
     this.#addMissed();
   }
 
-  #readOn(segment: Segment, now: number): readonly TimedAuditEntry[] | undefined {
+  #readOn(segment: Segment, now: number): readonly AuditEntryWithTimestamp[] | undefined {
     if (segment.head === undefined) {
       segment.head = readLogFingerprint(segment.descriptor);
       this.#newest = Math.max(this.#newest, segment.head?.time ?? 0);
@@ -221,7 +221,7 @@ export class LogFileFollower {
     return segment.lines.push(this.#buffer.subarray(0, length));
   }
 
-  async #unpack(): Promise<readonly TimedAuditEntry[]> {
+  async #unpack(): Promise<readonly AuditEntryWithTimestamp[]> {
     const [archive] = this.#archives;
     if (archive === undefined) return [];
     this.#unpacking ??= {

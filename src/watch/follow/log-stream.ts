@@ -4,8 +4,8 @@ import type { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { CorruptArchiveError } from '../../core/files/decompress.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import { AuditLogParser, type TimedAuditEntry } from '../../vault/audit/parser.ts';
-import { decodeLog } from '../../vault/audit/read.ts';
+import { AuditLogParser, type AuditEntryWithTimestamp } from '../../vault/audit/parser.ts';
+import { decodeAuditLogStream } from '../../vault/audit/read.ts';
 
 /** A pipe holds 64 KiB, so a busy writer needs a moment to refill it. */
 const REFILL_WAIT_MS = 20;
@@ -27,18 +27,18 @@ export class LogStreamFollower {
   readonly #parser = new AuditLogParser();
   #isReading = false;
   /** The result of the last read, until `next` returns it. */
-  #result: { readonly entries: readonly TimedAuditEntry[] } | { readonly error: unknown } | undefined;
+  #result: { readonly entries: readonly AuditEntryWithTimestamp[] } | { readonly error: unknown } | undefined;
   #wake: AbortController | undefined;
   #hasEnded = false;
   #isLost = false;
 
   constructor(name: string, stream: AsyncIterable<Buffer>) {
     this.#name = name;
-    this.#chunks = decodeLog(stream);
+    this.#chunks = decodeAuditLogStream(stream);
   }
 
   /** Returns the next entries, or undefined if none have arrived. @throws QuorateError as files do. */
-  async next(): Promise<readonly TimedAuditEntry[] | undefined> {
+  async next(): Promise<readonly AuditEntryWithTimestamp[] | undefined> {
     if (this.#result === undefined && !this.#hasEnded) {
       this.#wake = new AbortController();
       if (!this.#isReading) void this.#read();

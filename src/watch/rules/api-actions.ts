@@ -18,13 +18,25 @@ export type ConfigurationChangeKind =
   | 'role'
   | 'key';
 /** Actions that the rule `privileged-path` reports. */
-export type PrivilegedAction = 'raw' | 'snapshot' | 'memory' | 'remove-peer' | 'mass-revoke' | 'orphan' | 'step-down';
+export type PrivilegedRequestCategory =
+  | 'raw'
+  | 'snapshot'
+  | 'memory'
+  | 'remove-peer'
+  | 'mass-revoke'
+  | 'orphan'
+  | 'step-down';
 /** Actions that the rule `key-material` reports. */
-export type KeyMaterialAction = 'export-key' | 'delete-key' | 'sign-ca';
+export type KeyMaterialRequestCategory = 'export-key' | 'delete-key' | 'sign-ca';
 /** `use` is ordinary use. `quorum` belongs to the rule `quorum-operation`. */
-export type ApiAction = 'use' | 'quorum' | ConfigurationChangeKind | PrivilegedAction | KeyMaterialAction;
+export type VaultRequestCategory =
+  | 'use'
+  | 'quorum'
+  | ConfigurationChangeKind
+  | PrivilegedRequestCategory
+  | KeyMaterialRequestCategory;
 
-type Rows = Readonly<Partial<Record<ApiAction, string>>>;
+type Rows = Readonly<Partial<Record<VaultRequestCategory, string>>>;
 
 const SYSTEM: Rows = {
   'use': `audit-hash/* capabilities capabilities-self capabilities-accessor decode-token tools/* wrapping/*
@@ -70,7 +82,7 @@ const TOKEN: Rows = {
 };
 
 /** All other auth methods. A write that is not listed counts as a change, also for a plugin. */
-export const AUTH_METHOD_ACTIONS: Rows = {
+export const AUTH_METHOD_PATH_CATEGORIES: Rows = {
   use: `login login/* cel/login oidc/auth_url oidc/callback oidc/poll tidy/*
     role/+/secret-id role/+/custom-secret-id role/+/secret-id/lookup role/+/secret-id/destroy
     role/+/secret-id-accessor/lookup role/+/secret-id-accessor/destroy`,
@@ -111,7 +123,7 @@ const SSH: Rows = {
 };
 
 /** Databases, RabbitMQ, Kubernetes, LDAP, Consul, Nomad, the clouds, and plugins. */
-export const CREDENTIAL_ENGINE_ACTIONS: Rows = {
+export const CREDENTIAL_ENGINE_PATH_CATEGORIES: Rows = {
   use: `creds/* sts/* key/* token/* library/+/check-in library/+/check-out
     roleset/+/key roleset/+/token static-account/+/key static-account/+/token impersonated-account/+/token`,
   role: `role/* roles/* static-role/* static-roles/* rotate-role/* library/*
@@ -119,7 +131,7 @@ export const CREDENTIAL_ENGINE_ACTIONS: Rows = {
   engine: 'config config/* rotate-root rotate-root/* reset/* reload/*',
 };
 
-export const ACTIONS_BY_MOUNT_TYPE: Readonly<Record<string, Rows>> = {
+export const PATH_CATEGORIES_BY_MOUNT_TYPE: Readonly<Record<string, Rows>> = {
   system: SYSTEM,
   identity: IDENTITY,
   token: TOKEN,

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import type { AuditEntry } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { buildAlertSubject, getNamespacedPath } from '../rule.ts';
+import { buildAlertDeduplicationKey, getNamespacedPath } from '../rule.ts';
 
 const MAX_REQUESTS = 1000;
 
@@ -10,13 +10,13 @@ const MAX_REQUESTS = 1000;
  * Returns a function that names the alert for a change. Changes are one alert only if identity, operation, path and
  * content are the same, so that an open alert hides no other change.
  */
-export function createChangeSubjectBuilder(): (entry: AuditEntry) => string {
+export function createChangeDeduplicationKeyBuilder(): (entry: AuditEntry) => string {
   // Two audit devices log the same request with different HMACs.
   const contentByRequest = new LruMap(MAX_REQUESTS, v.string());
   return (entry) => {
     const { id, operation, data } = entry.request;
     const digest = (): string => hash('sha256', JSON.stringify(data ?? {})).slice(0, 12);
     const content = id === undefined ? digest() : contentByRequest.get(id, digest);
-    return buildAlertSubject(entry, `${operation} ${getNamespacedPath(entry)} ${content}`);
+    return buildAlertDeduplicationKey(entry, `${operation} ${getNamespacedPath(entry)} ${content}`);
   };
 }

@@ -2,26 +2,35 @@ import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.t
 import { compilePathPatterns } from '../path-pattern.ts';
 import { isWriteRequest } from '../rule.ts';
 import {
-  type ApiAction,
-  AUTH_METHOD_ACTIONS,
-  CREDENTIAL_ENGINE_ACTIONS,
-  ACTIONS_BY_MOUNT_TYPE,
+  type VaultRequestCategory,
+  AUTH_METHOD_PATH_CATEGORIES,
+  CREDENTIAL_ENGINE_PATH_CATEGORIES,
+  PATH_CATEGORIES_BY_MOUNT_TYPE,
 } from './api-actions.ts';
 
 type Method = 'GET' | 'DELETE' | 'WRITE';
-type Matchers = Readonly<Record<Method, readonly { readonly action: ApiAction; readonly pattern: RegExp }[]>>;
+type Matchers = Readonly<
+  Record<Method, readonly { readonly action: VaultRequestCategory; readonly pattern: RegExp }[]>
+>;
 
-function compile(rows: Readonly<Partial<Record<ApiAction, string>>>): Matchers {
+function compile(rows: Readonly<Partial<Record<VaultRequestCategory, string>>>): Matchers {
   const matchers = (accepted: RegExp): Matchers[Method] =>
     Object.entries(rows).flatMap(([action, text]) => {
       const paths = text.split(/\s+/).flatMap((word) => accepted.exec(word)?.[1] ?? []);
-      return paths.length === 0 ? [] : [{ action: action as ApiAction, pattern: compilePathPatterns(paths) }];
+      return paths.length === 0
+        ? []
+        : [{ action: action as VaultRequestCategory, pattern: compilePathPatterns(paths) }];
     });
   return { GET: matchers(/^GET:(.+)/), DELETE: matchers(/^(?:DELETE:)?([^:]+)$/), WRITE: matchers(/^([^:]+)$/) };
 }
 
-const BY_MOUNT_TYPE = new Map(Object.entries(ACTIONS_BY_MOUNT_TYPE).map(([type, rows]) => [type, compile(rows)]));
-const [AUTH_MATCHERS, ENGINE_MATCHERS] = [compile(AUTH_METHOD_ACTIONS), compile(CREDENTIAL_ENGINE_ACTIONS)];
+const BY_MOUNT_TYPE = new Map(
+  Object.entries(PATH_CATEGORIES_BY_MOUNT_TYPE).map(([type, rows]) => [type, compile(rows)]),
+);
+const [AUTH_MATCHERS, ENGINE_MATCHERS] = [
+  compile(AUTH_METHOD_PATH_CATEGORIES),
+  compile(CREDENTIAL_ENGINE_PATH_CATEGORIES),
+];
 
 /** Namespaces have their own types for the built-in mounts. A request for a path without a mount has no type. */
 export function getRequestMountType({ request: { mount_type: type, path } }: AuditEntry): string {
@@ -32,7 +41,7 @@ export function getRequestMountType({ request: { mount_type: type, path } }: Aud
 }
 
 /** Looks a request up in the table of API paths. Undefined if it is not listed. */
-export function lookUpApiAction(entry: AuditEntry): ApiAction | undefined {
+export function lookUpRequestCategory(entry: AuditEntry): VaultRequestCategory | undefined {
   const { operation, path } = entry.request;
   const type = getRequestMountType(entry);
   const isAuthMethod = type !== 'token' && path.startsWith('auth/');
@@ -44,16 +53,17 @@ export function lookUpApiAction(entry: AuditEntry): ApiAction | undefined {
 }
 
 /** Several rules ask about the same entry in turn. */
-let last: { readonly entry: AuditEntry; readonly action: ApiAction } | undefined;
+let last: { readonly entry: AuditEntry; readonly action: VaultRequestCategory } | undefined;
 
 /** Classifies a request as ordinary use, or as a kind of administration. */
-export function classifyRequest(entry: AuditEntry): ApiAction {
-  if (last?.entry !== entry) last = { entry, action: refine(entry, lookUpApiAction(entry) ?? classifyUnlisted(entry)) };
+export function classifyRequest(entry: AuditEntry): VaultRequestCategory {
+  if (last?.entry !== entry)
+    last = { entry, action: refine(entry, lookUpRequestCategory(entry) ?? classifyUnlisted(entry)) };
   return last.action;
 }
 
 /** A write that a later server version has added is reported. The ordinary writes of a secrets plugin are not known. */
-function classifyUnlisted(entry: AuditEntry): ApiAction {
+function classifyUnlisted(entry: AuditEntry): VaultRequestCategory {
   if (!isWriteRequest(entry)) return 'use';
   const type = getRequestMountType(entry);
   if (type === 'identity' || entry.request.path.startsWith('auth/')) return 'login';
@@ -66,7 +76,7 @@ const KV_SETTINGS = /^(?:max_versions|cas_required|metadata_cas_required|delete_
 const KEY_CRL = /-[\da-f]{32,40}-(\d{10})$/;
 
 /** Handles the requests whose path does not decide alone. */
-function refine(entry: AuditEntry, action: ApiAction): ApiAction {
+function refine(entry: AuditEntry, action: VaultRequestCategory): VaultRequestCategory {
   const { operation, data, path } = entry.request;
   const type = getRequestMountType(entry);
   // In a KV engine of version 1, `config` is the name of a secret.

@@ -1,17 +1,17 @@
 import { isRefusedRequest } from '../../vault/audit/entry.ts';
 import type { AlertSeverity } from '../finding.ts';
 import {
-  type RuleAdvice,
+  type WatchRuleAlertTemplate,
   describeAuditedRequest,
   createRequestFinding,
   getNamespacedPath,
   type WatchRule,
 } from '../rule.ts';
 import type { ConfigurationChangeKind } from './api-actions.ts';
-import { createChangeSubjectBuilder } from './change-deduplication.ts';
+import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'configuration',
   severity: 'warning',
   why: 'Policies, auth methods, roles, keys and plugins control access. An attacker who changes them can gain any access.',
@@ -38,7 +38,7 @@ const SEVERITIES: Readonly<Record<string, AlertSeverity>> = {
 export function createConfigurationChangeRule(
   findWriter: (path: string) => string | undefined = () => undefined,
 ): WatchRule {
-  const subjectFor = createChangeSubjectBuilder();
+  const subjectFor = createChangeDeduplicationKeyBuilder();
   return {
     see(entry, at, report) {
       const change = classifyRequest(entry);

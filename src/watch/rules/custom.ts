@@ -2,8 +2,8 @@ import type { CustomAlertRule } from '../../config/watch.ts';
 import { type AuditEntry, getMountRelativePath } from '../../vault/audit/entry.ts';
 import { compilePathPatterns } from '../path-pattern.ts';
 import {
-  type RuleAdvice,
-  buildAlertSubject,
+  type WatchRuleAlertTemplate,
+  buildAlertDeduplicationKey,
   describeAuditedRequest,
   createRequestFinding,
   getNamespacedPath,
@@ -11,7 +11,7 @@ import {
   getRequestMountPath,
   type WatchRule,
 } from '../rule.ts';
-import { createChangeSubjectBuilder } from './change-deduplication.ts';
+import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 
 /**
  * A rule of `quorate.yaml`, which reports the requests for some paths.
@@ -21,9 +21,9 @@ export function createCustomRule(
   { name, severity, paths, operations, why, next }: CustomAlertRule,
   warn: (problem: string) => void = () => undefined,
 ): WatchRule {
-  const advice: RuleAdvice = { rule: name, severity, why, next, quiet: 3600 };
+  const advice: WatchRuleAlertTemplate = { rule: name, severity, why, next, quiet: 3600 };
   const pattern = compilePathPatterns(paths);
-  const subjectFor = createChangeSubjectBuilder();
+  const subjectFor = createChangeDeduplicationKeyBuilder();
   let hasWarned = false;
   return {
     see(entry, at, report) {
@@ -31,7 +31,7 @@ export function createCustomRule(
       const path = getNamespacedPath(entry);
       if (!(operations?.some((one) => one === operation) ?? true)) return;
       if (pattern.test(path)) {
-        const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertSubject(entry, path);
+        const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertDeduplicationKey(entry, path);
         report(createRequestFinding(advice, entry, at, { subject, what: describeAuditedRequest(entry) }));
         return;
       }

@@ -1,15 +1,15 @@
 import { getAuthRoleName } from '../../vault/audit/entry.ts';
 import {
-  type RuleAdvice,
-  buildAlertSubject,
+  type WatchRuleAlertTemplate,
+  buildAlertDeduplicationKey,
   describeAuditedRequest,
   createRequestFinding,
   getNamespacedPath,
   type WatchRule,
 } from '../rule.ts';
-import { hasNodePolicy, type WalletSharePathDetector } from './share-paths.ts';
+import { hasMpcNodePolicy, type WalletSharePathDetector } from './share-paths.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'foreign-share',
   severity: 'critical',
   why: 'Only an MPC node itself should access its key share. An attacker with a threshold of shares can sign for the wallet.',
@@ -21,7 +21,7 @@ const ADVICE: RuleAdvice = {
  * A key share is asked for by anybody but its node.
  * @param roles the roles that a wallet's nodes log in as; without them, the policy of a node is enough.
  */
-export function createForeignShareAccessRule(
+export function createNonOwnerShareAccessRule(
   shares: WalletSharePathDetector,
   roles: (wallet: string) => readonly string[] | undefined = () => undefined,
 ): WatchRule {
@@ -30,9 +30,9 @@ export function createForeignShareAccessRule(
       const wallet = shares.find(entry)?.wallet;
       if (wallet === undefined) return;
       const role = getAuthRoleName(entry);
-      if (hasNodePolicy(entry, wallet) && (role === undefined || (roles(wallet)?.includes(role) ?? true))) return;
+      if (hasMpcNodePolicy(entry, wallet) && (role === undefined || (roles(wallet)?.includes(role) ?? true))) return;
       const what = `a key share of the wallet ${wallet}: ${describeAuditedRequest(entry)}`;
-      const subject = buildAlertSubject(entry, `${entry.request.operation} ${getNamespacedPath(entry)}`);
+      const subject = buildAlertDeduplicationKey(entry, `${entry.request.operation} ${getNamespacedPath(entry)}`);
       report(createRequestFinding(ADVICE, entry, at, { subject, what, labels: { wallet } }));
     },
   };

@@ -1,9 +1,9 @@
-import { type RuleAdvice, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
-import type { KeyMaterialAction } from './api-actions.ts';
-import { createChangeSubjectBuilder } from './change-deduplication.ts';
+import { type WatchRuleAlertTemplate, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
+import type { KeyMaterialRequestCategory } from './api-actions.ts';
+import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'key-material',
   severity: 'critical',
   why: 'An exported key or a signed CA certificate works without the server. Data that a deleted key encrypted cannot be read.',
@@ -15,11 +15,11 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'export-key': 'key export',
   'delete-key': 'key deletion',
   'sign-ca': 'signing of a CA certificate',
-} satisfies Record<KeyMaterialAction, string>;
+} satisfies Record<KeyMaterialRequestCategory, string>;
 
 /** Reports that a key or a CA leaves the server or is deleted, and refused attempts. */
 export function createKeyMaterialRule(): WatchRule {
-  const subjectFor = createChangeSubjectBuilder();
+  const subjectFor = createChangeDeduplicationKeyBuilder();
   return {
     see(entry, at, report) {
       const action = classifyRequest(entry);

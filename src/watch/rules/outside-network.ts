@@ -10,7 +10,7 @@ import {
 } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
 import {
-  type RuleAdvice,
+  type WatchRuleAlertTemplate,
   createRequestFinding,
   getNamespacedPath,
   getRequestMountPath,
@@ -18,7 +18,7 @@ import {
 } from '../rule.ts';
 import { getRequestMountType } from './classify.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'outside-network',
   severity: 'critical',
   why: 'A valid credential was refused at an address outside its bound CIDRs. It may have been stolen, or its holder has moved.',

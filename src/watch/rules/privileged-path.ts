@@ -1,17 +1,17 @@
 import {
-  type RuleAdvice,
-  buildAlertSubject,
+  type WatchRuleAlertTemplate,
+  buildAlertDeduplicationKey,
   describeAuditedRequest,
   createRequestFinding,
   isWriteRequest,
   type WatchRule,
 } from '../rule.ts';
-import type { PrivilegedAction } from './api-actions.ts';
-import { createChangeSubjectBuilder } from './change-deduplication.ts';
+import type { PrivilegedRequestCategory } from './api-actions.ts';
+import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
 import { classifyRequest } from './classify.ts';
 import { OrphanTokenDetector } from './orphan-tokens.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'privileged-path',
   severity: 'critical',
   why: "These requests bypass policies or revocation: they read or copy the storage, revoke other clients' credentials, or create a token that outlives its creator's.",
@@ -28,11 +28,11 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'mass-revoke': 'credentials of many revoked at once',
   'orphan': 'a token that outlives its maker',
   'step-down': 'the leader stepped down',
-} satisfies Record<PrivilegedAction, string>;
+} satisfies Record<PrivilegedRequestCategory, string>;
 
 /** Reports requests that bypass policies, and refused attempts. */
 export function createPrivilegedPathRule(): WatchRule {
-  const subjectFor = createChangeSubjectBuilder();
+  const subjectFor = createChangeDeduplicationKeyBuilder();
   const orphans = new OrphanTokenDetector();
   return {
     ...orphans.memory,
@@ -40,7 +40,7 @@ export function createPrivilegedPathRule(): WatchRule {
       const description = DESCRIPTIONS[classifyRequest(entry)] ?? orphans.describe(entry);
       if (description === undefined) return;
       // A dump of the raw storage is thousands of reads, and one alert.
-      const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertSubject(entry, description);
+      const subject = isWriteRequest(entry) ? subjectFor(entry) : buildAlertDeduplicationKey(entry, description);
       report(
         createRequestFinding(ADVICE, entry, at, { subject, what: `${description}: ${describeAuditedRequest(entry)}` }),
       );

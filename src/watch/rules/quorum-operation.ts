@@ -1,9 +1,15 @@
 import * as v from 'valibot';
-import { parseAuditedRequest, classifyQuorumPath } from '../../ceremony/record/audit/audited-requests.ts';
+import { parseAuditedRequest, classifyKeyOperationPath } from '../../ceremony/record/audit/audited-requests.ts';
 import { LruMap } from '../lru-map.ts';
-import { type RuleAdvice, buildAlertSubject, createRequestFinding, isWriteRequest, type WatchRule } from '../rule.ts';
+import {
+  type WatchRuleAlertTemplate,
+  buildAlertDeduplicationKey,
+  createRequestFinding,
+  isWriteRequest,
+  type WatchRule,
+} from '../rule.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'quorum-operation',
   severity: 'critical',
   why: 'A rekey, root token generation, seal or similar key operation happened outside a recorded ceremony.',
@@ -26,7 +32,7 @@ export function createQuorumOperationRule(): WatchRule {
     see(entry, at, report) {
       const { path, namespace, operation: call } = entry.request;
       if (!isWriteRequest(entry)) return;
-      const operation = classifyQuorumPath(path) ?? (KEYRING.test(path) ? 'rotation of the keyring' : undefined);
+      const operation = classifyKeyOperationPath(path) ?? (KEYRING.test(path) ? 'rotation of the keyring' : undefined);
       if (operation === undefined) return;
       const refused = parseAuditedRequest(entry)?.refused ?? false;
       const kind = `${namespace?.path ?? ''} ${operation}`.trim();
@@ -34,7 +40,9 @@ export function createQuorumOperationRule(): WatchRule {
       if (step?.[1] !== undefined && call !== 'delete' && !refused) begun.set(kind, entry.time);
       // Custodians log in as themselves, and who cancels an operation is somebody else again.
       const subject =
-        step === null || refused ? buildAlertSubject(entry, kind) : `${kind} ${begun.get(kind, () => '')}`.trim();
+        step === null || refused
+          ? buildAlertDeduplicationKey(entry, kind)
+          : `${kind} ${begun.get(kind, () => '')}`.trim();
       const what = `${operation}: ${call} ${path}${refused ? ', which was refused' : ''}`;
       report(createRequestFinding(ADVICE, entry, at, { subject, what, labels: { operation } }));
     },

@@ -1,6 +1,6 @@
-import { type RuleAdvice, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
+import { type WatchRuleAlertTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'root-token',
   severity: 'critical',
   why: 'A root token has unlimited access and may never expire. It should not exist outside a ceremony.',

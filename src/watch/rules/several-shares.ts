@@ -1,10 +1,10 @@
 import * as v from 'valibot';
 import { getClientIdentity } from '../../vault/audit/entry.ts';
 import { LruMap } from '../lru-map.ts';
-import { type RuleAdvice, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
+import { type WatchRuleAlertTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
 import type { WalletSharePathDetector } from './share-paths.ts';
 
-const ADVICE: RuleAdvice = {
+const ADVICE: WatchRuleAlertTemplate = {
   rule: 'several-shares',
   severity: 'critical',
   why: 'One identity requested the key shares of several MPC nodes. With a threshold of shares, it could sign for the wallet.',

@@ -14,7 +14,7 @@ export interface WalletShareAccess {
   readonly store: string;
 }
 
-export const hasNodePolicy = ({ auth }: AuditEntry, wallet: string): boolean =>
+export const hasMpcNodePolicy = ({ auth }: AuditEntry, wallet: string): boolean =>
   auth?.policies?.some((one) => one.startsWith(`quorate-shares-${wallet}-`) && !one.endsWith('-operator')) ?? false;
 
 /** Distinguishes the key shares of wallets from other KV secrets that are named `envelopes`. */
@@ -43,7 +43,7 @@ export class WalletSharePathDetector implements WatchRule {
     if (wallet === undefined) return undefined;
     const store = getRequestMountPath(entry);
     const key = `${store} ${wallet}`;
-    const evidence = hasNodePolicy(entry, wallet) || (parts === undefined ? hasEnvelopes(entry) : undefined);
+    const evidence = hasMpcNodePolicy(entry, wallet) || (parts === undefined ? hasEnvelopes(entry) : undefined);
     // Once a store is known to hold shares, overwriting them does not change that.
     if (evidence !== undefined && this.#holdsShares.peek(key) !== true) this.#holdsShares.set(key, evidence);
     const isLikely = parts === undefined && this.#wallets.length === 0;

@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildNodeResources } from '../../../src/wallet/setup/resources.ts';
-import { createKvNodeStore, serialiseStatementsEntry } from '../../../src/wallet/shares/kv-store.ts';
+import { createKvNodeStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import { loginToPeer } from '../../../src/vault/auth/login.ts';
 import { committedDisk } from '../../wallet/shares/simulated-wallet.ts';
@@ -52,7 +52,10 @@ export const benchmark: Benchmark = {
       node.secretId = String(at(issued, 'data', 'secret_id'));
       await writeFile(auth['secret-id-file'], node.secretId, { mode: 0o600 });
       const options = { cas: 0 };
-      await asRoot(`${MOUNT}/data/${wallet}/statements`, { data: serialiseStatementsEntry(statements), options });
+      await asRoot(`${MOUNT}/data/${wallet}/statements`, {
+        data: serialiseEpochStatementsKvEntry(statements),
+        options,
+      });
       await asRoot(`${MOUNT}/data/${wallet}/envelopes`, { data: { envelopes }, options });
     };
     const [first, ...others] = fleet;

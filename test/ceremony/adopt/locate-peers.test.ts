@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import type { PeerProbeResult } from '../../../src/ceremony/adopt/probe-peer.ts';
-import { createAddressGuesser, locatePeers, type PeerEndpoint } from '../../../src/ceremony/adopt/locate-peers.ts';
+import { createPeerAddressGuesser, locatePeers, type PeerEndpoint } from '../../../src/ceremony/adopt/locate-peers.ts';
 import type { ClusterMember } from '../../../src/ceremony/adopt/cluster-members.ts';
 import { codeOf } from '../../support/errors.ts';
 
@@ -73,7 +73,7 @@ describe('finding the peers', () => {
 
   it('proposes where a sealed peer listens', () => {
     const nodes = [{ ...node('a', 'https://a.internal:8200'), clusterAddress: 'a.internal:8201' }, node('b')];
-    expect(createAddressGuesser(nodes)(node('b'))).toBe('https://b.internal:8200');
-    expect(createAddressGuesser([node('b')])(node('b'))).toBeUndefined();
+    expect(createPeerAddressGuesser(nodes)(node('b'))).toBe('https://b.internal:8200');
+    expect(createPeerAddressGuesser([node('b')])(node('b'))).toBeUndefined();
   });
 });

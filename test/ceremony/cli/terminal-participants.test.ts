@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createTerminalParticipants } from '../../../src/ceremony/cli/terminal-participants.ts';
+import { createTerminalParticipantPrompts } from '../../../src/ceremony/cli/terminal-participants.ts';
 import type { CommandContext } from '../../../src/cli/context.ts';
 import type { ExternalPrograms } from '../../../src/core/programs/programs.ts';
 
@@ -9,7 +9,7 @@ it('breaks long lines for people, and none that they copy', () => {
     prompts: { quiet: () => undefined },
     output: { say: (line: string) => said.push(line) },
   } as unknown as CommandContext;
-  const room = createTerminalParticipants(context, { gpg: {} } as unknown as ExternalPrograms);
+  const room = createTerminalParticipantPrompts(context, { gpg: {} } as unknown as ExternalPrograms);
   const line = `    # ${'a comment of a stanza '.repeat(5)}`;
   room.say(line);
   expect(said.length).toBeGreaterThan(1);

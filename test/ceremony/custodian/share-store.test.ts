@@ -6,13 +6,13 @@ import { resolveCustodianHome } from '../../../src/ceremony/custodian/home.ts';
 import { buildShareInventory } from '../../../src/ceremony/custodian/share-state.ts';
 import {
   findCustodianShare,
-  markSharesInEffect,
+  markStoredSharesAsActivated,
   saveLastCeremonyRoster,
   readCustodianShareStore,
   saveCustodianShare,
   type StoredCustodianShare,
 } from '../../../src/ceremony/custodian/share-store.ts';
-import { createNextRosterGeneration } from '../../../src/ceremony/roster/roster.ts';
+import { createRosterForNewShares } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster, RosterEntry } from '../../../src/ceremony/roster/schema.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 
@@ -56,7 +56,7 @@ const initialise = (x: string): Roster => ({
   seal: 'shamir',
   shares: [entry(x)],
 });
-const rotate = (roster: Roster, x: string): Roster => createNextRosterGeneration(roster, [entry(x)], { threshold: 1 });
+const rotate = (roster: Roster, x: string): Roster => createRosterForNewShares(roster, [entry(x)], { threshold: 1 });
 const states = async (...reviewed: Roster[]): Promise<string[]> =>
   (await buildShareInventory(home, reviewed)).shares.map(({ state }) => state);
 
@@ -154,7 +154,7 @@ describe('states', () => {
   it('do not call a share old that a newer roster lists', async () => {
     const first = initialise('01');
     await save(2, '02');
-    await markSharesInEffect(home, rotate(first, '02'));
+    await markStoredSharesAsActivated(home, rotate(first, '02'));
     expect(await states(first)).toEqual(['unknown']);
   });
 });

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   listRecordedCeremonies,
-  removeRecordIfNoEffect,
-  findUnfinishedKeyChange,
+  removeRecordOfNoOpCeremony,
+  findUnfinishedKeyChangeCeremony,
 } from '../../../src/ceremony/engine/ceremony-history.ts';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
 import { createRecord } from '../../../src/ceremony/record/recorder.ts';
@@ -83,15 +83,15 @@ describe('records', () => {
     const folder = await attempt(events);
     expect((await listRecordedCeremonies(records))[0]).toMatchObject({ folder, state: 'nothing happened' });
     await writeFile(join(folder, 'report.html'), '');
-    expect(await removeRecordIfNoEffect(folder)).toBe(false);
+    expect(await removeRecordOfNoOpCeremony(folder)).toBe(false);
     await rm(join(folder, 'report.html'));
-    expect(await removeRecordIfNoEffect(folder)).toBe(true);
+    expect(await removeRecordOfNoOpCeremony(folder)).toBe(true);
     await expect(access(folder)).rejects.toThrow();
   });
 
   it.each(Object.entries(SOMETHING))('of %s stay, and can be resumed', async (_, events) => {
     const folder = await attempt(events);
-    expect(await removeRecordIfNoEffect(folder)).toBe(false);
+    expect(await removeRecordOfNoOpCeremony(folder)).toBe(false);
     expect((await listRecordedCeremonies(records))[0]).toMatchObject({ folder, state: 'unfinished' });
   });
 
@@ -113,7 +113,7 @@ describe('records', () => {
   it('tell of the ceremony that has yet to decide which shares are valid, until a later one has', async () => {
     const own = join(records, '.own');
     const waits = async (cluster = 'prod'): Promise<string | undefined> =>
-      (await findUnfinishedKeyChange(own, { cluster }))?.folder;
+      (await findUnfinishedKeyChangeCeremony(own, { cluster }))?.folder;
     await attempt([closed], 'init', own);
     expect(await waits()).toBeUndefined();
     const rotation = await attempt([started('collect')], 'rotate-root-key', own);

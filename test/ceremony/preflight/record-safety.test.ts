@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CeremonyCluster } from '../../../src/ceremony/engine/ceremony-kind.ts';
-import { assertSafeToRecord } from '../../../src/ceremony/preflight/record-safety.ts';
-import type { CommonScript } from '../../../src/ceremony/engine/script-schema.ts';
+import { assertNoSecretsInRecordedSettings } from '../../../src/ceremony/preflight/record-safety.ts';
+import type { BaseCeremonyScript } from '../../../src/ceremony/engine/script-schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 
@@ -12,9 +12,15 @@ const HOST = 'vault-b.production-eu-west-1.example.com';
 function refusal(given: { name?: string; address?: string; records?: string; snapshots?: string }): string | undefined {
   const { name = HOST, address = `https://${HOST}:8200`, records = '/srv/records', snapshots } = given;
   const cluster: CeremonyCluster = { name: 'test', peers: [connectPeer({ name, address })] };
-  const script = { snapshot: snapshots === undefined ? undefined : { folder: snapshots } } as unknown as CommonScript;
+  const script = {
+    snapshot: snapshots === undefined ? undefined : { folder: snapshots },
+  } as unknown as BaseCeremonyScript;
   try {
-    assertSafeToRecord(script, { cluster, scriptFolder: '/srv/VaultCeremonies/ProductionEurope2027' }, `${records}/x`);
+    assertNoSecretsInRecordedSettings(
+      script,
+      { cluster, scriptFolder: '/srv/VaultCeremonies/ProductionEurope2027' },
+      `${records}/x`,
+    );
     return undefined;
   } catch (error) {
     if (error instanceof QuorateError) return `${error.code}: ${error.message}`;

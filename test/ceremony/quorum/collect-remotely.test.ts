@@ -4,12 +4,16 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { collectShares } from '../../../src/ceremony/quorum/collect-shares.ts';
 import type { ShareCollectionResult, ShareCollectionOptions } from '../../../src/ceremony/quorum/collection-options.ts';
-import type { ShareResponse } from '../../../src/ceremony/quorum/operation.ts';
+import type { ShareSubmissionResponse } from '../../../src/ceremony/quorum/operation.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createSessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
-import type { Invitation } from '../../../src/ceremony/remote/invitation.ts';
-import { serialiseReceiptBody, renderReceipt, type ReceiptPeerResponse } from '../../../src/ceremony/remote/receipt.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
+import type { CeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
+import {
+  serialiseCustodianReceiptBody,
+  renderCustodianReceipt,
+  type CustodianReceiptPeerResponse,
+} from '../../../src/ceremony/remote/receipt.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -47,7 +51,7 @@ afterAll(() => rm(folder, { recursive: true }));
 type Turn = number | null | (() => void);
 
 interface Outcome extends FakeRun {
-  readonly invitations: readonly Invitation[];
+  readonly invitations: readonly CeremonyInvitation[];
   readonly collected: Promise<ShareCollectionResult>;
 }
 
@@ -57,7 +61,7 @@ function collect(
   turns: readonly Turn[],
   options: Partial<ShareCollectionOptions> = {},
 ): Outcome {
-  const invitations: Invitation[] = [];
+  const invitations: CeremonyInvitation[] = [];
   const queue = [...turns];
   const give = async (index: number): Promise<string> => {
     const invitation = invitations.at(-1);
@@ -68,10 +72,10 @@ function collect(
       ...{ custodian: holder, x, said: [said] },
       ...(said.answer === 'complete' ? { encoded: 'made' } : {}),
     });
-    return renderReceipt({ bytes: serialiseReceiptBody(body), signature: SIGNATURE });
+    return renderCustodianReceipt({ bytes: serialiseCustodianReceiptBody(body), signature: SIGNATURE });
   };
   const remote: RemoteCustodians = {
-    key: createSessionSigningKey(),
+    key: createCeremonySessionSigningKey(),
     report: () => Promise.resolve(),
     invite: (invitation) => Promise.resolve(void invitations.push(invitation)),
     next: async () => {
@@ -100,7 +104,7 @@ function collect(
   return { ...fake, invitations, collected: collectShares(run, operation, set, { task, ...options }) };
 }
 
-function saidOf(answer: ShareResponse): ReceiptPeerResponse {
+function saidOf(answer: ShareSubmissionResponse): CustodianReceiptPeerResponse {
   const place = { peer: 'vault-1', request: 'PUT sys/fake/update' };
   if (answer.kind === 'counted') return { ...place, answer: 'counted', progress: answer.progress };
   if (answer.kind === 'complete' || answer.kind === 'wrong set' || answer.kind === 'again') {
@@ -129,7 +133,7 @@ describe('shares of remote custodians', () => {
   });
 
   it('are all given again when the set was wrong, with another invitation', async () => {
-    const wrong: ShareResponse = { kind: 'wrong set' };
+    const wrong: ShareSubmissionResponse = { kind: 'wrong set' };
     const outcome = collect(new FakeOperation({ faults: [undefined, wrong] }), [0, 1, 0, 1]);
     expect(await outcome.collected).toMatchObject({ kind: 'complete' });
     expect(outcome.invitations.map(({ round }) => round)).toEqual([0, 1]);

@@ -1,12 +1,12 @@
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
-import type { ShareResponse, QuorumOperation, QuorumStatus } from '../../../src/ceremony/quorum/operation.ts';
+import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from '../../../src/ceremony/quorum/operation.ts';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Share } from '../../../src/ceremony/shares/share.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 
 /** What goes wrong with one share on its way: the request is lost, or the reply, or the server says this. */
-export type Fault = 'request lost' | 'reply lost' | ShareResponse;
+export type Fault = 'request lost' | 'reply lost' | ShareSubmissionResponse;
 
 /** A server that behaves as real ones do, with one operation that takes shares. Shares whose x is above 7f are wrong. */
 export class FakeOperation implements QuorumOperation {
@@ -47,11 +47,11 @@ export class FakeOperation implements QuorumOperation {
     return Promise.resolve({ state, nonce, progress: counted.length, required });
   }
 
-  give(share: Share, nonce: string): Promise<ShareResponse> {
+  give(share: Share, nonce: string): Promise<ShareSubmissionResponse> {
     this.sent.push(`${share.x} ${nonce}`);
     this.shares.push(share);
     const fault = this.faults.shift();
-    const lost: ShareResponse = { kind: 'unclear', code: 'server-timeout', why: 'no answer' };
+    const lost: ShareSubmissionResponse = { kind: 'unclear', code: 'server-timeout', why: 'no answer' };
     if (fault === 'request lost') return Promise.resolve(lost);
     if (fault !== undefined && fault !== 'reply lost') {
       if (fault.kind === 'wrong set') this.counted = [];
@@ -61,7 +61,7 @@ export class FakeOperation implements QuorumOperation {
     return Promise.resolve(fault === 'reply lost' ? lost : answer);
   }
 
-  take(x: string, nonce = this.nonce): ShareResponse {
+  take(x: string, nonce = this.nonce): ShareSubmissionResponse {
     if (this.state === 'gone' || nonce !== this.nonce) return { kind: 'gone' };
     if (this.state === 'complete') return { kind: 'ended' };
     if (this.knowsShares && this.counted.includes(x)) return { kind: 'again' };

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
-import { wasStartedByCeremony } from '../../../src/ceremony/quorum/operation-ownership.ts';
+import { wasKeyOperationStartedByCeremony } from '../../../src/ceremony/quorum/operation-ownership.ts';
 
 const starting: RecordEvent = { event: 'operation.starting', operation: 'root-token' };
 const refused: RecordEvent = { event: 'operation.not-started', operation: 'root-token' };
@@ -33,5 +33,5 @@ it.each([
     own: false,
   },
 ])('takes $what for its own: $own', ({ events, nonce, progress, own }) => {
-  expect(wasStartedByCeremony(events as unknown as readonly RecordLine[], nonce, progress)).toBe(own);
+  expect(wasKeyOperationStartedByCeremony(events as unknown as readonly RecordLine[], nonce, progress)).toBe(own);
 });

@@ -3,11 +3,15 @@ import { describe, expect, it } from 'vitest';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import {
   deriveVerificationWords,
-  parseInvitation,
-  renderInvitation,
+  parseCeremonyInvitation,
+  renderCeremonyInvitation,
   matchesVerificationWords,
 } from '../../../src/ceremony/remote/invitation.ts';
-import { parseReceipt, serialiseReceiptBody, renderReceipt } from '../../../src/ceremony/remote/receipt.ts';
+import {
+  parseCustodianReceipt,
+  serialiseCustodianReceiptBody,
+  renderCustodianReceipt,
+} from '../../../src/ceremony/remote/receipt.ts';
 import { codeOf } from '../../support/errors.ts';
 import { aReceipt, anInvitation } from './samples.ts';
 
@@ -15,9 +19,9 @@ const signature = new TextEncoder().encode('-----BEGIN SSH SIGNATURE-----\nAAAA\
 
 describe('an invitation', () => {
   it('is one line, read back as it was, also when a paste broke it', () => {
-    const line = renderInvitation(anInvitation());
+    const line = renderCeremonyInvitation(anInvitation());
     expect(line).toMatch(/^quorate-invitation:[A-Za-z0-9_-]+$/);
-    expect(parseInvitation(` ${line.slice(0, 40)}\n  ${line.slice(40)}\n`)).toEqual(anInvitation());
+    expect(parseCeremonyInvitation(` ${line.slice(0, 40)}\n  ${line.slice(40)}\n`)).toEqual(anInvitation());
   });
 
   it('has other words when anything in it is another', () => {
@@ -38,35 +42,38 @@ describe('an invitation', () => {
   it.each([
     ['nothing', ''],
     ['a share', 'ab'.repeat(33)],
-    ['a receipt', renderReceipt({ bytes: serialiseReceiptBody(aReceipt(anInvitation())), signature })],
-    ['one that is cut short', renderInvitation(anInvitation()).slice(0, -30)],
+    [
+      'a receipt',
+      renderCustodianReceipt({ bytes: serialiseCustodianReceiptBody(aReceipt(anInvitation())), signature }),
+    ],
+    ['one that is cut short', renderCeremonyInvitation(anInvitation()).slice(0, -30)],
     ['more fields', packed({ ...anInvitation(), more: 1 })],
     ['a bomb', `quorate-invitation:${deflateRawSync(Buffer.alloc(8 << 20)).toString('base64url')}`],
     ['control characters', packed(anInvitation({ wanted: 'the shares\u001b[2J' }))],
   ])('is not %s', async (_what, line) => {
-    expect(await codeOf(() => parseInvitation(line))).toBe('invitation-invalid');
+    expect(await codeOf(() => parseCeremonyInvitation(line))).toBe('invitation-invalid');
   });
 });
 
 describe('a receipt', () => {
-  const line = renderReceipt({ bytes: serialiseReceiptBody(aReceipt(anInvitation())), signature });
+  const line = renderCustodianReceipt({ bytes: serialiseCustodianReceiptBody(aReceipt(anInvitation())), signature });
 
   it('is one line, read back with the bytes that were signed', () => {
-    const receipt = parseReceipt(`${line}\n`);
+    const receipt = parseCustodianReceipt(`${line}\n`);
     expect(receipt.body).toEqual(aReceipt(anInvitation()));
-    expect(receipt.bytes).toEqual(serialiseReceiptBody(receipt.body));
+    expect(receipt.bytes).toEqual(serialiseCustodianReceiptBody(receipt.body));
     expect(receipt.signature).toEqual(signature);
   });
 
   it('has no place for a share', async () => {
     const share = 'ab'.repeat(33);
     const said = [{ peer: 'vault-1', request: 'PUT x', answer: 'unclear' as const, why: `it said ${share}` }];
-    expect(await codeOf(() => serialiseReceiptBody(aReceipt(anInvitation(), { said })))).toBe('bug');
+    expect(await codeOf(() => serialiseCustodianReceiptBody(aReceipt(anInvitation(), { said })))).toBe('bug');
   });
 
   const packed = (value: unknown): string =>
     `quorate-receipt:${deflateRawSync(JSON.stringify(value)).toString('base64url')}`;
-  const text = new TextDecoder().decode(serialiseReceiptBody(aReceipt(anInvitation())));
+  const text = new TextDecoder().decode(serialiseCustodianReceiptBody(aReceipt(anInvitation())));
   const armour = new TextDecoder().decode(signature);
 
   it.each([
@@ -76,6 +83,6 @@ describe('a receipt', () => {
     ['in another form than was signed', packed([` ${text}`, armour])],
     ['with more fields', packed([JSON.stringify({ ...aReceipt(anInvitation()), more: 1 }), armour])],
   ])('is not what is %s', async (_what, other) => {
-    expect(await codeOf(() => parseReceipt(other))).toBe('receipt-invalid');
+    expect(await codeOf(() => parseCustodianReceipt(other))).toBe('receipt-invalid');
   });
 });

@@ -1,7 +1,7 @@
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { TICKET_ROLE } from '../../../src/ceremony/remote/ticket-role.ts';
+import { CUSTODIAN_TOKEN_ROLE } from '../../../src/ceremony/remote/ticket-role.ts';
 import { loadRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
@@ -151,8 +151,12 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
 
   it.each([
     [ROLE, { token_policies: ['ceremony', 'other'] }, 'lacks the policy ceremony-remote'],
-    [`auth/token/roles/${TICKET_ROLE}`, { allowed_policies_glob: ['*'] }, 'in allowed_policies_glob'],
-    [`sys/policies/acl/${TICKET_ROLE}`, { policy: 'path "sys/health" { capabilities = ["read"] }' }, 'in policy'],
+    [`auth/token/roles/${CUSTODIAN_TOKEN_ROLE}`, { allowed_policies_glob: ['*'] }, 'in allowed_policies_glob'],
+    [
+      `sys/policies/acl/${CUSTODIAN_TOKEN_ROLE}`,
+      { policy: 'path "sys/health" { capabilities = ["read"] }' },
+      'in policy',
+    ],
   ])('notices a change to %s, which adopt repairs', async (path, data, problem) => {
     await asRoot('POST', path, data);
     expect(await warning()).toContain(problem);
@@ -168,7 +172,7 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
     expect(await loginPolicies()).toEqual(['ceremony', 'ceremony-remote']);
 
     await asRoot('DELETE', ROLE);
-    await asRoot('DELETE', `auth/token/roles/${TICKET_ROLE}`);
+    await asRoot('DELETE', `auth/token/roles/${CUSTODIAN_TOKEN_ROLE}`);
     const terminal = typeQuorate(['adopt', '--cluster', 'prod'], { cwd: await temporaryFolder(), env: administrator });
     for (const question of ['Will custodians take part', 'Write quorate.yaml', 'Make ']) {
       await terminal.waitFor(asks(question));
@@ -176,6 +180,6 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
     }
     expect((await terminal.exit).code, terminal.screen()).toBe(0);
     expect(await loginPolicies()).toEqual(['ceremony', 'ceremony-remote']);
-    expect((await asRoot('GET', `auth/token/roles/${TICKET_ROLE}`)).status).toBe(200);
+    expect((await asRoot('GET', `auth/token/roles/${CUSTODIAN_TOKEN_ROLE}`)).status).toBe(200);
   });
 });

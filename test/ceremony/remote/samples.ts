@@ -1,11 +1,15 @@
-import { type Invitation, hashInvitation, hashInvitationScript } from '../../../src/ceremony/remote/invitation.ts';
-import type { ReceiptBody } from '../../../src/ceremony/remote/receipt.ts';
+import {
+  type CeremonyInvitation,
+  hashCeremonyInvitation,
+  hashInvitationScript,
+} from '../../../src/ceremony/remote/invitation.ts';
+import type { CustodianReceiptBody } from '../../../src/ceremony/remote/receipt.ts';
 
 export const KEY = `SHA256:${'A'.repeat(43)}`;
 const DIGEST = 'ab'.repeat(32);
 
 /** An invitation to give one of today's shares to a rotation. */
-export function anInvitation(changes: Partial<Invitation> = {}): Invitation {
+export function anInvitation(changes: Partial<CeremonyInvitation> = {}): CeremonyInvitation {
   return {
     invitation: 1,
     ceremony: '2027-01-12-rotate-root-key-19fe0c2d',
@@ -28,12 +32,15 @@ export function anInvitation(changes: Partial<Invitation> = {}): Invitation {
 }
 
 /** Alice's receipt for it. */
-export function aReceipt(invitation: Invitation, changes: Partial<ReceiptBody> = {}): ReceiptBody {
+export function aReceipt(
+  invitation: CeremonyInvitation,
+  changes: Partial<CustodianReceiptBody> = {},
+): CustodianReceiptBody {
   return {
     receipt: 1,
     ceremony: invitation.ceremony,
     script: hashInvitationScript(invitation),
-    invitation: hashInvitation(invitation),
+    invitation: hashCeremonyInvitation(invitation),
     step: invitation.step.id,
     give: invitation.task.give,
     nonce: invitation.task.nonce,

@@ -3,27 +3,36 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
-  type Invitation,
+  type CeremonyInvitation,
   deriveVerificationWords,
-  parseInvitation,
-  renderInvitation,
+  parseCeremonyInvitation,
+  renderCeremonyInvitation,
 } from '../../../src/ceremony/remote/invitation.ts';
-import { InvitationInbox } from '../../../src/ceremony/remote/joining/inbox.ts';
-import { parseUnwrappedTicket, renderUnwrappedTicket } from '../../../src/ceremony/remote/joining/ticket.ts';
-import { createSessionSigningKey, type SessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
-import { writeSharedFile } from '../../../src/ceremony/remote/exchange-folder.ts';
+import { CeremonyInvitationInbox } from '../../../src/ceremony/remote/joining/inbox.ts';
+import {
+  parseUnwrappedCustodianToken,
+  renderUnwrappedCustodianToken,
+} from '../../../src/ceremony/remote/joining/ticket.ts';
+import {
+  createCeremonySessionSigningKey,
+  type CeremonySessionSigningKey,
+} from '../../../src/ceremony/remote/session-key.ts';
+import { writeExchangeFolderFile } from '../../../src/ceremony/remote/exchange-folder.ts';
 import { renderStatusMessage, type CeremonyStatusMessage } from '../../../src/ceremony/remote/status-message.ts';
-import { buildTurnRequest, ShareSubmissionQueue } from '../../../src/ceremony/remote/submission-queue.ts';
+import {
+  buildShareSubmissionTurnRequest,
+  ShareSubmissionQueue,
+} from '../../../src/ceremony/remote/submission-queue.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { anInvitation } from './samples.ts';
 
 const invalid = expect.objectContaining({ code: 'invitation-invalid' }) as Error;
-const signed = (key: SessionSigningKey, changes: Partial<Invitation> = {}) =>
+const signed = (key: CeremonySessionSigningKey, changes: Partial<CeremonyInvitation> = {}) =>
   key.sign('invitation', anInvitation(changes));
 
 function statusOf(
-  key: SessionSigningKey,
-  { ceremony, session }: Invitation,
+  key: CeremonySessionSigningKey,
+  { ceremony, session }: CeremonyInvitation,
   state: CeremonyStatusMessage['state'],
 ): CeremonyStatusMessage {
   const progress = { state, received: [], turns: [], refused: [] };
@@ -31,7 +40,7 @@ function statusOf(
 }
 
 describe('the words of a session', () => {
-  const key = createSessionSigningKey();
+  const key = createCeremonySessionSigningKey();
   const words = deriveVerificationWords(signed(key));
 
   it('are the same for every step', () => {
@@ -41,7 +50,7 @@ describe('the words of a session', () => {
   });
 
   it.each([
-    ['key', () => signed(createSessionSigningKey())],
+    ['key', () => signed(createCeremonySessionSigningKey())],
     ['script', () => signed(key, { script: 'ceremony: drill\n' })],
     ['ceremony', () => signed(key, { ceremony: 'another' })],
     ['administrator', () => signed(key, { administrator: 'Mallory' })],
@@ -55,19 +64,22 @@ describe('the words of a session', () => {
     expect(deriveVerificationWords(stripped)).not.toEqual(words);
   });
 
-  it.each<Partial<Invitation>>([
+  it.each<Partial<CeremonyInvitation>>([
     { task: { give: 'root-token', nonce: 'another-nonce' } },
     { peers: [] },
     { round: 1 },
     { tickets: [{ holder: 'Alice Example', ciphertext: 'x' }] },
   ])('cannot be kept by an invitation that was changed: %j', (change) => {
-    expect(() => parseInvitation(renderInvitation({ ...signed(key), ...change }))).toThrow(invalid);
+    expect(() => parseCeremonyInvitation(renderCeremonyInvitation({ ...signed(key), ...change }))).toThrow(invalid);
   });
 });
 
 describe('the inbox', () => {
   const prepare = () => {
-    const [key, inbox] = [createSessionSigningKey(new Date('2027-01-12T10:00:00Z')), new InvitationInbox()];
+    const [key, inbox] = [
+      createCeremonySessionSigningKey(new Date('2027-01-12T10:00:00Z')),
+      new CeremonyInvitationInbox(),
+    ];
     const first = signed(key);
     inbox.addInvitation(first);
     return { key, inbox, first };
@@ -76,7 +88,7 @@ describe('the inbox', () => {
   it('ignores a replayed invitation', () => {
     const { key, inbox, first } = prepare();
     const second = signed(key, { round: 1 });
-    for (const one of [second, first]) inbox.add(renderInvitation(one));
+    for (const one of [second, first]) inbox.add(renderCeremonyInvitation(one));
     expect([inbox.latest(first), inbox.isOpen(first), inbox.isOpen(second)]).toEqual([second, false, true]);
   });
 
@@ -90,16 +102,16 @@ describe('the inbox', () => {
   it('ignores a status that was changed, or signed with another key', () => {
     const { key, inbox, first } = prepare();
     inbox.add(renderStatusMessage({ ...statusOf(key, first, 'collecting'), state: 'complete' }));
-    inbox.add(renderStatusMessage(statusOf(createSessionSigningKey(), first, 'complete')));
+    inbox.add(renderStatusMessage(statusOf(createCeremonySessionSigningKey(), first, 'complete')));
     expect(inbox.status(first)).toBeUndefined();
   });
 
   it('keeps the invitations of another key out of the confirmed session', () => {
     const { inbox, first } = prepare();
-    const other = createSessionSigningKey(new Date('2027-01-12T11:00:00Z'));
+    const other = createCeremonySessionSigningKey(new Date('2027-01-12T11:00:00Z'));
     signed(other);
     const later = signed(other);
-    inbox.add(renderInvitation(later));
+    inbox.add(renderCeremonyInvitation(later));
     expect([inbox.latest(first), inbox.successor(first), inbox.successor(later)]).toEqual([first, later, undefined]);
   });
 
@@ -112,11 +124,11 @@ describe('the inbox', () => {
 });
 
 describe('turns', () => {
-  const key = createSessionSigningKey();
+  const key = createCeremonySessionSigningKey();
   const invitation = signed(key);
   const requested = (...names: readonly string[]): ShareSubmissionQueue => {
     const turns = new ShareSubmissionQueue(invitation, ['Alice', 'Bo', 'Cleo']);
-    for (const name of names) turns.request(`${buildTurnRequest(invitation, name)}\n`);
+    for (const name of names) turns.request(`${buildShareSubmissionTurnRequest(invitation, name)}\n`);
     return turns;
   };
 
@@ -135,23 +147,24 @@ describe('turns', () => {
 
   it('are not granted for another invitation, or to a stranger', () => {
     const turns = requested('Mallory');
-    turns.request(buildTurnRequest(signed(key), 'Alice'));
+    turns.request(buildShareSubmissionTurnRequest(signed(key), 'Alice'));
     expect(turns.grant([], 2)).toBe(false);
   });
 });
 
 describe('a decrypted ticket', () => {
   const ticket = { ceremony: 'today', holder: 'Alice', token: 'the token' };
-  const open = (text: string): string => parseUnwrappedTicket(Secret.fromText(text), 'today', 'Alice').exposeText();
+  const open = (text: string): string =>
+    parseUnwrappedCustodianToken(Secret.fromText(text), 'today', 'Alice').exposeText();
 
   it('gives its token', () => {
-    expect(open(renderUnwrappedTicket(ticket))).toBe('the token');
+    expect(open(renderUnwrappedCustodianToken(ticket))).toBe('the token');
   });
 
   it.each([
     ['a share', 'ab'.repeat(33)],
-    ["another custodian's ticket", renderUnwrappedTicket({ ...ticket, holder: 'Bo' })],
-    ["another ceremony's ticket", renderUnwrappedTicket({ ...ticket, ceremony: 'yesterday' })],
+    ["another custodian's ticket", renderUnwrappedCustodianToken({ ...ticket, holder: 'Bo' })],
+    ["another ceremony's ticket", renderUnwrappedCustodianToken({ ...ticket, ceremony: 'yesterday' })],
   ])('is refused if it is %s', (_, text) => {
     expect(() => open(text)).toThrow(invalid);
   });
@@ -165,5 +178,5 @@ it.each([
   const folder = await mkdtemp(join(tmpdir(), 'quorate-shared-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   await chmod(folder, folderMode);
-  expect((await stat(await writeSharedFile(folder, 'one.invitation', 'line'))).mode & 0o777).toBe(fileMode);
+  expect((await stat(await writeExchangeFolderFile(folder, 'one.invitation', 'line'))).mode & 0o777).toBe(fileMode);
 });

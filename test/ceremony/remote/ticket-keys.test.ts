@@ -3,7 +3,10 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { SCRIPT_FILE } from '../../../src/ceremony/record/folder.ts';
-import { findCustodianKeys, loadTicketEncryptionKeys } from '../../../src/ceremony/remote/ticket-keys.ts';
+import {
+  findCustodianKeysByFingerprint,
+  loadCustodianTokenEncryptionKeys,
+} from '../../../src/ceremony/remote/ticket-keys.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import type { PgpPublicKeyInfo } from '../../../src/core/openpgp/openpgp.ts';
@@ -44,7 +47,11 @@ it('finds public keys by fingerprint, whatever their files are called, and ignor
     { holder: 'Dana', pgp: undefined },
   ];
 
-  const found = await findCustodianKeys([join(folder, 'missing'), join(folder, 'README'), folder], wanted, tools);
+  const found = await findCustodianKeysByFingerprint(
+    [join(folder, 'missing'), join(folder, 'README'), folder],
+    wanted,
+    tools,
+  );
 
   expect(fingerprintsIn(found)).toEqual({ Alice: alice.fingerprint, Bo: bo.fingerprint });
 });
@@ -64,7 +71,7 @@ it("finds the keys of a ceremony's holders and custodians, and prefers the scrip
   );
   const shares = plain.shares.map((one, index) => ({ ...one, pgp: [replaced, bo, cleo][index]?.fingerprint }));
 
-  const found = await loadTicketEncryptionKeys({
+  const found = await loadCustodianTokenEncryptionKeys({
     cluster: { name: 'prod', peers: [], configFolders: [base] },
     roster: { ...plain, shares },
     scriptFolder: join(base, 'scripts'),

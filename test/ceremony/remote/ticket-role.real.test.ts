@@ -2,9 +2,9 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import {
   REMOTE_CEREMONY_POLICY,
-  TICKET_ROLE,
-  TICKET_TTL_SECONDS,
-  buildTicketRoleWrites,
+  CUSTODIAN_TOKEN_ROLE,
+  CUSTODIAN_TOKEN_TTL_SECONDS,
+  buildCustodianTokenRoleWrites,
 } from '../../../src/ceremony/remote/ticket-role.ts';
 import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
@@ -13,7 +13,7 @@ import { at } from '../../support/http.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
 import { PATHS } from '../../support/server.ts';
 
-const CREATE = `auth/token/create/${TICKET_ROLE}`;
+const CREATE = `auth/token/create/${CUSTODIAN_TOKEN_ROLE}`;
 
 describe.each([
   ['Shamir', PATHS.rotateRoot, () => initialisedCluster({ peers: 1 })],
@@ -53,7 +53,7 @@ describe.each([
     live = await start();
     await ceremonyToken(live);
     const root = live.rootToken;
-    for (const { path, data } of buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount))
+    for (const { path, data } of buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount))
       await succeed(root, 'POST', path, data);
     const role = 'auth/approle/role/ceremony';
     await succeed(root, 'POST', role, { token_policies: ['ceremony', REMOTE_CEREMONY_POLICY], token_ttl: '15m' });
@@ -76,13 +76,13 @@ describe.each([
     const accessor = at(await succeed(login, 'POST', CREATE, body), 'accessor');
     const token = await succeed(login, 'POST', 'auth/token/lookup-accessor', { accessor });
     expect(token).toMatchObject({
-      policies: [TICKET_ROLE],
+      policies: [CUSTODIAN_TOKEN_ROLE],
       entity_id: '',
       orphan: true,
       renewable: false,
       type: 'service',
       num_uses: 0,
-      creation_ttl: TICKET_TTL_SECONDS,
+      creation_ttl: CUSTODIAN_TOKEN_TTL_SECONDS,
     });
     await succeed(login, 'POST', 'auth/token/revoke-accessor', { accessor });
   });
@@ -91,7 +91,7 @@ describe.each([
     const requests = [
       ...['root', 'default', 'ceremony', REMOTE_CEREMONY_POLICY].flatMap((name) => [
         { policies: [name] },
-        { policies: [TICKET_ROLE, name] },
+        { policies: [CUSTODIAN_TOKEN_ROLE, name] },
       ]),
       { entity_alias: 'administrator' },
     ];
@@ -99,13 +99,13 @@ describe.each([
       const reply = await call(login, 'POST', CREATE, body);
       // Servers drop `default` from a request instead of refusing it.
       const outcome = reply.status === 200 ? at(reply.body, 'auth', 'policies') : reply.status;
-      expect([400, [TICKET_ROLE]], JSON.stringify(body)).toContainEqual(outcome);
+      expect([400, [CUSTODIAN_TOKEN_ROLE]], JSON.stringify(body)).toContainEqual(outcome);
     }
     await expectDenied(login, [
       ['POST', 'auth/token/create', {}],
       ['POST', 'auth/token/create-orphan', {}],
       ['POST', 'auth/token/roles/other', {}],
-      ...buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount).flatMap(
+      ...buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount).flatMap(
         ({ path, data }) =>
           [
             ['POST', path, data],

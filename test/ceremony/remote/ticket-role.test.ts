@@ -1,13 +1,16 @@
 import { expect, it } from 'vitest';
 import { loadCeremonyScript } from '../../../src/ceremony/engine/load-script.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
-import { buildTicketRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
+import { buildCustodianTokenRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
 
 it('ships a root token plan with the same writes as an init', async () => {
   const { text, file } = await readCeremonyTemplate('remote-custodians');
   const { script } = await loadCeremonyScript(text, file);
-  const writes = buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount).map((one) => ({ action: 'write', ...one }));
+  const writes = buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount).map((one) => ({
+    action: 'write',
+    ...one,
+  }));
   expect(script).toHaveProperty('plan', [expect.objectContaining({ action: 'read' }), ...writes, expect.anything()]);
 });
 

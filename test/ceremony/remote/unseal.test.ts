@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createSessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
-import type { Invitation } from '../../../src/ceremony/remote/invitation.ts';
-import { serialiseReceiptBody, renderReceipt } from '../../../src/ceremony/remote/receipt.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
+import type { CeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
+import { serialiseCustodianReceiptBody, renderCustodianReceipt } from '../../../src/ceremony/remote/receipt.ts';
 import { unsealRemotely, createUnsealProgressPoller } from '../../../src/ceremony/remote/unseal.ts';
 import type { PeerStatus } from '../../../src/ceremony/cluster/peer-status.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../../../src/ceremony/unseal/wait-for-peers.ts';
@@ -54,16 +54,16 @@ describe('an unseal with remote custodians', () => {
     const listed = rosterOf([`${'ab'.repeat(32)}01`], { cluster: 'prod', threshold: 1 });
     const roster = { ...listed, shares: listed.shares.map((one) => ({ ...one, ssh: KEY })) };
     const fingerprint = `sha256:${roster.shares[0]?.fingerprint.sha256 ?? ''}`;
-    const invitations: Invitation[] = [];
+    const invitations: CeremonyInvitation[] = [];
     const receipts: string[] = [];
     const remote: RemoteCustodians = {
-      key: createSessionSigningKey(),
+      key: createCeremonySessionSigningKey(),
       report: () => Promise.resolve(),
       invite(sent) {
         if (invitations.push(sent) > 1) throw new Error('the custodians were invited again');
         const said = [{ peer: 'one', request: 'POST sys/unseal', answer: 'opening' as const }];
-        const bytes = serialiseReceiptBody(aReceipt(sent, { x: '01', fingerprint, said }));
-        receipts.push(renderReceipt({ bytes, signature: SIGNATURE }));
+        const bytes = serialiseCustodianReceiptBody(aReceipt(sent, { x: '01', fingerprint, said }));
+        receipts.push(renderCustodianReceipt({ bytes, signature: SIGNATURE }));
         return Promise.resolve();
       },
       next() {

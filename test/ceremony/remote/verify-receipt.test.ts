@@ -1,8 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { checkReceipt, isLateReceipt, type ReceiptSigner } from '../../../src/ceremony/remote/verify-receipt.ts';
-import { INVITATION_CHECK_CODE } from '../../../src/ceremony/remote/sent-invitations.ts';
-import { type Invitation, hashInvitation } from '../../../src/ceremony/remote/invitation.ts';
-import type { ReceiptBody } from '../../../src/ceremony/remote/receipt.ts';
+import {
+  verifyCustodianReceipt,
+  isLateCustodianReceipt,
+  type AuthorisedReceiptSigner,
+} from '../../../src/ceremony/remote/verify-receipt.ts';
+import { INVITATION_SENT_RECORD_CODE } from '../../../src/ceremony/remote/sent-invitations.ts';
+import { type CeremonyInvitation, hashCeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
+import type { CustodianReceiptBody } from '../../../src/ceremony/remote/receipt.ts';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
 import { sha256 } from '../../../src/ceremony/record/line-format.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -10,20 +14,20 @@ import { aReceipt, anInvitation, KEY } from './samples.ts';
 
 const invitation = anInvitation();
 const OTHER_KEY = `SHA256:${'B'.repeat(43)}`;
-const signers: readonly ReceiptSigner[] = [
+const signers: readonly AuthorisedReceiptSigner[] = [
   { holder: 'Alice Example', ssh: KEY, share: { x: '3f', fingerprint: `sha256:${'ab'.repeat(32)}` } },
   { holder: 'Bo Example', ssh: OTHER_KEY },
   { holder: 'Cleo Example' },
 ];
 
 /** A run that has handed out these invitations. */
-function runOf(...handedOut: readonly Invitation[]): Pick<CeremonyContext, 'events' | 'cluster'> {
+function runOf(...handedOut: readonly CeremonyInvitation[]): Pick<CeremonyContext, 'events' | 'cluster'> {
   const events = handedOut.map((one) => ({
     event: 'check',
-    code: INVITATION_CHECK_CODE,
+    code: INVITATION_SENT_RECORD_CODE,
     ok: true,
     finding: 'invited',
-    facts: { digest: hashInvitation(one), give: one.task.give, step: one.step.id, nonce: one.task.nonce },
+    facts: { digest: hashCeremonyInvitation(one), give: one.task.give, step: one.step.id, nonce: one.task.nonce },
   }));
   return { events, cluster: { name: 'prod', peers: [{ name: 'vault-1' }] } } as unknown as Pick<
     CeremonyContext,
@@ -31,9 +35,13 @@ function runOf(...handedOut: readonly Invitation[]): Pick<CeremonyContext, 'even
   >;
 }
 
-function check(body: ReceiptBody, key: string | undefined = KEY, held: readonly ReceiptBody[] = []): Promise<string> {
+function check(
+  body: CustodianReceiptBody,
+  key: string | undefined = KEY,
+  held: readonly CustodianReceiptBody[] = [],
+): Promise<string> {
   const receipt = { body, bytes: new Uint8Array(), signature: new Uint8Array() };
-  return codeOf(() => checkReceipt(runOf(invitation), invitation, signers, held, receipt, key));
+  return codeOf(() => verifyCustodianReceipt(runOf(invitation), invitation, signers, held, receipt, key));
 }
 
 describe('a receipt', () => {
@@ -47,7 +55,7 @@ describe('a receipt', () => {
     ['by a key that nobody has', `SHA256:${'C'.repeat(43)}`],
   ])('signed %s is refused', async (_who, key) => {
     const receipt = { body: aReceipt(invitation), bytes: new Uint8Array(), signature: new Uint8Array() };
-    expect(await codeOf(() => checkReceipt(runOf(invitation), invitation, signers, [], receipt, key))).toBe(
+    expect(await codeOf(() => verifyCustodianReceipt(runOf(invitation), invitation, signers, [], receipt, key))).toBe(
       'signature-invalid',
     );
   });
@@ -68,7 +76,7 @@ describe('a receipt', () => {
     ['share', { x: '40' }],
     ['fingerprint', { fingerprint: `sha256:${'00'.repeat(32)}` }],
   ] as const)('of another %s is refused', async (_what, changes) => {
-    expect(await check(aReceipt(invitation, changes as Partial<ReceiptBody>))).toBe('receipt-mismatch');
+    expect(await check(aReceipt(invitation, changes as Partial<CustodianReceiptBody>))).toBe('receipt-mismatch');
   });
 
   it('counts once', async () => {
@@ -83,8 +91,8 @@ describe('a receipt for an invitation that is over', () => {
   const nonce = '3b8d0000-0000-4000-8000-000000000002';
   const before = anInvitation({ task: { give: 'rotation', nonce, purpose: 'rotate-root-key', use: 'rotation' } });
   const bytes = new TextEncoder().encode('as it was signed');
-  const late = (body: ReceiptBody, key: string | undefined = KEY, run = runOf(before, invitation)): boolean =>
-    isLateReceipt(run, invitation, signers, { body, bytes, signature: new Uint8Array() }, key);
+  const late = (body: CustodianReceiptBody, key: string | undefined = KEY, run = runOf(before, invitation)): boolean =>
+    isLateCustodianReceipt(run, invitation, signers, { body, bytes, signature: new Uint8Array() }, key);
 
   it('is late, where it is of this ceremony and by whom it says', () => {
     expect(late(aReceipt(before))).toBe(true);
@@ -105,6 +113,8 @@ describe('a receipt for an invitation that is over', () => {
     const later = anInvitation({ step: { ...invitation.step, id: 'settle' } });
     const receipt = { body: aReceipt(invitation), bytes, signature: new Uint8Array() };
     const run = runOf(invitation, later);
-    expect(await codeOf(() => checkReceipt(run, later, signers, [], receipt, KEY))).toBe('nothing was thrown');
+    expect(await codeOf(() => verifyCustodianReceipt(run, later, signers, [], receipt, KEY))).toBe(
+      'nothing was thrown',
+    );
   });
 });

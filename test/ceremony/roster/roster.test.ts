@@ -5,16 +5,16 @@ import {
   type ShareValidationOptions,
 } from '../../../src/ceremony/roster/validate-share.ts';
 import {
-  createShareClaim,
-  mergeShareClaims,
-  parseShareClaim,
-  renderShareClaim,
-  createRosterFromClaims,
+  createEnrollmentClaim,
+  mergeEnrollmentsIntoRoster,
+  parseEnrollmentClaimFile,
+  renderEnrollmentClaimFile,
+  createRosterFromEnrollments,
 } from '../../../src/ceremony/roster/share-claims.ts';
 import {
   canReplaceRoster,
   identifyShare,
-  createNextRosterGeneration,
+  createRosterForNewShares,
   parseRoster,
   renderRoster,
   markSharesVerified,
@@ -35,7 +35,7 @@ const codeOf = (work: () => unknown): string => {
 
 describe('the file', () => {
   test('is read back as it was written, and written again the same', () => {
-    const roster = createNextRosterGeneration(
+    const roster = createRosterForNewShares(
       sampleRoster(),
       [0, 1, 2].map((number) => entry(number, 2)),
       { threshold: 2 },
@@ -90,7 +90,7 @@ describe('the file', () => {
 });
 
 describe('identifyShare', () => {
-  const second = createNextRosterGeneration(
+  const second = createRosterForNewShares(
     sampleRoster(),
     [0, 1, 2].map((number) => entry(number, 2)),
     { threshold: 2 },
@@ -122,7 +122,7 @@ describe('identifyShare', () => {
 
 describe('validateShareAgainstRoster', () => {
   const first = sampleRoster();
-  const roster = createNextRosterGeneration(
+  const roster = createRosterForNewShares(
     first,
     [0, 1, 2].map((number) => entry(number, 2)),
     { threshold: 2 },
@@ -199,16 +199,16 @@ describe('validateShareAgainstRoster', () => {
 
 describe('generations', () => {
   test('keep every share that was', () => {
-    const second = createNextRosterGeneration(sampleRoster(), [entry(0, 2), entry(1, 2)], { threshold: 2 });
-    const third = createNextRosterGeneration(second, [entry(0, 3), entry(1, 3)], { threshold: 2 });
+    const second = createRosterForNewShares(sampleRoster(), [entry(0, 2), entry(1, 2)], { threshold: 2 });
+    const third = createRosterForNewShares(second, [entry(0, 3), entry(1, 3)], { threshold: 2 });
     expect(third.generation).toBe(3);
     expect(third.previous?.map(({ generation }) => generation)).toEqual([1, 1, 1, 1, 1, 2, 2]);
   });
 
   test('do not leave unlisted shares behind unnoticed', () => {
     const partly: Roster = { ...sampleRoster(), unlisted: 2 };
-    expect(codeOf(() => createNextRosterGeneration(partly, [entry(0, 2)], { threshold: 1 }))).toBe('roster-invalid');
-    const next = createNextRosterGeneration(partly, [entry(0, 2)], { threshold: 1, leaveUnlisted: true });
+    expect(codeOf(() => createRosterForNewShares(partly, [entry(0, 2)], { threshold: 1 }))).toBe('roster-invalid');
+    const next = createRosterForNewShares(partly, [entry(0, 2)], { threshold: 1, leaveUnlisted: true });
     expect(next.unlisted).toBeUndefined();
   });
 
@@ -238,13 +238,13 @@ describe('generations', () => {
 
 describe('claims', () => {
   const claim = (number: number, holder = entry(number).holder, cluster = 'prod-eu') =>
-    createShareClaim(sample(number), { cluster, holder });
+    createEnrollmentClaim(sample(number), { cluster, holder });
   const of = { shares: 3, threshold: 2, seal: 'shamir' } as const;
 
   test('travel as a file that holds no share', () => {
-    const text = renderShareClaim(claim(1));
+    const text = renderEnrollmentClaimFile(claim(1));
     expect(text).not.toContain(sampleText(1).slice(0, 16));
-    expect(parseShareClaim(text, 'bo.yaml')).toMatchObject({
+    expect(parseEnrollmentClaimFile(text, 'bo.yaml')).toMatchObject({
       cluster: 'prod-eu',
       share: { holder: 'Bo Example', status: 'claimed', x: '11' },
     });
@@ -253,8 +253,11 @@ describe('claims', () => {
   test('that say proved are refused', () => {
     expect(
       codeOf(() =>
-        parseShareClaim(
-          renderShareClaim(claim(1)).replace('status: claimed', 'status: proved\n  proved-at: 2027-01-12T10:04:31Z'),
+        parseEnrollmentClaimFile(
+          renderEnrollmentClaimFile(claim(1)).replace(
+            'status: claimed',
+            'status: proved\n  proved-at: 2027-01-12T10:04:31Z',
+          ),
           'bo.yaml',
         ),
       ),
@@ -262,27 +265,29 @@ describe('claims', () => {
   });
 
   test('make a roster, a few at a time', () => {
-    const begun = createRosterFromClaims([claim(0)], of);
+    const begun = createRosterFromEnrollments([claim(0)], of);
     expect(begun.unlisted).toBe(2);
     expect(codeOf(() => validateShareAgainstRoster(sample(1), { roster: begun }))).toBe('share-unknown');
-    const done = mergeShareClaims(begun, [claim(1), claim(2)]);
+    const done = mergeEnrollmentsIntoRoster(begun, [claim(1), claim(2)]);
     expect(done.unlisted).toBe(0);
     expect(parseRoster(renderRoster(done), 'r').unlisted).toBeUndefined();
     expect(validateShareAgainstRoster(sample(1), { roster: done }).holder).toBe('Bo Example');
-    expect(codeOf(() => mergeShareClaims(done, [claim(3)]))).toBe('roster-invalid');
+    expect(codeOf(() => mergeEnrollmentsIntoRoster(done, [claim(3)]))).toBe('roster-invalid');
   });
 
   test('may be merged twice, and never change what is listed', () => {
     const one = claim(0);
-    const begun = createRosterFromClaims([one], of);
-    expect(mergeShareClaims(begun, [one])).toEqual(begun);
-    expect(codeOf(() => mergeShareClaims(begun, [claim(1, 'Alice Example')]))).toBe('share-duplicate');
-    expect(codeOf(() => mergeShareClaims(begun, [claim(0, 'Bo Example')]))).toBe('share-duplicate');
-    expect(codeOf(() => mergeShareClaims(begun, [{ ...one, share: { ...one.share, holder: 'Bo Example' } }]))).toBe(
-      'share-duplicate',
+    const begun = createRosterFromEnrollments([one], of);
+    expect(mergeEnrollmentsIntoRoster(begun, [one])).toEqual(begun);
+    expect(codeOf(() => mergeEnrollmentsIntoRoster(begun, [claim(1, 'Alice Example')]))).toBe('share-duplicate');
+    expect(codeOf(() => mergeEnrollmentsIntoRoster(begun, [claim(0, 'Bo Example')]))).toBe('share-duplicate');
+    expect(
+      codeOf(() => mergeEnrollmentsIntoRoster(begun, [{ ...one, share: { ...one.share, holder: 'Bo Example' } }])),
+    ).toBe('share-duplicate');
+    expect(codeOf(() => mergeEnrollmentsIntoRoster(begun, [claim(0)]))).toBe('share-duplicate');
+    expect(codeOf(() => mergeEnrollmentsIntoRoster(begun, [claim(1, 'Bo Example', 'staging')]))).toBe(
+      'cluster-mismatch',
     );
-    expect(codeOf(() => mergeShareClaims(begun, [claim(0)]))).toBe('share-duplicate');
-    expect(codeOf(() => mergeShareClaims(begun, [claim(1, 'Bo Example', 'staging')]))).toBe('cluster-mismatch');
   });
 
   test('need a name that can be a holder', () => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { createNextRosterGeneration, renderRoster } from '../../../src/ceremony/roster/roster.ts';
+import { createRosterForNewShares, renderRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { signRoster, getRosterSignatureFolder, verifyRoster } from '../../../src/ceremony/roster/signatures.ts';
 import { slugifyPersonName } from '../../../src/ceremony/engine/script-schema.ts';
@@ -98,7 +98,7 @@ describe('roster signatures', () => {
   test('of the next generation: the custodians of the one before', async () => {
     const before = sampleRoster();
     const newcomer = { ...entry(3, 2), holder: 'Zoe Example' };
-    const next = createNextRosterGeneration(before, [entry(0, 2), newcomer], { threshold: 2 });
+    const next = createRosterForNewShares(before, [entry(0, 2), newcomer], { threshold: 2 });
     const path = await written('next', next, three);
     expect(await verifyRoster(tool, path, { allowedSigners, before })).toMatchObject({
       signed: three,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { findRejectedFingerprints } from '../../../src/ceremony/roster/validate-share.ts';
+import { findRejectedShareFingerprints } from '../../../src/ceremony/roster/validate-share.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 
 const roster: Roster = { cluster: 'prod', generation: 2, threshold: 2, seal: 'shamir', shares: [] };
@@ -7,7 +7,7 @@ const listed = (fingerprint: string) => ({ holder: 'Alice', fingerprint, generat
 
 describe('a set of shares that a server refused', () => {
   it('shows that the roster is old where all of them match it', () => {
-    expect([...findRejectedFingerprints(roster, [listed('a'), listed('b')], 2)]).toEqual(['a', 'b']);
+    expect([...findRejectedShareFingerprints(roster, [listed('a'), listed('b')], 2)]).toEqual(['a', 'b']);
   });
 
   it.each([
@@ -16,10 +16,10 @@ describe('a set of shares that a server refused', () => {
     ['somebody else gave one', [listed('a')]],
     ['one was given before this ceremony', [listed('a'), undefined]],
   ])('shows nothing where %s', (_why, set) => {
-    expect(findRejectedFingerprints(roster, set, 2).size).toBe(0);
+    expect(findRejectedShareFingerprints(roster, set, 2).size).toBe(0);
   });
 
   it('shows nothing without a roster', () => {
-    expect(findRejectedFingerprints(undefined, [{ generation: 0 }, { generation: 0 }], 2).size).toBe(0);
+    expect(findRejectedShareFingerprints(undefined, [{ generation: 0 }, { generation: 0 }], 2).size).toBe(0);
   });
 });

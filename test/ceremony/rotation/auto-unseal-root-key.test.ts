@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createSessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
 import type { CeremonyEnvironment } from '../../../src/ceremony/engine/engine.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt-state.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
@@ -114,7 +114,7 @@ describe('a new root key of a cluster that unseals itself', () => {
       said.filter((line) => line.includes('receipts do not confirm a quorum'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
-      key: createSessionSigningKey(),
+      key: createCeremonySessionSigningKey(),
       report: () => Promise.resolve(),
       invite: () => Promise.resolve(),
       next: () => waiting.shift()?.() ?? Promise.resolve(null),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { createNextRosterGeneration, renderRoster } from '../../../src/ceremony/roster/roster.ts';
+import { createRosterForNewShares, renderRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { findSnapshotRoster } from '../../../src/ceremony/snapshot/share-generation.ts';
 import { rosterOf } from '../../support/desk.ts';
@@ -10,7 +10,7 @@ function roster(seed: number, count: number, threshold: number): Roster {
 }
 
 const rotate = (from: Roster, to: Roster): Roster =>
-  createNextRosterGeneration(from, to.shares, { threshold: to.threshold, leaveUnlisted: true });
+  createRosterForNewShares(from, to.shares, { threshold: to.threshold, leaveUnlisted: true });
 
 const FIRST = roster(1, 3, 2);
 const SECOND = rotate(FIRST, roster(2, 5, 3));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { parseShare } from '../../../src/ceremony/shares/share.ts';
 import { submitShareToPeer } from '../../../src/ceremony/unseal/submit-share.ts';
-import { createUnsealTarget, type UnsealTarget } from '../../../src/ceremony/unseal/target-state.ts';
+import { createPeerUnsealState, type PeerUnsealState } from '../../../src/ceremony/unseal/target-state.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { Peer, SealStatus } from '../../../src/vault/cluster/peer.ts';
@@ -57,13 +57,13 @@ class FakePeer {
 
 interface Unseal extends FakeRun {
   readonly server: FakePeer;
-  readonly target: UnsealTarget;
+  readonly target: PeerUnsealState;
   give(x: string): Promise<boolean>;
 }
 
 function unseal(): Unseal {
   const server = new FakePeer();
-  const target = createUnsealTarget(server.peer, server.seal, {});
+  const target = createPeerUnsealState(server.peer, server.seal, {});
   const fake = fakeRun([]);
   const give = (x: string): Promise<boolean> => {
     const share = parseShare(Secret.fromText(`${'ab'.repeat(32)}${x}`));

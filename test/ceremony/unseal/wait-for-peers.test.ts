@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createUnsealTarget, type UnsealTarget } from '../../../src/ceremony/unseal/target-state.ts';
+import { createPeerUnsealState, type PeerUnsealState } from '../../../src/ceremony/unseal/target-state.ts';
 import { RAFT_JOIN_STALLED_MESSAGE, recheckUnreachablePeer } from '../../../src/ceremony/unseal/wait-for-peers.ts';
 import type { Peer, SealStatus } from '../../../src/vault/cluster/peer.ts';
 import { fakeRun } from '../quorum/fakes.ts';
@@ -7,10 +7,10 @@ import { fakeRun } from '../quorum/fakes.ts';
 const SEALED = { initialised: true, sealed: true, shares: 3, threshold: 2, progress: 0, nonce: '' } as SealStatus;
 
 /** Polls a peer whose join has stalled once for each status. */
-async function pollStalled(...statuses: SealStatus[]): Promise<UnsealTarget> {
+async function pollStalled(...statuses: SealStatus[]): Promise<PeerUnsealState> {
   const peer = { name: 'vault-3', sealStatus: () => Promise.resolve(statuses.shift()) } as Peer;
-  const target: UnsealTarget = {
-    ...createUnsealTarget(peer, SEALED, {}),
+  const target: PeerUnsealState = {
+    ...createPeerUnsealState(peer, SEALED, {}),
     state: 'away',
     cause: 'join-stalled',
     why: RAFT_JOIN_STALLED_MESSAGE,

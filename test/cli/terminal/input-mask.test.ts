@@ -3,10 +3,10 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ExpectedAnswer } from '../../../src/cli/terminal/terminal.ts';
+import type { ExpectedPromptInput } from '../../../src/cli/terminal/terminal.ts';
 import {
   createHiddenAnswerHistory,
-  createSafePrefixMeasure,
+  createVisibleInputLengthCheck,
   looksLikePassword,
   checkAnswerForSecret,
   maskInput,
@@ -17,13 +17,13 @@ const base64 = 'o/Cbqx7Kp92LmQqT3vYw0ZrUeN5dHsJ1iBgXc8FtMkAa';
 const token = 's.Qm7kZp2VxT9bLrN4cWdYhJ3e';
 
 /** The most that is ever seen of a text on its way in, by key or by paste. */
-function seenOf(expected: ExpectedAnswer, text: string): number {
-  const known = createSafePrefixMeasure(expected);
+function seenOf(expected: ExpectedPromptInput, text: string): number {
+  const known = createVisibleInputLengthCheck(expected);
   return Math.max(...Array.from(text, (_, at) => maskInput(text.slice(0, at + 1), known).replaceAll('*', '').length));
 }
 
-const shows = (expected: ExpectedAnswer, text: string): boolean =>
-  maskInput(text, createSafePrefixMeasure(expected)) === text;
+const shows = (expected: ExpectedPromptInput, text: string): boolean =>
+  maskInput(text, createVisibleInputLengthCheck(expected)) === text;
 
 describe('what is seen of an answer', () => {
   let folder: string;
@@ -35,7 +35,7 @@ describe('what is seen of an answer', () => {
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
   it('is hardly anything of a share, a token or a PIN, whatever was asked', () => {
-    const questions: ExpectedAnswer[] = [
+    const questions: ExpectedPromptInput[] = [
       'words',
       { path: folder },
       { start: '{"proof"' },
@@ -58,7 +58,7 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path as far as it leads to something', () => {
-    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: folder }));
+    const seen = (text: string): string => maskInput(text, createVisibleInputLengthCheck({ path: folder }));
     expect(['al', 'ali', 'alice.share', 'alix', 'records/bo.', './records/bo.pgp', 'records/x1'].map(seen)).toEqual([
       '**',
       'ali',
@@ -71,7 +71,8 @@ describe('what is seen of an answer', () => {
   });
 
   it('is a path in the syntax of a shell as far as it leads to something', () => {
-    const seen = (text: string): string => maskInput(text, createSafePrefixMeasure({ path: '/' }, { HOME: folder }));
+    const seen = (text: string): string =>
+      maskInput(text, createVisibleInputLengthCheck({ path: '/' }, { HOME: folder }));
     expect(['~/alice.share ', '"$HOME/records/bo.pgp"', '~/records/x1', "'x7Kp"].map(seen)).toEqual([
       '~/alice.share ',
       '"$HOME/records/bo.pgp"',

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { expandPath, findTypedPath } from '../../../src/cli/terminal/shell-path.ts';
+import { expandPath, resolveUserEnteredPath } from '../../../src/cli/terminal/shell-path.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 
 it.each([
@@ -23,7 +23,7 @@ it.each([
 it('finds a file by its literal name first, and keeps a share number', async () => {
   const folder = await temporaryFolder();
   await writeFile(join(folder, "O'Neill 1.pgp"), '');
-  const find = (text: string): string | undefined => findTypedPath(text, folder, { HOME: folder });
+  const find = (text: string): string | undefined => resolveUserEnteredPath(text, folder, { HOME: folder });
   expect(find("O'Neill 1.pgp ")).toBe("O'Neill 1.pgp");
   expect(find(String.raw`~/O\'Neill\ 1.pgp#2`)).toBe(join(folder, "O'Neill 1.pgp#2"));
   expect(['', "''", '#2', '~/missing'].map(find)).toEqual([undefined, undefined, undefined, undefined]);

@@ -7,7 +7,7 @@ import { omitUndefined } from '../../../src/core/omit-undefined.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { toFileError, isFileSystemError } from '../../../src/core/files/file-errors.ts';
 import {
-  writeExclusiveWith,
+  writeNewFileWithCallback,
   readSecretDescriptor,
   readSecretFile,
   readTextFile,
@@ -26,9 +26,9 @@ function fault(code: string): Error {
 describe('a new file', () => {
   it('is there with what was written, for its owner alone', async () => {
     const path = join(folder, 'good');
-    expect(await writeExclusiveWith(path, (handle) => handle.writeFile('text').then(() => 7))).toBe(7);
+    expect(await writeNewFileWithCallback(path, (handle) => handle.writeFile('text').then(() => 7))).toBe(7);
     expect([await readFile(path, 'utf8'), (await stat(path)).mode & 0o777]).toEqual(['text', 0o600]);
-    expect(await codeOf(writeExclusiveWith(path, () => Promise.resolve()))).toBe('file-exists');
+    expect(await codeOf(writeNewFileWithCallback(path, () => Promise.resolve()))).toBe('file-exists');
     expect(await readFile(path, 'utf8')).toBe('text');
   });
 
@@ -37,7 +37,7 @@ describe('a new file', () => {
     ['something else fails', new QuorateError('denied', 'no'), 'denied'],
   ])('is gone again when %s, so that it can be tried again', async (_, error, code) => {
     const path = join(folder, 'bad');
-    const failing = writeExclusiveWith(path, async (handle) => {
+    const failing = writeNewFileWithCallback(path, async (handle) => {
       await handle.writeFile('half');
       throw error;
     });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parsePs } from '../../../src/core/platform/processes.ts';
+import { parsePsOutput } from '../../../src/core/platform/processes.ts';
 
 it("reads the columns of macOS's ps, and leaves out zombies", () => {
   const output = [
@@ -8,7 +8,7 @@ it("reads the columns of macOS's ps, and leaves out zombies", () => {
     ' 9052  9051  9050     0 ttys003  Z+   Tue Mar 10 10:15:01 2026    ',
     '',
   ].join('\n');
-  expect(parsePs(output)).toEqual([
+  expect(parsePsOutput(output)).toEqual([
     { pid: 412, parent: 1, group: 412, foreground: 0, session: 412, startTime: Date.UTC(2026, 2, 2, 8, 0, 1) / 1000 },
     {
       pid: 9051,

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseReceipt } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import {
   callPeer,
@@ -54,7 +54,7 @@ interface Held {
   readonly running: Running;
   /** Seconds since 1970 at which the database ends its login. */
   until(): Promise<number>;
-  finish(): Promise<{ readonly ended: Ended; readonly receipt: DatabaseReceipt }>;
+  finish(): Promise<{ readonly ended: Ended; readonly receipt: DatabaseLeaseReport }>;
 }
 
 let number = 0;
@@ -71,7 +71,10 @@ async function hold(...more: readonly string[]): Promise<Held> {
     async finish() {
       await writeFile(join(folder, `${name}.go`), '');
       const ended = await running.ended;
-      return { ended, receipt: JSON.parse(await readFile(join(folder, `${name}.json`), 'utf8')) as DatabaseReceipt };
+      return {
+        ended,
+        receipt: JSON.parse(await readFile(join(folder, `${name}.json`), 'utf8')) as DatabaseLeaseReport,
+      };
     },
   };
 }

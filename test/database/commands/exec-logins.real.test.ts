@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseReceipt } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
 import { sharedHandMade, tokenOf } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
@@ -50,13 +50,13 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
   async function works(
     options: readonly string[],
     given?: string,
-  ): Promise<{ said: string; receipt: DatabaseReceipt }> {
+  ): Promise<{ said: string; receipt: DatabaseLeaseReport }> {
     const { run, database, folder } = shared();
     const file = `receipt-${Math.random().toString(36).slice(2)}.json`;
     const words = ['db', 'exec', 'readonly', ...BRIEF, '--target', at5432(), '--receipt', file, ...options];
     const ended = await run([...words, '--', 'sh', '-c', LONGER], given);
     expect([ended.status, ended.stdout.trim()], ended.stderr).toEqual([0, '1']);
-    const receipt = JSON.parse(await readFile(join(folder, file), 'utf8')) as DatabaseReceipt;
+    const receipt = JSON.parse(await readFile(join(folder, file), 'utf8')) as DatabaseLeaseReport;
     expect(await database.sql(`SELECT 1 FROM pg_roles WHERE rolname = '${receipt.username}'`)).toEqual([]);
     return { said: ended.stderr, receipt };
   }

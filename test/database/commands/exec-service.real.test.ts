@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseReceipt } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer, startAll, unsealAll } from '../../support/cluster.ts';
 import { errorCode, type Running } from '../../support/quorate.ts';
@@ -38,13 +38,13 @@ interface Outcome {
 async function stop(
   running: Running,
   name: string,
-): Promise<{ readonly outcome: Outcome; readonly receipt: DatabaseReceipt }> {
+): Promise<{ readonly outcome: Outcome; readonly receipt: DatabaseLeaseReport }> {
   running.child.kill('SIGTERM');
   const ended = await running.ended;
   expect(ended.status, ended.stderr).toBe(0);
   const read = async (file: string): Promise<unknown> =>
     JSON.parse(await readFile(join(shared().folder, file), 'utf8'));
-  return { outcome: (await read(name)) as Outcome, receipt: (await read(`${name}.receipt`)) as DatabaseReceipt };
+  return { outcome: (await read(name)) as Outcome, receipt: (await read(`${name}.receipt`)) as DatabaseLeaseReport };
 }
 
 describe('a service', () => {

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseReceipt } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { silentPort } from '../../support/database-proxy.ts';
@@ -16,12 +16,16 @@ let number = 0;
 async function exec(
   options: readonly string[],
   script: string,
-): Promise<{ readonly status: number | null; readonly said: string; readonly receipt: DatabaseReceipt | undefined }> {
+): Promise<{
+  readonly status: number | null;
+  readonly said: string;
+  readonly receipt: DatabaseLeaseReport | undefined;
+}> {
   const file = `receipt-${(number += 1)}.json`;
   const words = ['db', 'exec', ...options, '--receipt', file, '--', 'sh', '-c', script];
   const { status, stderr } = await shared().run(words);
   const text = await readFile(join(shared().folder, file), 'utf8').catch(() => undefined);
-  return { status, said: stderr, receipt: text === undefined ? undefined : (JSON.parse(text) as DatabaseReceipt) };
+  return { status, said: stderr, receipt: text === undefined ? undefined : (JSON.parse(text) as DatabaseLeaseReport) };
 }
 const address = (port: number): string => `postgresql://127.0.0.1:${port}/app?sslmode=disable`;
 

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseReceipt } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
@@ -37,13 +37,13 @@ let number = 0;
 async function receiptOf(
   options: readonly string[],
   script: string,
-): Promise<{ readonly status: number | null; readonly receipt: DatabaseReceipt; readonly stderr: string }> {
+): Promise<{ readonly status: number | null; readonly receipt: DatabaseLeaseReport; readonly stderr: string }> {
   const file = `receipt-${(number += 1)}.json`;
   const { status, stderr } = await exec([...options, '--receipt', file], script);
   return {
     status,
     stderr,
-    receipt: JSON.parse(await readFile(join(shared().folder, file), 'utf8')) as DatabaseReceipt,
+    receipt: JSON.parse(await readFile(join(shared().folder, file), 'utf8')) as DatabaseLeaseReport,
   };
 }
 
@@ -173,7 +173,7 @@ describe('bad weather', () => {
     try {
       const ended = await running.ended;
       expect(ended.status).toBe(125);
-      const receipt = JSON.parse(await readFile(join(folder, 'down.json'), 'utf8')) as DatabaseReceipt;
+      const receipt = JSON.parse(await readFile(join(folder, 'down.json'), 'utf8')) as DatabaseLeaseReport;
       expect(receipt).toMatchObject({ revoked: null, proved: false, program: { status: 0 } });
       const issued = await shared().run(['db', 'creds', 'read']);
       expect(errorCode(issued)).toBe('database-unreachable');
@@ -182,7 +182,7 @@ describe('bad weather', () => {
     } finally {
       proxy.up();
     }
-    const lease = (JSON.parse(await readFile(join(folder, 'down.json'), 'utf8')) as DatabaseReceipt).lease;
+    const lease = (JSON.parse(await readFile(join(folder, 'down.json'), 'utf8')) as DatabaseLeaseReport).lease;
     const revoked = await shared().run(['db', 'revoke', lease]);
     expect(revoked.status, revoked.stderr).toBe(0);
     await allGone();

@@ -4,14 +4,14 @@ import {
   getConnectionUsernamePattern,
   filterOrphanedUsers,
 } from '../../../src/database/doctor/orphaned-users.ts';
-import { getSetupEngine } from '../../../src/database/setup/engines.ts';
+import { getDatabaseSetupEngine } from '../../../src/database/setup/engines.ts';
 import type { DatabaseSetupConnection } from '../../../src/database/setup/schema.ts';
 
 const connection = { name: 'app.one'.replace('.', '-'), admin: 'a', host: 'h', database: 'd' } as const;
 const common = { ...connection, 'tls': 'disable', 'admin-password-file': 'f' } as const;
 
 const templateFor = (engine: DatabaseSetupConnection['engine']) =>
-  getSetupEngine({ ...common, engine }).usernameTemplate({ ...common, engine });
+  getDatabaseSetupEngine({ ...common, engine }).usernameTemplate({ ...common, engine });
 
 describe('the names of a connection', () => {
   it("are those of the setup's own templates, and no others", () => {

@@ -2,7 +2,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { DatabaseTarget } from '../../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../../src/database/drivers/database.ts';
 import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import { generateClusterCertificates } from '../../../src/local-cluster/certificates.ts';
 import { Secret } from '../../../src/core/secret.ts';
@@ -12,7 +12,7 @@ import { sharedPostgres } from '../../support/postgres.ts';
 import { LIMIT, waitUntil } from '../../support/wait.ts';
 
 const server = sharedPostgres();
-const target = (more: Partial<DatabaseTarget> = {}): DatabaseTarget => {
+const target = (more: Partial<DatabaseAddress> = {}): DatabaseAddress => {
   const { host, port, database, caFile } = server();
   return { engine: 'postgresql', host, port, database, tls: 'verify-full', caFile, ...more };
 };
@@ -35,7 +35,7 @@ it('shows a client certificate where the database demands one', async () => {
   await server().sql("CREATE ROLE carded LOGIN PASSWORD 'c'");
   await server().sql(`ALTER SYSTEM SET ssl_ca_file = '${server().caFile}'`);
   await server().sql('SELECT pg_reload_conf()');
-  const open = (at: DatabaseTarget) => databaseConnector.open(at, 'carded', Secret.fromText('c'), { timeout: LIMIT });
+  const open = (at: DatabaseAddress) => databaseConnector.open(at, 'carded', Secret.fromText('c'), { timeout: LIMIT });
   // It was not the login that was refused.
   await waitUntil('the rule is in force', async () => (await codeOf(open(target()))) === 'database-unreachable');
   const own = { certificate: join(folder, 'server.pem'), key: join(folder, 'server.key') };

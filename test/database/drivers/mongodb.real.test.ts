@@ -1,6 +1,6 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import type { DatabaseSession, DatabaseTarget, DatabaseTimeouts } from '../../../src/database/drivers/database.ts';
+import type { DatabaseSession, DatabaseAddress, DatabaseTimeouts } from '../../../src/database/drivers/database.ts';
 import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
@@ -10,7 +10,7 @@ import { LIMIT } from '../../support/wait.ts';
 
 describe.skipIf(mongod === undefined)('MongoDB', () => {
   const server = sharedMongodb();
-  const target = (more: Partial<DatabaseTarget> = {}): DatabaseTarget => {
+  const target = (more: Partial<DatabaseAddress> = {}): DatabaseAddress => {
     const { host, port, caFile } = server();
     return { engine: 'mongodb', host, port, database: 'app', tls: 'verify-full', caFile, ...more };
   };
@@ -20,8 +20,8 @@ describe.skipIf(mongod === undefined)('MongoDB', () => {
     options: DatabaseTimeouts = { timeout: LIMIT },
   ): Promise<DatabaseSession> => databaseConnector.open(at, user, Secret.fromText(password), options);
   /** Its driver tries again and again, whatever the fault is. */
-  const failure = (at: DatabaseTarget): Promise<unknown> => codeOf(open(at, server().root, { timeout: 1000 }));
-  const works = async (at: DatabaseTarget): Promise<boolean> => {
+  const failure = (at: DatabaseAddress): Promise<unknown> => codeOf(open(at, server().root, { timeout: 1000 }));
+  const works = async (at: DatabaseAddress): Promise<boolean> => {
     const session = await open(at);
     const [row] = await session.query('{"ping":1}');
     await session.close();

@@ -1,6 +1,6 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
-import type { DatabaseSession, DatabaseTarget } from '../../../src/database/drivers/database.ts';
+import type { DatabaseSession, DatabaseAddress } from '../../../src/database/drivers/database.ts';
 import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
@@ -16,15 +16,15 @@ describe.each([
   ['postgresql', postgres],
   ['mysql', mariadb],
 ] as const)('%s', (engine, server) => {
-  const target = (more: Partial<DatabaseTarget> = {}): DatabaseTarget => {
+  const target = (more: Partial<DatabaseAddress> = {}): DatabaseAddress => {
     const { host, port, database } = server();
     return { engine, host, port, database, tls: 'disable', ...more };
   };
-  const open = (at: DatabaseTarget, user = server().root.user, password = server().root.password, timeout = LIMIT) =>
+  const open = (at: DatabaseAddress, user = server().root.user, password = server().root.password, timeout = LIMIT) =>
     databaseConnector.open(at, user, Secret.fromText(password), { timeout });
-  const openBriefly = (at: DatabaseTarget): Promise<DatabaseSession> =>
+  const openBriefly = (at: DatabaseAddress): Promise<DatabaseSession> =>
     databaseConnector.open(at, server().root.user, Secret.fromText(server().root.password), { statementTimeout: 2000 });
-  const isEncrypted = async (at: DatabaseTarget): Promise<boolean> => {
+  const isEncrypted = async (at: DatabaseAddress): Promise<boolean> => {
     const session = await open(at);
     const [row] = await session.query(
       engine === 'postgresql'

@@ -1,6 +1,6 @@
 // Servers: none
 import { expect, it } from 'vitest';
-import type { DatabaseTarget } from '../../../src/database/drivers/database.ts';
+import type { DatabaseAddress } from '../../../src/database/drivers/database.ts';
 import { databaseConnector } from '../../../src/database/drivers/open.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
@@ -10,7 +10,7 @@ import { LIMIT } from '../../support/wait.ts';
 
 const redis = sharedRedis();
 
-const target = (more: Partial<DatabaseTarget> = {}): DatabaseTarget => {
+const target = (more: Partial<DatabaseAddress> = {}): DatabaseAddress => {
   const { host, port, caFile } = redis();
   return { engine: 'redis', host, port, database: '', tls: 'verify-full', caFile, ...more };
 };
@@ -55,7 +55,7 @@ it('gives up a database that says nothing more', async () => {
 
 it('checks the certificate as far as it was told to', async () => {
   const { plainPort, caFile } = redis();
-  const works = async (more: Partial<DatabaseTarget>): Promise<boolean> => {
+  const works = async (more: Partial<DatabaseAddress>): Promise<boolean> => {
     const session = await open({ ...target(), ...more });
     await session.close();
     return true;

@@ -3,18 +3,18 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
   type RequestedOutputOptions,
-  assertOptionsMatchEngine,
+  assertOutputOptionsMatchDatabase,
   VARIABLE_PRESET_NAMES,
   buildDatabaseUrl,
   buildCredentialVariables,
 } from '../../../src/database/output/fields.ts';
-import type { DatabaseTarget, DatabaseEngine } from '../../../src/database/drivers/database.ts';
+import type { DatabaseAddress, DatabaseEngine } from '../../../src/database/drivers/database.ts';
 import { generateClusterCertificates } from '../../../src/local-cluster/certificates.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const login = { username: 'u', password: 'p' };
-const place = (more: Partial<DatabaseTarget>): DatabaseTarget => ({
+const place = (more: Partial<DatabaseAddress>): DatabaseAddress => ({
   engine: 'postgresql',
   host: 'db.example',
   port: 5432,
@@ -22,11 +22,11 @@ const place = (more: Partial<DatabaseTarget>): DatabaseTarget => ({
   tls: 'verify-full',
   ...more,
 });
-const jdbc = (more: Partial<DatabaseTarget>): string | undefined =>
+const jdbc = (more: Partial<DatabaseAddress>): string | undefined =>
   buildCredentialVariables({ ...login, target: place(more) }, { SPRING_DATASOURCE_URL: 'jdbc-url' }).get(
     'SPRING_DATASOURCE_URL',
   );
-const maria = (more: Partial<DatabaseTarget>): string | undefined => jdbc({ engine: 'mysql', port: 3306, ...more });
+const maria = (more: Partial<DatabaseAddress>): string | undefined => jdbc({ engine: 'mysql', port: 3306, ...more });
 
 describe('a JDBC URL', () => {
   it("says how PostgreSQL's driver has to check the server", () => {
@@ -66,7 +66,7 @@ it('a URL for Redis says that there is TLS, and nothing that clients could stumb
   expect(await codeOf(() => jdbc({ engine: 'redis' }))).toBe('usage');
 });
 
-const url = (more: Partial<DatabaseTarget>): string => buildDatabaseUrl({ ...login, target: undefined }, place(more));
+const url = (more: Partial<DatabaseAddress>): string => buildDatabaseUrl({ ...login, target: undefined }, place(more));
 
 it('a URL names the authority, too', () => {
   const caFile = '/etc/c a#.pem';
@@ -79,7 +79,7 @@ it('a URL names the authority, too', () => {
 });
 
 describe("a URL for MySQL has Node's words for TLS", () => {
-  const ssl = (more: Partial<DatabaseTarget>): unknown =>
+  const ssl = (more: Partial<DatabaseAddress>): unknown =>
     JSON.parse(new URL(url({ engine: 'mysql', ...more })).searchParams.get('ssl') ?? 'null');
 
   it.each([
@@ -104,7 +104,7 @@ describe("a URL for MySQL has Node's words for TLS", () => {
   });
 });
 
-it.each<[Partial<DatabaseTarget>, string]>([
+it.each<[Partial<DatabaseAddress>, string]>([
   [{}, 'app?authSource=admin&tls=true'],
   [
     { caFile: '/etc/c a.pem', replicaSet: 'rs0' },
@@ -122,7 +122,7 @@ it.each<[Partial<DatabaseTarget>, string]>([
 
 const isRefused = (engine: DatabaseEngine, more: Partial<RequestedOutputOptions>): boolean => {
   try {
-    assertOptionsMatchEngine(engine, { presets: [], hasNames: false, ...more });
+    assertOutputOptionsMatchDatabase(engine, { presets: [], hasNames: false, ...more });
     return false;
   } catch {
     return true;
@@ -153,13 +153,13 @@ describe.each([
   });
 
   it('may be for several databases, or have names of its own', () => {
-    assertOptionsMatchEngine(engine, { ...none, presets: ['pg', 'mysql', 'redis', 'mongodb'] });
-    assertOptionsMatchEngine(engine, { presets: ['pg'], hasNames: true });
+    assertOutputOptionsMatchDatabase(engine, { ...none, presets: ['pg', 'mysql', 'redis', 'mongodb'] });
+    assertOutputOptionsMatchDatabase(engine, { presets: ['pg'], hasNames: true });
   });
 });
 
 it('names what would do', () => {
   expect(() => {
-    assertOptionsMatchEngine('redis', { ...none, kind: '--file my.cnf' });
+    assertOutputOptionsMatchDatabase('redis', { ...none, kind: '--file my.cnf' });
   }).toThrow(expect.objectContaining({ code: 'usage', hint: 'Omit the option, or use one of --file json.' }));
 });

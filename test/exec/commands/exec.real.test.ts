@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecReceipt } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { sharedHandMade } from '../../support/hand-made.ts';
@@ -58,7 +58,7 @@ describe(`exec on ${SERVER}`, () => {
   const receiptOf = async (options: readonly string[], script: string, env = root()) => {
     const file = `receipt-${(number += 1)}.json`;
     const ended = await run([...options, '--receipt', file], script, env);
-    const receipt = JSON.parse(await readFile(join(shared().folder, file), 'utf8')) as ExecReceipt;
+    const receipt = JSON.parse(await readFile(join(shared().folder, file), 'utf8')) as ExecRunReport;
     return { ...ended, receipt };
   };
   const revokedAt = async (serial: string): Promise<number> =>

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecReceipt } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
 import { logInFrom, sharedBench } from '../../support/access.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
@@ -79,11 +79,11 @@ describe.skipIf(server === '' || etcd === '')(`exec --kubernetes on ${SERVER}`, 
     return {
       running,
       config: async (): Promise<unknown> => JSON.parse(await readFile(file('json'), 'utf8')),
-      stop: async (): Promise<ExecReceipt> => {
+      stop: async (): Promise<ExecRunReport> => {
         await rm(file('runs'));
         const ended = await running.ended;
         expect(ended.status, ended.stderr).toBe(0);
-        return JSON.parse(await readFile(file('receipt'), 'utf8')) as ExecReceipt;
+        return JSON.parse(await readFile(file('receipt'), 'utf8')) as ExecRunReport;
       },
     };
   };

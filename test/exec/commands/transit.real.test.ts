@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecReceipt } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
 import { ELSEWHERE, logInFrom, sharedBench } from '../../support/access.ts';
 import { baoBinary, SERVER } from '../../support/server.ts';
 import { unsealPeer } from '../../support/cluster.ts';
@@ -77,7 +77,7 @@ describe(`exec --transit on ${SERVER}`, () => {
       expect(await file('env')).toContain(`${line}\n`);
     }
     expect(await isAlive(token)).toBe(false);
-    const receipt = JSON.parse(await file('receipt.json')) as ExecReceipt;
+    const receipt = JSON.parse(await file('receipt.json')) as ExecRunReport;
     expect(receipt).toMatchObject({
       credentials: [{ kind: 'transit', name: 'transit/payments', revoked: true }],
       proved: true,

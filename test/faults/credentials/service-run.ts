@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { ExecReceipt } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { isRunning, processesNaming } from '../../support/processes.ts';
 import { type Running, startQuorate } from '../../support/quorate.ts';
@@ -103,9 +103,9 @@ export class ServiceRun {
     return lines.map((line) => JSON.parse(line) as ServiceEvent);
   }
 
-  readReceipt(): ExecReceipt | undefined {
+  readReceipt(): ExecRunReport | undefined {
     const text = readIfPresent(join(this.folder, 'receipt.json'));
-    return text === '' ? undefined : (JSON.parse(text) as ExecReceipt);
+    return text === '' ? undefined : (JSON.parse(text) as ExecRunReport);
   }
 
   #sample(): void {

@@ -5,7 +5,7 @@ import {
   createPinAttemptHistory,
   type PinAttemptHistory,
   PinLockoutGuard,
-  type PinVerdict,
+  type HsmLoginFailureKind,
 } from '../../../src/hsm/kms/pin-lockout-guard.ts';
 import type { Pkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
 import type { HsmToken } from '../../../src/hsm/pkcs11/token.ts';
@@ -98,7 +98,7 @@ describe('one more try of a PIN, where a login failed without a reason', () => {
   });
 
   /** Whether a PIN is tried that was refused with `verdict`: at once, later, and still later when it failed again. */
-  function tries(verdict: PinVerdict, error = vague): boolean[] {
+  function tries(verdict: HsmLoginFailureKind, error = vague): boolean[] {
     const { memory, next } = memories();
     memory.begin(PIN, token());
     memory.fail(error, verdict);
@@ -152,7 +152,7 @@ describe('one more try of a PIN, where a login failed without a reason', () => {
 
 it('is not the fault of a PIN when SoftHSM fails in a login without a reason, which tells wrong ones', () => {
   const vague = new QuorateError('pin-unclear', 'the login failed');
-  const verdict = (manufacturer: string): PinVerdict => {
+  const verdict = (manufacturer: string): HsmLoginFailureKind => {
     const one = { ...token(), manufacturer };
     return classifyLoginFailure(vague, { refresh: () => one } as unknown as Pkcs11Library, one).pin;
   };

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { HsmKeyReference } from '../../../src/hsm/kms/envelope.ts';
 import type { SealHealth } from '../../../src/hsm/kms/process-title.ts';
-import { classifyPlaintext, SealHealthMonitor } from '../../../src/hsm/kms/seal-health.ts';
+import { detectStoredKeyType, SealHealthMonitor } from '../../../src/hsm/kms/seal-health.ts';
 
 const key = (serial: string): HsmKeyReference => ({ serial, key: 'seal', id: '01', mechanism: 'aes-gcm' });
 const ALL = new Map(['a', 'b', 'c'].map((name) => [name, key(name)]));
@@ -83,12 +83,12 @@ it('a token that cannot decrypt is not away, and says so once', () => {
 });
 
 it('knows what the server keeps of what it has encrypted', () => {
-  const of = (text: string): unknown => classifyPlaintext(new TextEncoder().encode(text));
+  const of = (text: string): unknown => detectStoredKeyType(new TextEncoder().encode(text));
   expect(of(JSON.stringify([randomBytes(32).toString('base64')]))).toBe('root key');
   const sums = `${'0a'.repeat(32)}  meta.json\n${'0b'.repeat(32)}  state.bin\n`;
   for (const other of ['a', 'Heartbeat 7', 'diagnose-5c5a4a9e', sums]) expect(of(other)).toBeUndefined();
-  for (const length of [16, 24]) expect(classifyPlaintext(new Uint8Array(randomBytes(length)))).toBeUndefined();
-  expect(classifyPlaintext(new Uint8Array(32).fill(7))).toBe('recovery key');
+  for (const length of [16, 24]) expect(detectStoredKeyType(new Uint8Array(randomBytes(length)))).toBeUndefined();
+  expect(detectStoredKeyType(new Uint8Array(32).fill(7))).toBe('recovery key');
   // All that nobody knows.
-  expect(classifyPlaintext(new Uint8Array(1000))).toBe('recovery key');
+  expect(detectStoredKeyType(new Uint8Array(1000))).toBe('recovery key');
 });

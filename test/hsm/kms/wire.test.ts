@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { readGrpcError, encodeGrpcFrame, buildGrpcTrailers, decodeGrpcFrame } from '../../../src/hsm/kms/grpc.ts';
 import { formatPluginLogLine } from '../../../src/hsm/kms/log.ts';
-import { readWrapperRequest, encodeSetConfigRequest } from '../../../src/hsm/kms/messages.ts';
+import { decodeKmsWrapperRequest, encodeSetConfigRequest } from '../../../src/hsm/kms/messages.ts';
 import {
   readBytesField,
   decodeProtobuf,
@@ -27,7 +27,7 @@ describe('protobuf messages', () => {
 
   it('carry a configuration', () => {
     const config = { lib: '/lib/p11.so', key_label: 'Schlüssel', empty: '' };
-    const { options } = readWrapperRequest(encodeSetConfigRequest(config));
+    const { options } = decodeKmsWrapperRequest(encodeSetConfigRequest(config));
     expect(Object.fromEntries(options.config)).toEqual(config);
   });
 

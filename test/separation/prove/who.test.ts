@@ -3,12 +3,12 @@ import { describe, expect, it } from 'vitest';
 import {
   globCovers,
   groupCompatibleIdentities,
-  type IdentityConstraints,
+  type LoginConstraints,
   globsOverlap,
-  IdentityNameSets,
+  SamePersonNameSets,
 } from '../../../src/separation/prove/identity-matching.ts';
 
-const login = (name: string, marks: IdentityConstraints) => ({ name, marks });
+const login = (name: string, marks: LoginConstraints) => ({ name, marks });
 const together = (...logins: ReturnType<typeof login>[]): string[] =>
   groupCompatibleIdentities(logins, () => true)
     .sets.map((set) =>
@@ -20,7 +20,7 @@ const together = (...logins: ReturnType<typeof login>[]): string[] =>
     .sort();
 
 describe('logins that can be one somebody', () => {
-  it.each<[string, IdentityConstraints, IdentityConstraints, boolean]>([
+  it.each<[string, LoginConstraints, LoginConstraints, boolean]>([
     ['different subjects', { sub: ['a'] }, { sub: ['b'] }, false],
     ['lists that have one in common', { sub: ['a', 'b'] }, { sub: ['b', 'c'] }, true],
     ['a glob', { repository: ['org/*'] }, { repository: ['org/app'] }, true],
@@ -55,7 +55,7 @@ describe('logins that can be one somebody', () => {
     const value = fc.constantFrom('a', 'b', 'ab', 'a*', '*b', '*');
     const marks = fc.dictionary(fc.constantFrom('x', 'y', 'z'), fc.uniqueArray(value, { minLength: 1, maxLength: 2 }));
     const values = ['a', 'b', 'ab', 'aab', 'abb', 'c'];
-    const lets = (one: IdentityConstraints, who: Readonly<Record<string, string>>): boolean =>
+    const lets = (one: LoginConstraints, who: Readonly<Record<string, string>>): boolean =>
       Object.entries(one).every(([mark, globs]) =>
         globs.some((glob) => new RegExp(`^${glob.replaceAll('*', '.*')}$`).test(who[mark] ?? '')),
       );
@@ -84,7 +84,7 @@ describe('logins that can be one somebody', () => {
 });
 
 it('joins names that are known to be of one, in whatever order they come', () => {
-  const names = new IdentityNameSets();
+  const names = new SamePersonNameSets();
   names.join(['a', 'b']);
   names.join(['c', 'd']);
   expect(names.of('a')).not.toBe(names.of('d'));

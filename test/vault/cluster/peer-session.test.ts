@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { TimedVaultResponse } from '../../../src/vault/http/client.ts';
+import type { VaultResponseWithTiming } from '../../../src/vault/http/client.ts';
 import type { Peer, PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { openPeerSession } from '../../../src/vault/cluster/peer-session.ts';
 
@@ -9,7 +9,7 @@ const OK = { status: 200, body: {}, errors: [] };
 
 /** A session whose server sends these replies in turn, and repeats the last one. */
 function sessionReplying(namespace: string, ...replies: object[]): PeerSession {
-  const call = () => Promise.resolve((replies.length > 1 ? replies.shift() : replies[0]) as TimedVaultResponse);
+  const call = () => Promise.resolve((replies.length > 1 ? replies.shift() : replies[0]) as VaultResponseWithTiming);
   const host = { peer: { name: 'peer' } as Peer, client: { call }, proveNamespaces: () => Promise.resolve() };
   return openPeerSession(host, undefined, namespace);
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isWholeListRequest, readAllListPages } from '../../../src/vault/http/list-pagination.ts';
+import { isUnpaginatedListRequest, readAllListPages } from '../../../src/vault/http/list-pagination.ts';
 import type { VaultResponse } from '../../../src/vault/cluster/peer.ts';
 import { getListKeys } from '../../../src/vault/responses/parse.ts';
 import { codeOf } from '../../support/errors.ts';
@@ -14,10 +14,10 @@ function readReplies(...replies: VaultResponse[]): Promise<VaultResponse> {
 
 describe('a list', () => {
   it('is left alone if the caller chose a page', () => {
-    expect(isWholeListRequest('LIST')).toBe(true);
-    expect(isWholeListRequest('GET', { query: { list: 'true' } })).toBe(true);
-    expect(isWholeListRequest('GET')).toBe(false);
-    expect(isWholeListRequest('LIST', { query: { limit: '1' } })).toBe(false);
+    expect(isUnpaginatedListRequest('LIST')).toBe(true);
+    expect(isUnpaginatedListRequest('GET', { query: { list: 'true' } })).toBe(true);
+    expect(isUnpaginatedListRequest('GET')).toBe(false);
+    expect(isUnpaginatedListRequest('LIST', { query: { limit: '1' } })).toBe(false);
   });
 
   it.each([DENIED, failure(429, 'rate limit'), failure(503, 'sealed')])(

@@ -1,10 +1,10 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
 import {
-  isAlreadyInProgress,
-  fetchOperationStatus,
+  isKeyOperationAlreadyInProgress,
+  fetchKeyOperationStatus,
   parseShareResponse,
-  parseOperationStatus,
+  parseKeyOperationStatus,
 } from '../../../src/ceremony/quorum/server-responses.ts';
 import type { HttpMethod, VaultResponse, PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { isInvalidTokenResponse } from '../../../src/vault/responses/errors.ts';
@@ -92,8 +92,8 @@ describe.each([
     const [one = '', two = ''] = live().shares;
     const other = '00000000-0000-0000-0000-000000000000';
     expect(await give(one, other)).toBe('gone');
-    const { nonce } = parseOperationStatus(await begin());
-    expect(isAlreadyInProgress(await begin())).toBe(true);
+    const { nonce } = parseKeyOperationStatus(await begin());
+    expect(isKeyOperationAlreadyInProgress(await begin())).toBe(true);
     expect([await give(one, other), await give(one, nonce), await give(one, nonce)]).toEqual([
       'gone',
       'counted',
@@ -101,7 +101,7 @@ describe.each([
     ]);
     expect(await give(`${two.startsWith('a') ? 'b' : 'a'}${two.slice(1)}`, nonce)).toBe('wrong set');
     await root.request('DELETE', start, { nonce });
-    expect(await fetchOperationStatus(root, start)).toBeUndefined();
+    expect(await fetchKeyOperationStatus(root, start)).toBeUndefined();
   });
 });
 

@@ -6,18 +6,18 @@ import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { createShareBackup } from '../../../src/wallet/backup/create.ts';
 import {
-  createPieceRecipient,
-  encryptBackupPiece,
-  verifyPieceRequest,
+  createPassphrasePieceReceiver,
+  encryptPassphrasePiece,
+  verifyPassphrasePieceRequest,
 } from '../../../src/wallet/backup/piece-transfer.ts';
 import {
   parseBackupManifest,
-  getBackupPiecePath,
+  getPassphrasePiecePath,
   BACKUP_SHARES_FILE,
   verifyBackupManifest,
 } from '../../../src/wallet/backup/manifest.ts';
-import { identifyBackupPiece, decryptBackup } from '../../../src/wallet/backup/passphrase-pieces.ts';
-import { inspectRestore, restoreShare } from '../../../src/wallet/backup/restore.ts';
+import { identifyPassphrasePieceOwner, decryptBackup } from '../../../src/wallet/backup/passphrase-pieces.ts';
+import { checkBackupRestorable, restoreShare } from '../../../src/wallet/backup/restore.ts';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { stripShareSalt } from '../../../src/wallet/shares/envelope.ts';
 import { readCommittedEpoch } from '../../../src/wallet/shares/node-state.ts';
@@ -47,7 +47,7 @@ async function setUp() {
     const file = (name: string): Uint8Array => files.get(name) ?? new Uint8Array();
     const pieces = await Promise.all(
       keys.map(({ privateKey }, at) =>
-        openPgp.decryptWithKeyFile(file(getBackupPiecePath(NAMES[at] ?? '')), privateKey.write()),
+        openPgp.decryptWithKeyFile(file(getPassphrasePiecePath(NAMES[at] ?? '')), privateKey.write()),
       ),
     );
     const open = (given = pieces.slice(1)) => decryptBackup(openPgp, signed.manifest, file(BACKUP_SHARES_FILE), given);
@@ -114,16 +114,16 @@ describe('a piece', () => {
       Buffer.from(`\ufeff${line}`, 'utf16le'),
     ];
     for (const form of forms)
-      expect(identifyBackupPiece(world.first.manifest, new Secret(form)).custodian.name).toBe(NAMES[1]);
+      expect(identifyPassphrasePieceOwner(world.first.manifest, new Secret(form)).custodian.name).toBe(NAMES[1]);
   });
 
   it('is named when it belongs to another custodian or another backup', () => {
     const { first, second } = world;
-    throws(() => identifyBackupPiece(first.manifest, first.pieces[0] as Secret, NAMES[1]), 'share-owner');
-    throws(() => identifyBackupPiece(first.manifest, second.pieces[0] as Secret), 'share-unknown');
+    throws(() => identifyPassphrasePieceOwner(first.manifest, first.pieces[0] as Secret, NAMES[1]), 'share-owner');
+    throws(() => identifyPassphrasePieceOwner(first.manifest, second.pieces[0] as Secret), 'share-unknown');
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
-        throws(() => identifyBackupPiece(first.manifest, new Secret(bytes)), 'share-invalid');
+        throws(() => identifyPassphrasePieceOwner(first.manifest, new Secret(bytes)), 'share-invalid');
       }),
     );
   });
@@ -131,20 +131,20 @@ describe('a piece', () => {
   it('reaches only the recipient that the node has signed for this backup', async () => {
     const { wallet, north, south, first, second } = world;
     const [own, other] = [
-      await createPieceRecipient(north.over(), first.signed),
-      await createPieceRecipient(south.over(), first.signed),
+      await createPassphrasePieceReceiver(north.over(), first.signed),
+      await createPassphrasePieceReceiver(south.over(), first.signed),
     ];
-    verifyPieceRequest(wallet, first.signed, own.request);
+    verifyPassphrasePieceRequest(wallet, first.signed, own.request);
     for (const request of [other.request, { ...own.request, recipient: other.request.recipient }]) {
       throws(() => {
-        verifyPieceRequest(wallet, first.signed, request);
+        verifyPassphrasePieceRequest(wallet, first.signed, request);
       }, 'invitation-invalid');
     }
     throws(() => {
-      verifyPieceRequest(wallet, second.signed, own.request);
+      verifyPassphrasePieceRequest(wallet, second.signed, own.request);
     }, 'invitation-invalid');
     const piece = first.pieces[0] as Secret;
-    const encrypted = await encryptBackupPiece(own.request, piece);
+    const encrypted = await encryptPassphrasePiece(own.request, piece);
     expect((await own.open(encrypted)).equals(piece)).toBe(true);
     await expect(other.open(encrypted)).rejects.toMatchObject({ code: 'share-undecryptable' });
   });
@@ -163,7 +163,7 @@ describe('a restore', () => {
     const { wallet, north, first, killAfter } = world;
     for (let writes = 0, wasKilled = true; wasKilled; writes += 1) {
       const node = north.over(emptied());
-      expect(await inspectRestore(wallet, node, first.signed)).toEqual({
+      expect(await checkBackupRestorable(wallet, node, first.signed)).toEqual({
         committed: 0,
         isInStore: false,
         isPresent: false,
@@ -181,7 +181,9 @@ describe('a restore', () => {
 
   it('is refused on another node, and for bytes that were not staged', async () => {
     const { wallet, north, south, first } = world;
-    await expect(inspectRestore(wallet, south.over(), first.signed)).rejects.toMatchObject({ code: 'backup-invalid' });
+    await expect(checkBackupRestorable(wallet, south.over(), first.signed)).rejects.toMatchObject({
+      code: 'backup-invalid',
+    });
     const disk = emptied();
     const other = (await first.open()).map((byte) => byte ^ 1);
     await expect(restoreShare(wallet, north.over(disk), first.manifest, other)).rejects.toMatchObject({

@@ -4,7 +4,7 @@ import { isEpochUncommittable, computeWalletState } from '../../../src/wallet/sh
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
 import { stageRevertToEpoch } from '../../../src/wallet/shares/stage.ts';
-import { parseSignedStatement } from '../../../src/wallet/shares/statement.ts';
+import { parseSignedNodeStatement } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, type Disk } from '../shares/simulated-wallet.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
 
@@ -84,7 +84,7 @@ function nextFreeEpoch({ disks, wallet }: Platform): number {
   const used = [...disks.values()].flatMap(({ state, keys, envelopes, statements }) => [
     state?.decided?.epoch ?? 0,
     ...keys.keys(),
-    ...envelopes.map((one) => parseSignedStatement(SHARE_ENVELOPE_FORMAT, one).header.epoch),
+    ...envelopes.map((one) => parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, one).header.epoch),
     ...computeWalletState(wallet, statements).epochs.keys(),
   ]);
   return Math.max(...used, ...(wallet.formerKeys ?? []).map(({ lastEpoch }) => lastEpoch)) + 1;

@@ -2,7 +2,7 @@ import { isQuorateError, QuorateError } from '../../../src/core/errors.ts';
 import type { BackupManifest } from '../../../src/wallet/backup/manifest.ts';
 import { restoreShare, stageShareFromBackup } from '../../../src/wallet/backup/restore.ts';
 import { bootNode, type DecryptedBootShare } from '../../../src/wallet/shares/boot.ts';
-import { hashStatementText } from '../../../src/wallet/shares/envelope.ts';
+import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
 import {
   type EpochState,
   getVerifiedStatementEpoch,
@@ -10,11 +10,11 @@ import {
   type Wallet,
   type WalletState,
 } from '../../../src/wallet/shares/epochs.ts';
-import { mergeVerifiedStatements, addStatementsToList } from '../../../src/wallet/shares/merge-statements.ts';
+import { mergeVerifiedEpochStatements, addEpochStatementsToList } from '../../../src/wallet/shares/merge-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
 import type { MpcNode } from '../../../src/wallet/shares/node-interfaces.ts';
-import { selectStatementsToRelay } from '../../../src/wallet/shares/relay-statements.ts';
+import { selectEpochStatementsToCopy } from '../../../src/wallet/shares/relay-statements.ts';
 import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire.ts';
 import { stageShare } from '../../../src/wallet/shares/stage.ts';
 import { copyOf, Crash, type Disk, nodeOver } from '../shares/simulated-wallet.ts';
@@ -120,7 +120,7 @@ export class Platform {
   view(): WalletState {
     return computeWalletState(
       this.wallet,
-      mergeVerifiedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)),
+      mergeVerifiedEpochStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)),
     );
   }
 
@@ -130,11 +130,11 @@ export class Platform {
   }
 
   relay(targets: readonly string[] = this.setup.nodes): void {
-    const known = mergeVerifiedStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
+    const known = mergeVerifiedEpochStatements(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
     for (const name of targets) {
       const disk = this.disk(name);
-      const more = selectStatementsToRelay(name, known).filter((one) => !disk.statements.includes(one));
-      if (more.length > 0) disk.statements = addStatementsToList(this.wallet, disk.statements, more);
+      const more = selectEpochStatementsToCopy(name, known).filter((one) => !disk.statements.includes(one));
+      if (more.length > 0) disk.statements = addEpochStatementsToList(this.wallet, disk.statements, more);
     }
   }
 
@@ -288,7 +288,7 @@ export class Platform {
     return {
       wallet: this.wallet.name,
       epoch,
-      commit: hashStatementText(commit),
+      commit: hashEpochStatementText(commit),
       manifest: HASH,
       custodians: HASH,
       copies,

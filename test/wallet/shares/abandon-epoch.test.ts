@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { parseStatement } from '../../../src/wallet/shares/statement.ts';
+import { parseNodeStatement } from '../../../src/wallet/shares/statement.ts';
 import { Crash, makeWorld, type WorldNode } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
@@ -12,7 +12,7 @@ const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash)
 /** The epochs of which a node has a key, and those of which its store has an envelope. */
 const held = ({ disk }: WorldNode): number[][] => [
   [...disk.keys.keys()],
-  disk.envelopes.map(({ text }) => parseStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch),
+  disk.envelopes.map(({ text }) => parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch),
 ];
 
 describe('an epoch that is given up', { timeout: 60_000 }, () => {

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { hashStatementText } from '../../../src/wallet/shares/envelope.ts';
+import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
 import { type EpochState, computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
@@ -155,7 +155,7 @@ describe('retirement', () => {
     const report = {
       wallet: wallet.name,
       epoch: 2,
-      commit: hashStatementText(commit),
+      commit: hashEpochStatementText(commit),
       manifest: HASH,
       copies: [{ offDisk: true }],
     };

@@ -2,15 +2,15 @@ import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { verifyPublicCommitment } from '../../../src/wallet/shares/commitment.ts';
 import {
-  ABANDONED_STATEMENT,
-  COMMIT_STATEMENT,
-  STAGED_STATEMENT,
-  type StatementType,
+  EPOCH_ABANDONED_STATEMENT_FORMAT,
+  EPOCH_COMMIT_STATEMENT_FORMAT,
+  SHARE_STAGED_STATEMENT_FORMAT,
+  type EpochStatementType,
   computeWalletState,
 } from '../../../src/wallet/shares/epochs.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
-import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
+import { parseNodeStatement, signNodeStatement, serialiseNodeStatement } from '../../../src/wallet/shares/statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { copyOf, Crash, makeWorld, relay, type WorldNode } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
@@ -26,9 +26,9 @@ function setUp(crash?: () => boolean) {
     return epochs;
   };
   /** What a node's own key signs, whatever an honest node would do. */
-  const state = async (node: WorldNode, kind: StatementType, format: string, text: string): Promise<void> => {
+  const state = async (node: WorldNode, kind: EpochStatementType, format: string, text: string): Promise<void> => {
     const { name, keys } = node.over();
-    const signed = await signStatement(format, text, name, keys.signer);
+    const signed = await signNodeStatement(format, text, name, keys.signer);
     node.disk.statements = [...node.disk.statements, { kind, ...signed }];
   };
   const wrong = async (): Promise<string[]> => {
@@ -52,37 +52,57 @@ function recordOf({ wallet, east }: World, epoch: number, change: object = {}): 
     staged: new Map<string, never>(),
   };
   const named = NAMES.map((node) => ({ node, envelope: (staged.get(node) as { envelope: string }).envelope }));
-  return serialiseStatement(COMMIT_STATEMENT, { wallet: wallet.name, epoch, previous: 1, staged: named, ...change });
+  return serialiseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, {
+    wallet: wallet.name,
+    epoch,
+    previous: 1,
+    staged: named,
+    ...change,
+  });
 }
 
 describe('a node that contradicts itself', { timeout: 60_000 }, () => {
-  const abandonment = (epoch: number): string => serialiseStatement(ABANDONED_STATEMENT, { wallet: 'treasury', epoch });
+  const abandonment = (epoch: number): string =>
+    serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: 'treasury', epoch });
   const lies: [string, (world: World) => Promise<void>][] = [
     [
       'stages twice',
       async ({ south, state }) => {
         const { text } = south.disk.statements.find((s) => s.kind === 'staged' && s.node === 'south') ?? { text: '' };
-        const { header, envelope } = parseStatement(STAGED_STATEMENT, text);
+        const { header, envelope } = parseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, text);
         const other = { header: { ...header, epoch: 2, previous: 1 }, envelope: envelope.replaceAll(/./gu, 'a') };
-        await state(south, 'staged', STAGED_STATEMENT.format, serialiseStatement(STAGED_STATEMENT, other));
+        await state(
+          south,
+          'staged',
+          SHARE_STAGED_STATEMENT_FORMAT.format,
+          serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, other),
+        );
       },
     ],
     [
       'signs and abandons',
       async (world) => {
-        await world.state(world.south, 'commit', COMMIT_STATEMENT.format, recordOf(world, 2));
-        await world.state(world.south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
+        await world.state(world.south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, recordOf(world, 2));
+        await world.state(world.south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
       },
     ],
     [
       'signs two commit records',
       async (world) => {
         for (const previous of [0, 1]) {
-          await world.state(world.south, 'commit', COMMIT_STATEMENT.format, recordOf(world, 2, { previous }));
+          await world.state(
+            world.south,
+            'commit',
+            EPOCH_COMMIT_STATEMENT_FORMAT.format,
+            recordOf(world, 2, { previous }),
+          );
         }
       },
     ],
-    ['signs nonsense', ({ south, state }) => state(south, 'staged', STAGED_STATEMENT.format, '{"header":1}')],
+    [
+      'signs nonsense',
+      ({ south, state }) => state(south, 'staged', SHARE_STAGED_STATEMENT_FORMAT.format, '{"header":1}'),
+    ],
   ];
 
   it.each(lies)('and %s stops nobody from starting, and spoils that epoch at most', async (what, lie) => {
@@ -112,7 +132,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     await world.move(1);
     await world.stageAll(2);
     await world.settle(2);
-    await world.state(world.south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
+    await world.state(world.south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
     world.carry();
     for (const epochs of await world.booted()) expect(epochs).toContain(2);
     await world.settle();
@@ -128,18 +148,18 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     world.carry();
     for (const node of [east, north]) await runNextRefreshStep(wallet, node.over()); // both signed epoch 2
     const record = recordOf(world, 2);
-    await world.state(south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
+    await world.state(south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
     world.carry();
     await world.stageAll(3);
     world.carry();
     for (const node of [east, north]) await runNextRefreshStep(wallet, node.over()); // and epoch 3, in the place of it
-    await world.state(south, 'commit', COMMIT_STATEMENT.format, record);
+    await world.state(south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, record);
     world.carry();
     for (const node of [east, north]) {
       expect(await runNextRefreshStep(wallet, node.over())).toEqual({ did: 'nothing', waitsFor: 'signatures' });
     }
     expect(await world.booted()).toEqual([[1], [1], [2, 1]]);
-    await world.state(south, 'commit', COMMIT_STATEMENT.format, recordOf(world, 3));
+    await world.state(south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, recordOf(world, 3));
     world.carry();
     expect(await world.booted()).toEqual([
       [3, 1],
@@ -159,12 +179,12 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     world.carry();
     for (const node of [east, north]) await runNextRefreshStep(wallet, node.over());
     const record = recordOf(world, 2);
-    await world.state(south, 'abandoned', ABANDONED_STATEMENT.format, abandonment(2));
+    await world.state(south, 'abandoned', EPOCH_ABANDONED_STATEMENT_FORMAT.format, abandonment(2));
     world.carry();
     await world.stageAll(3);
     world.carry();
     await runNextRefreshStep(wallet, east.over()); // east alone has signed epoch 3
-    await world.state(south, 'commit', COMMIT_STATEMENT.format, record);
+    await world.state(south, 'commit', EPOCH_COMMIT_STATEMENT_FORMAT.format, record);
     await world.settle();
     expect(await world.booted()).toEqual([[2], [2], [2]]);
     await world.move(4);
@@ -178,7 +198,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
       await world.state(
         node,
         'commit',
-        COMMIT_STATEMENT.format,
+        EPOCH_COMMIT_STATEMENT_FORMAT.format,
         recordOf(world, 1, { previous: 0 }).replace(/[0-9a-f]{64}/, 'a'.repeat(64)),
       );
     }

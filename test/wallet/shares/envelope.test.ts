@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import * as v from 'valibot';
 import {
   type ShareHeader,
-  hashStatementText,
+  hashEpochStatementText,
   MAX_MPC_SHARE_BYTES,
   decryptSaltedShare,
   encryptShareEnvelope,
@@ -16,10 +16,10 @@ import {
 import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { isValidSigningKey, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
 import {
-  isSignedWith,
-  parseStatement,
-  signedStatementSchema,
-  signStatement,
+  isStatementSignedWithKey,
+  parseNodeStatement,
+  signedNodeStatementSchema,
+  signNodeStatement,
 } from '../../../src/wallet/shares/statement.ts';
 
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
@@ -41,7 +41,7 @@ const vectorSchema = v.strictObject({
   signingKey: v.string(),
   pinned: v.string(),
   share: v.string(),
-  signed: signedStatementSchema,
+  signed: signedNodeStatementSchema,
   hash: v.string(),
 });
 
@@ -51,10 +51,10 @@ describe('an envelope', () => {
     const vector = v.parse(vectorSchema, JSON.parse(await readFile(file, 'utf8')));
     const share = await openShare(vector.signed.text, createDecryptorFromPem(vector.encryptionKey));
     expect(new TextDecoder().decode(share)).toBe(vector.share);
-    expect(hashStatementText(vector.signed.text)).toBe(vector.hash);
-    expect(isSignedWith(SHARE_ENVELOPE_FORMAT.format, vector.signed, vector.pinned)).toBe(true);
+    expect(hashEpochStatementText(vector.signed.text)).toBe(vector.hash);
+    expect(isStatementSignedWithKey(SHARE_ENVELOPE_FORMAT.format, vector.signed, vector.pinned)).toBe(true);
     const signer = createSignerFromPem(vector.signingKey);
-    expect(await signStatement(SHARE_ENVELOPE_FORMAT.format, vector.signed.text, 'north', signer)).toEqual(
+    expect(await signNodeStatement(SHARE_ENVELOPE_FORMAT.format, vector.signed.text, 'north', signer)).toEqual(
       vector.signed,
     );
   });
@@ -82,8 +82,8 @@ describe('an envelope', () => {
   it('is never the same twice, nor is the hash in it', async () => {
     const seal = async () => encryptShareEnvelope(new Uint8Array([1]), header, opener.key);
     const [a, b] = [
-      parseStatement(SHARE_ENVELOPE_FORMAT, await seal()),
-      parseStatement(SHARE_ENVELOPE_FORMAT, await seal()),
+      parseNodeStatement(SHARE_ENVELOPE_FORMAT, await seal()),
+      parseNodeStatement(SHARE_ENVELOPE_FORMAT, await seal()),
     ];
     expect(a.header.hash).not.toBe(b.header.hash);
     expect(a.ciphertext).not.toBe(b.ciphertext);
@@ -100,7 +100,7 @@ describe('an envelope', () => {
 
   it('is bound to every part of its header', async () => {
     const text = await encryptShareEnvelope(new Uint8Array(40).fill(7), header, opener.key);
-    const envelope = parseStatement(SHARE_ENVELOPE_FORMAT, text);
+    const envelope = parseNodeStatement(SHARE_ENVELOPE_FORMAT, text);
     for (const change of [
       { wallet: 'other' },
       { node: 'south' },
@@ -121,7 +121,7 @@ describe('an envelope', () => {
 
   it('has one spelling only', async () => {
     const text = await encryptShareEnvelope(new Uint8Array([1]), header, opener.key);
-    const { header: inner, ...rest } = parseStatement(SHARE_ENVELOPE_FORMAT, text);
+    const { header: inner, ...rest } = parseNodeStatement(SHARE_ENVELOPE_FORMAT, text);
     for (const other of [
       ` ${text}`,
       JSON.stringify({ ...rest, header: inner }),
@@ -131,7 +131,7 @@ describe('an envelope', () => {
       text.slice(0, -1),
       '',
     ]) {
-      expect(() => parseStatement(SHARE_ENVELOPE_FORMAT, other)).toThrow(
+      expect(() => parseNodeStatement(SHARE_ENVELOPE_FORMAT, other)).toThrow(
         expect.objectContaining({ code: 'statement-invalid' }),
       );
     }
@@ -146,13 +146,13 @@ describe('a signature', () => {
 
   it.each([ed25519, p256])('is good for its text, its kind and its key', async (signer) => {
     const { key } = signer;
-    const signed = await signStatement('kind/1', 'text', 'north', signer);
-    expect(isSignedWith('kind/1', signed, key)).toBe(true);
-    expect(isSignedWith('kind/2', signed, key)).toBe(false);
-    expect(isSignedWith('kind/1', { ...signed, text: 'other' }, key)).toBe(false);
-    expect(isSignedWith('kind/1', signed, undefined)).toBe(false);
-    expect(isSignedWith('kind/1', { ...signed, signature: '' }, key)).toBe(false);
-    expect(isSignedWith('kind/1', signed, (signer === p256 ? ed25519 : p256).key)).toBe(false);
+    const signed = await signNodeStatement('kind/1', 'text', 'north', signer);
+    expect(isStatementSignedWithKey('kind/1', signed, key)).toBe(true);
+    expect(isStatementSignedWithKey('kind/2', signed, key)).toBe(false);
+    expect(isStatementSignedWithKey('kind/1', { ...signed, text: 'other' }, key)).toBe(false);
+    expect(isStatementSignedWithKey('kind/1', signed, undefined)).toBe(false);
+    expect(isStatementSignedWithKey('kind/1', { ...signed, signature: '' }, key)).toBe(false);
+    expect(isStatementSignedWithKey('kind/1', signed, (signer === p256 ? ed25519 : p256).key)).toBe(false);
   });
 
   it('is made and checked with keys of two schemes', () => {

@@ -2,11 +2,11 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { hashStatementText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
+import { hashEpochStatementText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import {
-  ABANDONED_STATEMENT,
-  ACKNOWLEDGED_STATEMENT,
-  COMMIT_STATEMENT,
+  EPOCH_ABANDONED_STATEMENT_FORMAT,
+  EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT,
+  EPOCH_COMMIT_STATEMENT_FORMAT,
   createEmptyEpochState,
   getVerifiedStatementEpoch,
   type EpochState,
@@ -15,7 +15,7 @@ import {
   type Wallet,
 } from '../../../src/wallet/shares/epochs.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
+import { parseNodeStatement, signNodeStatement, serialiseNodeStatement } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 import { stageShare } from '../../../src/wallet/shares/stage.ts';
@@ -98,7 +98,7 @@ function restore(wallet: Wallet, world: WorldNode): void {
   )
     return;
   disk.envelopes = disk.envelopes.filter(
-    ({ text }) => parseStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch <= committed,
+    ({ text }) => parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch <= committed,
   );
   disk.statements = disk.statements.filter((one) => (getVerifiedStatementEpoch(wallet, one) ?? 0) <= committed);
 }
@@ -160,7 +160,7 @@ describe('a wallet whose nodes crash and whose operators carry what they like', 
           const [committed = 0, ...others] = new Set(views.map((view) => view.committed));
           expect(others, 'all at the same epoch').toEqual([]);
           for (const { epochs } of views) {
-            const { previous } = parseStatement(COMMIT_STATEMENT, epochs.get(committed)?.commit ?? '');
+            const { previous } = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, epochs.get(committed)?.commit ?? '');
             // A node's last retirement is kept, however old.
             const described = [...epochs.values()].filter(({ record }) => record.length > 0).map(({ epoch }) => epoch);
             expect(Math.min(...described), 'what all have left behind is dropped').toBe(previous);
@@ -220,7 +220,7 @@ describe('a wallet one of whose signing keys is stolen', () => {
           const forge = async (kind: 'abandoned' | 'commit' | 'acknowledged', text: string, to: number) => {
             const { name, keys } = (nodes[2] as WorldNode).over();
             const format = `quorate-${kind}/1`;
-            const signed = { kind, ...(await signStatement(format, text, name, keys.signer)) };
+            const signed = { kind, ...(await signNodeStatement(format, text, name, keys.signer)) };
             await nodes[to]?.over().store.publish([signed]);
           };
           await stageAll(1);
@@ -231,7 +231,7 @@ describe('a wallet one of whose signing keys is stolen', () => {
             await perform(wallet, nodes, { do: 'advance', nodes: some });
             await forge(
               'abandoned',
-              serialiseStatement(ABANDONED_STATEMENT, { wallet: wallet.name, epoch: 2 + at }),
+              serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: 2 + at }),
               2,
             );
             carry();
@@ -249,10 +249,10 @@ describe('a wallet one of whose signing keys is stolen', () => {
                 await forge('commit', text, one.to);
                 await perform(wallet, nodes, { do: 'advance', nodes: [one.to] });
               } else {
-                const commit = hashStatementText(text);
+                const commit = hashEpochStatementText(text);
                 await forge(
                   'acknowledged',
-                  serialiseStatement(ACKNOWLEDGED_STATEMENT, { wallet: wallet.name, epoch, commit }),
+                  serialiseNodeStatement(EPOCH_ACKNOWLEDGED_STATEMENT_FORMAT, { wallet: wallet.name, epoch, commit }),
                   one.to,
                 );
               }
@@ -261,7 +261,7 @@ describe('a wallet one of whose signing keys is stolen', () => {
               const at = disk.state?.committed ?? 0;
               if ([...after.values()].includes(at)) continue;
               const { commit = '' } = computeWalletState(wallet, disk.statements).epochs.get(at) ?? {};
-              const { previous } = parseStatement(COMMIT_STATEMENT, commit);
+              const { previous } = parseNodeStatement(EPOCH_COMMIT_STATEMENT_FORMAT, commit);
               expect(after.get(previous) ?? at, `what follows ${previous}`).toBe(at);
               after.set(previous, at);
             }

@@ -1,10 +1,14 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { hashStatementText, encryptShareEnvelope, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
-import { STAGED_STATEMENT } from '../../../src/wallet/shares/epochs.ts';
+import {
+  hashEpochStatementText,
+  encryptShareEnvelope,
+  SHARE_ENVELOPE_FORMAT,
+} from '../../../src/wallet/shares/envelope.ts';
+import { SHARE_STAGED_STATEMENT_FORMAT } from '../../../src/wallet/shares/epochs.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { parseStatement, signStatement, serialiseStatement } from '../../../src/wallet/shares/statement.ts';
+import { parseNodeStatement, signNodeStatement, serialiseNodeStatement } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, Crash, makeWorld, relay } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 
@@ -109,11 +113,17 @@ describe('a node', () => {
         const { scheme, commitment } = kind;
         const about = { wallet: 'treasury', node: name, epoch: 2, previous: 1, scheme, threshold: 2, commitment };
         const text = await encryptShareEnvelope(kind.shareAt(at + 1), { ...about, index: at + 1 }, await keys.make(2));
-        await store.addEnvelope(2, await signStatement(SHARE_ENVELOPE_FORMAT.format, text, name, keys.signer));
-        const { header } = parseStatement(SHARE_ENVELOPE_FORMAT, text);
-        const staged = serialiseStatement(STAGED_STATEMENT, { header, envelope: hashStatementText(text) });
+        await store.addEnvelope(2, await signNodeStatement(SHARE_ENVELOPE_FORMAT.format, text, name, keys.signer));
+        const { header } = parseNodeStatement(SHARE_ENVELOPE_FORMAT, text);
+        const staged = serialiseNodeStatement(SHARE_STAGED_STATEMENT_FORMAT, {
+          header,
+          envelope: hashEpochStatementText(text),
+        });
         await store.publish([
-          { kind: 'staged', ...(await signStatement(STAGED_STATEMENT.format, staged, name, keys.signer)) },
+          {
+            kind: 'staged',
+            ...(await signNodeStatement(SHARE_STAGED_STATEMENT_FORMAT.format, staged, name, keys.signer)),
+          },
         ]);
       }
       await expect(world.settle()).rejects.toMatchObject({ code: 'commitment-mismatch' });

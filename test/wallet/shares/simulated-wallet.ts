@@ -1,23 +1,23 @@
 import { generateKeyPairSync } from 'node:crypto';
-import type { PublishedStatement, Wallet } from '../../../src/wallet/shares/epochs.ts';
+import type { PublishedEpochStatement, Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
-import { addEnvelopeToList } from '../../../src/wallet/shares/kv-store.ts';
-import { mergeVerifiedStatements, addStatementsToList } from '../../../src/wallet/shares/merge-statements.ts';
+import { addEncryptedShareToList } from '../../../src/wallet/shares/kv-store.ts';
+import { mergeVerifiedEpochStatements, addEpochStatementsToList } from '../../../src/wallet/shares/merge-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { MpcNode, NodeState } from '../../../src/wallet/shares/node-interfaces.ts';
 import { type NodeSigner, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
 import { stageShare } from '../../../src/wallet/shares/stage.ts';
-import { parseSignedStatement, type SignedStatement } from '../../../src/wallet/shares/statement.ts';
+import { parseSignedNodeStatement, type SignedNodeStatement } from '../../../src/wallet/shares/statement.ts';
 
 /** What survives a crash of one node. */
 export interface Disk {
   /** As quorate.yaml describes it there. */
   wallet: Wallet;
   state: NodeState | undefined;
-  record?: readonly PublishedStatement[];
-  envelopes: readonly SignedStatement[];
-  statements: readonly PublishedStatement[];
+  record?: readonly PublishedEpochStatement[];
+  envelopes: readonly SignedNodeStatement[];
+  statements: readonly PublishedEpochStatement[];
   keys: Map<number, string>;
 }
 
@@ -140,7 +140,11 @@ export async function committedDisk(): Promise<Disk> {
 
 /** Carries what one store knows to another, as an operator does. */
 export function relay(from: Disk, to: Disk): void {
-  to.statements = addStatementsToList(to.wallet, to.statements, mergeVerifiedStatements(to.wallet, from.statements));
+  to.statements = addEpochStatementsToList(
+    to.wallet,
+    to.statements,
+    mergeVerifiedEpochStatements(to.wallet, from.statements),
+  );
 }
 
 export function nodeOver(
@@ -160,16 +164,16 @@ export function nodeOver(
     ...(disk.wallet.verifier && { verify: () => Promise.resolve() }),
     store: {
       headers: () =>
-        Promise.resolve(disk.envelopes.map((one) => parseSignedStatement(SHARE_ENVELOPE_FORMAT, one).header)),
+        Promise.resolve(disk.envelopes.map((one) => parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, one).header)),
       envelopes: (epochs) => Promise.resolve(disk.envelopes.filter((one) => epochs?.includes(epochOf(one)) ?? true)),
       replaceEnvelope: (epoch, envelope) =>
         lasting(() => {
           const others = disk.envelopes.filter((one) => epochOf(one) !== epoch);
-          disk.envelopes = addEnvelopeToList(disk.wallet.name, others, epoch, envelope);
+          disk.envelopes = addEncryptedShareToList(disk.wallet.name, others, epoch, envelope);
         }),
       addEnvelope: (epoch, envelope) =>
         lasting(() => {
-          disk.envelopes = addEnvelopeToList(disk.wallet.name, disk.envelopes, epoch, envelope);
+          disk.envelopes = addEncryptedShareToList(disk.wallet.name, disk.envelopes, epoch, envelope);
         }),
       dropEnvelope: (epoch) =>
         lasting(() => {
@@ -178,7 +182,7 @@ export function nodeOver(
       statements: () => Promise.resolve(disk.statements),
       publish: (statements) =>
         lasting(() => {
-          disk.statements = addStatementsToList(disk.wallet, disk.statements, statements);
+          disk.statements = addEpochStatementsToList(disk.wallet, disk.statements, statements);
         }),
     },
     state: {
@@ -224,6 +228,6 @@ function alone<T>(disk: Disk, work: () => Promise<T>): Promise<T> {
   return done;
 }
 
-function epochOf(envelope: SignedStatement): number {
-  return parseSignedStatement(SHARE_ENVELOPE_FORMAT, envelope).header.epoch;
+function epochOf(envelope: SignedNodeStatement): number {
+  return parseSignedNodeStatement(SHARE_ENVELOPE_FORMAT, envelope).header.epoch;
 }

@@ -3,7 +3,7 @@ import { hashToBitIndex } from '../../../src/watch/baseline/bit-set.ts';
 import { SkewTolerantClock } from '../../../src/watch/baseline/skew-tolerant-clock.ts';
 import { SeenSecretSet } from '../../../src/watch/baseline/seen-secrets.ts';
 import { TailDistribution } from '../../../src/watch/baseline/tail-distribution.ts';
-import { WeeklyProfile } from '../../../src/watch/baseline/weekly-profile.ts';
+import { WeeklyUsageProfile } from '../../../src/watch/baseline/weekly-profile.ts';
 import { SlidingDistinctCounter } from '../../../src/watch/baseline/sliding-window.ts';
 import { Chance } from './random.ts';
 
@@ -58,11 +58,11 @@ describe('a tail', () => {
 
 describe('a week', () => {
   it('has quiet hours, but next to busy ones', () => {
-    const week = new WeeklyProfile();
+    const week = new WeeklyUsageProfile();
     for (let time = 0; time < 40 * 168; time += 1) week.add(time, time % 24 < 8 ? -2 : 0);
     week.settle();
     expect([12, 4, 0, 7].map((hour) => week.at(hour))).toEqual([0, -2, 0, 0]);
-    expect(WeeklyProfile.restore(week.save()).at(4)).toBe(-2);
+    expect(WeeklyUsageProfile.restore(week.save()).at(4)).toBe(-2);
   });
 });
 

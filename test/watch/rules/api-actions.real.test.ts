@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import { createWatchRules } from '../../../src/watch/create-rules.ts';
-import { classifyRequest, lookUpApiAction } from '../../../src/watch/rules/classify.ts';
+import { classifyRequest, lookUpRequestCategory } from '../../../src/watch/rules/classify.ts';
 import { AuditLogWatcher } from '../../../src/watch/watcher.ts';
 import { sharedCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
@@ -51,7 +51,7 @@ describe(`the table of API paths, against the OpenAPI document of ${SERVER}`, ()
 
   it('classifies every path that writes or exports', () => {
     expect(requests.length).toBeGreaterThan(400);
-    expect(describeEach(requests.filter((entry) => lookUpApiAction(entry) === undefined))).toEqual([]);
+    expect(describeEach(requests.filter((entry) => lookUpRequestCategory(entry) === undefined))).toEqual([]);
   });
 
   it('leads to exactly one alert for each administrative path, and to none for ordinary use', () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CustomAlertRule, WatchException } from '../../../src/config/watch.ts';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
-import { createExceptionMatcher } from '../../../src/watch/exceptions.ts';
+import { createAlertExceptionMatcher } from '../../../src/watch/exceptions.ts';
 import type { WatchFinding } from '../../../src/watch/finding.ts';
 import { createCustomRule } from '../../../src/watch/rules/custom.ts';
 
@@ -75,6 +75,6 @@ describe('an exception', () => {
     ['a time that is over', { until: '2026-12-24' }, false],
     ['a time to come', { since: '2026-12-25' }, false],
   ])('covers %s', (_what, change, covers) => {
-    expect(createExceptionMatcher([{ ...exception, ...change }])(finding)).toBe(covers);
+    expect(createAlertExceptionMatcher([{ ...exception, ...change }])(finding)).toBe(covers);
   });
 });

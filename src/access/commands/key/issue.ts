@@ -2,20 +2,20 @@ import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { openRoleKeys } from '../../open-role-keys.ts';
+import { loadAccessKeyManager } from '../../open-role-keys.ts';
 import {
-  parseKeyHolder,
+  parseAccessKeyOwner,
   parseNetworkOptions,
   accessKeyToJson,
-  issueKeyToFile,
-  formatIssuedKey,
-  keyIssueOptions,
+  issueAccessKeyToFile,
+  formatIssuedAccessKey,
+  accessKeyIssueOptions,
   authMountOption,
-  resolveKeyOutputFile,
+  resolveAccessKeyOutputFile,
   parseAuthRole,
   parseSecondsOption,
-  reportIdempotentKey,
-  awaitKeyReplication,
+  reportAccessKeyReuse,
+  awaitAccessKeyReplication,
   warnIfTtlCapped,
 } from './options.ts';
 
@@ -24,7 +24,7 @@ export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role created by quorate access setup' }],
   options: {
     holder: { value: 'NAME', description: "the access key's owner, shown on the server and in its audit log" },
-    ...keyIssueOptions,
+    ...accessKeyIssueOptions,
     network: {
       value: 'CIDR',
       repeat: true,
@@ -47,7 +47,7 @@ export const command = defineCommand({
   async run(context, values, [role = '']) {
     parseAuthRole(role, values.mount);
     const request = {
-      holder: parseKeyHolder(values.holder),
+      holder: parseAccessKeyOwner(values.holder),
       ttl: parseSecondsOption('ttl', values.ttl),
       networks: parseNetworkOptions(values.network),
     };
@@ -58,22 +58,22 @@ export const command = defineCommand({
         hint: 'A wrapped key can be unwrapped only once, so a retry could not return it again.',
       });
     }
-    const output = resolveKeyOutputFile(context, values.output);
+    const output = resolveAccessKeyOutputFile(context, values.output);
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const keys = await openRoleKeys(session, role, values.mount);
+    const keys = await loadAccessKeyManager(session, role, values.mount);
     const { at } = keys;
     const { roleId = null, keyTtl } = keys.role;
-    const key = await issueKeyToFile(
+    const key = await issueAccessKeyToFile(
       output,
       () => keys.issue(() => Promise.resolve(request), { wrap, once }),
       async ({ accessor }) => once === undefined && (await keys.end(accessor)),
     );
-    reportIdempotentKey(context, key);
+    reportAccessKeyReuse(context, key);
     if (!key.again) warnIfTtlCapped(context, keys, key, request.ttl ?? keyTtl);
-    await awaitKeyReplication(context, keys, key);
+    await awaitAccessKeyReplication(context, keys, key);
     const file = values.output ?? '';
     context.output.result({ ...accessKeyToJson(at, key), roleId, file, again: key.again }, () =>
-      formatIssuedKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
+      formatIssuedAccessKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
     );
     return undefined;
   },

@@ -10,10 +10,15 @@ import {
   openAuditLogArguments,
   UNREADABLE_LOG_HINT,
 } from '../../../vault/audit/read.ts';
-import { type AccessKey, filterExpiringKeys, filterKeysPastOverlap, type AuthRoleRef } from '../../secret-ids.ts';
-import { openAllRoleKeys, openRoleKeys } from '../../open-role-keys.ts';
-import type { RoleKeyManager } from '../../role-keys.ts';
-import { isKeyAbsentFromLogs, readAccessKeyUsage, type AccessKeyUse } from '../../key-usage.ts';
+import {
+  type AccessKey,
+  filterExpiringAccessKeys,
+  filterRotatedKeysDueForRevocation,
+  type AuthRoleRef,
+} from '../../secret-ids.ts';
+import { loadAllAccessKeyManagers, loadAccessKeyManager } from '../../open-role-keys.ts';
+import type { AccessKeyManager } from '../../role-keys.ts';
+import { isAccessKeyAbsentFromAuditLogs, readAccessKeyUsage, type AccessKeyLastUse } from '../../key-usage.ts';
 import { accessKeyToJson, authMountOption, parseAuthRole } from './options.ts';
 
 const DEFAULT_EXPIRY_WARNING_DAYS = 14;
@@ -62,23 +67,23 @@ export const command = defineCommand({
       },
     );
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const roles: RoleKeyManager[] = [];
-    for (const name of names) roles.push(await openRoleKeys(session, name, values.mount));
+    const roles: AccessKeyManager[] = [];
+    for (const name of names) roles.push(await loadAccessKeyManager(session, name, values.mount));
     if (names.length === 0) {
       const { warn } = context.output;
-      roles.push(...(await openAllRoleKeys(session, values.mount, warn)));
+      roles.push(...(await loadAllAccessKeyManagers(session, values.mount, warn)));
     }
     const rows: {
       readonly at: AuthRoleRef;
       readonly key: AccessKey;
       readonly state: State;
-      readonly use: AccessKeyUse | null;
+      readonly use: AccessKeyLastUse | null;
     }[] = [];
     for (const one of roles) {
       const { at } = one;
       const { networks } = one.role;
       const keys = (await one.list()).map((key) => (key.networks.length > 0 ? key : { ...key, networks }));
-      const [expiring, over] = [filterExpiringKeys(keys, days), filterKeysPastOverlap(keys)];
+      const [expiring, over] = [filterExpiringAccessKeys(keys, days), filterRotatedKeysDueForRevocation(keys)];
       const successors = new Set(keys.map(({ replaces }) => replaces));
       for (const key of keys) {
         const isReplaced = successors.has(key.accessor);
@@ -97,12 +102,12 @@ export const command = defineCommand({
     const now = Date.now();
     const since = (time: number): string => `${formatDuration((now - time) / 1000)} ago`;
     const describeUnused = (key: AccessKey): string =>
-      isKeyAbsentFromLogs(key, logins) ? 'not in the log' : 'unknown';
+      isAccessKeyAbsentFromAuditLogs(key, logins) ? 'not in the log' : 'unknown';
     const shown = rows.map(({ at, key, state, use }) => ({
       ...accessKeyToJson(at, key),
       state,
       lastUse: use === null ? null : { at: new Date(use.at).toISOString(), from: use.from ?? null },
-      absentFromLogs: use === null && isKeyAbsentFromLogs(key, logins),
+      absentFromLogs: use === null && isAccessKeyAbsentFromAuditLogs(key, logins),
     }));
     context.output.result({ keys: shown, days, logs: logins.logs }, (width) => {
       if (rows.length === 0) return ['There are no keys.'];

@@ -6,15 +6,15 @@ import { parseDurationOption, formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { isTokenLike } from '../../../core/secret-detection.ts';
 import { createFileSink } from '../../../core/files/secret-sink.ts';
-import type { IdempotentAccessKey } from '../../idempotent-key.ts';
+import type { AccessKeyIssueResult } from '../../idempotent-key.ts';
 import { type AccessKey, getCappedTtlSeconds, type IssuedAccessKey, type AuthRoleRef } from '../../secret-ids.ts';
-import type { RoleKeyManager } from '../../role-keys.ts';
+import type { AccessKeyManager } from '../../role-keys.ts';
 
 export const authMountOption = {
   mount: { value: 'PATH', description: 'mount path of the auth method (default: approle, cert)' },
 } as const;
 
-export const keyIssueOptions = {
+export const accessKeyIssueOptions = {
   'output': {
     value: 'FILE',
     short: 'o',
@@ -40,7 +40,7 @@ export function parseAuthRole(role: string, mount = 'approle'): AuthRoleRef {
 }
 
 /** @throws QuorateError `usage`. */
-export function parseKeyHolder(holder: string | undefined): string {
+export function parseAccessKeyOwner(holder: string | undefined): string {
   const isName = holder !== undefined && !isTokenLike(holder);
   if (isName && /^[^\p{C}\p{Z}](?:[^\p{C}]{0,98}[^\p{C}\p{Z}])?$/u.test(holder)) return holder;
   throw new QuorateError('usage', "--holder must name the key's owner, such as github-build", {
@@ -61,7 +61,7 @@ export function parseSecondsOption(name: string, text: string | undefined): numb
 }
 
 /** The file that a key goes to. @throws QuorateError `usage`. */
-export function resolveKeyOutputFile({ cwd }: CommandContext, output: string | undefined): string {
+export function resolveAccessKeyOutputFile({ cwd }: CommandContext, output: string | undefined): string {
   if (output !== undefined) return resolve(cwd, output);
   throw new QuorateError('usage', '--output must name a new file for the key, which is never printed');
 }
@@ -71,7 +71,7 @@ export function resolveKeyOutputFile({ cwd }: CommandContext, output: string | u
  * @param takeBack ends a key that could not be written; not called for one that the next try gets again.
  * @throws QuorateError `file-exists`, `file-invalid`; as `make` does.
  */
-export async function issueKeyToFile<K extends IssuedAccessKey>(
+export async function issueAccessKeyToFile<K extends IssuedAccessKey>(
   file: string,
   make: () => Promise<K>,
   takeBack: (key: K) => Promise<unknown>,
@@ -114,7 +114,7 @@ export const accessKeyToJson = (at: AuthRoleRef, key: AccessKey): Readonly<Recor
 /** Says so where the server ends a key earlier than was asked for. */
 export function warnIfTtlCapped(
   { output }: CommandContext,
-  keys: RoleKeyManager,
+  keys: AccessKeyManager,
   key: AccessKey,
   wanted: number,
 ): void {
@@ -126,9 +126,9 @@ export function warnIfTtlCapped(
 }
 
 /** Returns once a new key works at every peer that is known, and says where it does not. */
-export async function awaitKeyReplication(
+export async function awaitAccessKeyReplication(
   { output, signal }: CommandContext,
-  keys: RoleKeyManager,
+  keys: AccessKeyManager,
   key: AccessKey,
 ): Promise<void> {
   const late = await keys.waitForPeers(key, signal);
@@ -137,9 +137,9 @@ export async function awaitKeyReplication(
 }
 
 /** What somebody who tries again has to know of the key that they get. */
-export function reportIdempotentKey(
+export function reportAccessKeyReuse(
   { output }: CommandContext,
-  { again, afterEnded, replaced }: IdempotentAccessKey,
+  { again, afterEnded, replaced }: AccessKeyIssueResult,
 ): void {
   if (again) output.say('Returning the key already issued for this idempotency key.');
   if (replaced)
@@ -152,7 +152,7 @@ export function reportIdempotentKey(
 }
 
 /** What to tell whoever has just got a key. */
-export function formatIssuedKey(
+export function formatIssuedAccessKey(
   { output }: CommandContext,
   key: AccessKey,
   { file, login }: Readonly<Record<'file' | 'login', string>>,

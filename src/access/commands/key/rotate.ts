@@ -4,21 +4,21 @@ import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { IdempotentAccessKey } from '../../idempotent-key.ts';
+import type { AccessKeyIssueResult } from '../../idempotent-key.ts';
 import type { AccessKey, AccessKeyRequest } from '../../secret-ids.ts';
-import { openRoleKeys } from '../../open-role-keys.ts';
+import { loadAccessKeyManager } from '../../open-role-keys.ts';
 import {
-  parseKeyHolder,
+  parseAccessKeyOwner,
   accessKeyToJson,
-  issueKeyToFile,
-  formatIssuedKey,
-  keyIssueOptions,
+  issueAccessKeyToFile,
+  formatIssuedAccessKey,
+  accessKeyIssueOptions,
   authMountOption,
-  resolveKeyOutputFile,
+  resolveAccessKeyOutputFile,
   parseAuthRole,
   parseSecondsOption,
-  reportIdempotentKey,
-  awaitKeyReplication,
+  reportAccessKeyReuse,
+  awaitAccessKeyReplication,
 } from './options.ts';
 
 /** `quorate access key rotate ROLE`: a new key beside the old one, which ends later. */
@@ -26,7 +26,7 @@ export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'the auth role that the access key belongs to' }],
   options: {
     holder: { value: 'NAME', description: "the key's owner, as shown by access key list" },
-    ...keyIssueOptions,
+    ...accessKeyIssueOptions,
     overlap: { value: 'TIME', description: 'how long the old key stays valid after rotation (default: 24h)' },
     wait: { description: 'wait for the overlap to end, then revoke the old key' },
     ...authMountOption,
@@ -45,7 +45,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [role = '']) {
     parseAuthRole(role, values.mount);
-    const holder = parseKeyHolder(values.holder);
+    const holder = parseAccessKeyOwner(values.holder);
     const overlap = parseSecondsOption('overlap', values.overlap ?? '24h') ?? 0;
     const [ttl, wrap, once] = [
       parseSecondsOption('ttl', values.ttl),
@@ -55,9 +55,9 @@ export const command = defineCommand({
     if (wrap !== undefined && once !== undefined) {
       throw new QuorateError('usage', '--wrap and --idempotency-key cannot be combined');
     }
-    const output = resolveKeyOutputFile(context, values.output);
+    const output = resolveAccessKeyOutputFile(context, values.output);
     const { session } = await logInToCluster(context, values, { unchecked: true });
-    const keys = await openRoleKeys(session, role, values.mount);
+    const keys = await loadAccessKeyManager(session, role, values.mount);
     const { at } = keys;
     const { roleId = null, keyTtl } = keys.role;
     const ask = async (): Promise<AccessKeyRequest> => {
@@ -70,13 +70,13 @@ export const command = defineCommand({
         replaces: { accessor: old.accessor, until: Date.now() + overlap * 1000 },
       };
     };
-    const key = await issueKeyToFile(
+    const key = await issueAccessKeyToFile(
       output,
       async () => rotated(await keys.issue(ask, { wrap, once })),
       async ({ accessor }) => once === undefined && (await keys.end(accessor)),
     );
-    reportIdempotentKey(context, key);
-    await awaitKeyReplication(context, keys, key);
+    reportAccessKeyReuse(context, key);
+    await awaitAccessKeyReplication(context, keys, key);
     const file = values.output ?? '';
     const [replaced, until] = [key.replaces ?? '', key.overlapEnds ?? Date.now()];
     if (values.wait === true) {
@@ -92,7 +92,7 @@ export const command = defineCommand({
     }
     const result = { ...accessKeyToJson(at, key), roleId, file, oldRevoked: values.wait === true };
     context.output.result(result, () => [
-      ...formatIssuedKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
+      ...formatIssuedAccessKey(context, key, { file, login: keys.login(file, wrap !== undefined) }),
       values.wait === true
         ? `      the old key, ${replaced}, is revoked`
         : `      the old key, ${replaced}, stays valid until you revoke it`,
@@ -102,7 +102,7 @@ export const command = defineCommand({
 });
 
 /** @throws QuorateError `usage`. */
-function rotated(key: IdempotentAccessKey): IdempotentAccessKey {
+function rotated(key: AccessKeyIssueResult): AccessKeyIssueResult {
   if (key.replaces !== undefined) return key;
   key.secret.wipe();
   throw new QuorateError('usage', 'this idempotency key was already used with quorate access key issue for this role', {

@@ -5,7 +5,7 @@ import {
   type CeremonyPrerequisites,
   PEER_DISCOVERY_POLICY_RULES,
 } from '../../adopt/prerequisites.ts';
-import { missingRules } from '../../../vault/auth/capabilities.ts';
+import { fetchMissingCapabilities } from '../../../vault/auth/capabilities.ts';
 import { ensureSecretIdFile } from '../../kinds/init/approle.ts';
 import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
 import type { CommandContext } from '../../../cli/context.ts';
@@ -48,7 +48,7 @@ const listRequiredResources = (
 ): readonly VaultResource[] => [...needs.common, ...(makesLogin && !limited ? needs.login : [])];
 
 /** @throws QuorateError `denied` after the policy was shown that the login lacks. */
-export async function assertAdoptCapabilities(
+export async function assertTokenCanSetUpCluster(
   { output, signal }: CommandContext,
   { session, seal, limited }: AdministratorSession,
   { needs, makesLogin, check, auditFile }: ClusterSetupOptions,
@@ -56,7 +56,7 @@ export async function assertAdoptCapabilities(
   const device = seal.flavour === 'vault' && auditFile !== undefined ? [buildFileAuditDevice(auditFile)] : [];
   const wanted = [...listRequiredResources(needs, makesLogin, limited), ...device];
   const rules = buildAdoptPolicyRules(wanted, makesLogin ? needs.role : undefined);
-  const missing = await missingRules(session.inNamespace(''), rules, { reading: check || limited, signal });
+  const missing = await fetchMissingCapabilities(session.inNamespace(''), rules, { reading: check || limited, signal });
   if (missing.length === 0) return;
   output.say('Your token lacks these capabilities:');
   for (const [path, ...lacks] of missing) output.say(`  ${lacks.join(', ')} on ${path}`);

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type PeerProbeResult, probePeerAddress } from '../../adopt/probe-peer.ts';
 import {
-  createAddressGuesser,
+  createPeerAddressGuesser,
   type LocatedPeer,
   locatePeers,
   type UnreachablePeer,
@@ -15,8 +15,8 @@ import {
 } from '../../adopt/cluster-members.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { checkPodsCoverCluster } from './kubernetes.ts';
-import type { AdministratorSession, AdoptTarget } from './target-cluster.ts';
+import { checkEveryMemberIsPod } from './kubernetes.ts';
+import type { AdministratorSession, ClusterToAdopt } from './target-cluster.ts';
 
 interface FoundPeers {
   /** Those that quorate.yaml lacks. */
@@ -38,12 +38,12 @@ interface FindOptions {
  */
 export async function discoverPeers(
   context: CommandContext,
-  { existing, described, unwritten }: AdoptTarget,
+  { existing, described, unwritten }: ClusterToAdopt,
   { session, peers, seal }: AdministratorSession,
   { explicit, check }: FindOptions,
 ): Promise<FoundPeers> {
   if (described.kubernetes !== undefined) {
-    await checkPodsCoverCluster(context, peers, session, seal.clusterId);
+    await checkEveryMemberIsPod(context, peers, session, seal.clusterId);
     return { added: [], lost: [] };
   }
   const { signal, output, prompts } = context;
@@ -98,7 +98,7 @@ export async function discoverPeers(
   const silent = refused.filter(({ address }) => listed.has(address)).length;
   if (lost.length > silent) {
     if (check) return { added, lost };
-    const more = await promptForUnreachablePeers(context, lost, createAddressGuesser(nodes), ask);
+    const more = await promptForUnreachablePeers(context, lost, createPeerAddressGuesser(nodes), ask);
     return {
       added: [...added, ...more],
       lost: lost.filter(({ node }) => !more.some(({ name }) => name === node.name)),

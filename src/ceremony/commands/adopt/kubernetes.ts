@@ -72,7 +72,7 @@ export async function readKubernetesOptions(
  * Checks that the pods are the whole cluster, and warns of each pod that cannot be used now.
  * @throws QuorateError `cluster-mismatch`.
  */
-export async function checkPodsCoverCluster(
+export async function checkEveryMemberIsPod(
   { output, signal }: CommandContext,
   pods: readonly Peer[],
   session: PeerSession,

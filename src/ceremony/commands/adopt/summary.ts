@@ -3,7 +3,7 @@ import type { TextColours } from '../../../cli/terminal/terminal.ts';
 import type { SealStatus } from '../../../vault/cluster/peer.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
 
-export interface AdoptOutcome {
+export interface ClusterAdoptionOutcome {
   readonly cluster: string;
   readonly peers: readonly { readonly name: string; readonly address: string }[];
   readonly file: { readonly path: string; readonly state: 'same' | 'new' | 'changed' };
@@ -18,7 +18,7 @@ export interface AdoptOutcome {
 }
 
 /** How custodians of a cluster that lives get onto its roster, and how that is made: one command a line. */
-export function buildEnrollCommands(
+export function buildCustodianEnrollCommands(
   cluster: string,
   { clusterId = '', shares, threshold, type }: SealStatus,
   roster: string,
@@ -34,7 +34,7 @@ export const DRILL_COMMAND = 'quorate drill';
 const ADOPT_COMMAND = 'quorate adopt';
 
 /** What people read at the end: what is so, and what they have to do. */
-export function formatAdoptSummary(outcome: AdoptOutcome, seal: SealStatus, paint: TextColours): string[] {
+export function formatAdoptSummary(outcome: ClusterAdoptionOutcome, seal: SealStatus, paint: TextColours): string[] {
   const { cluster, peers, left, stanza, next, changes, file, applied } = outcome;
   const differing = changes.filter(({ state }) => state !== 'same').length + (file.state === 'same' ? 0 : 1);
   const summary =
@@ -59,7 +59,7 @@ export function formatAdoptSummary(outcome: AdoptOutcome, seal: SealStatus, pain
 
 function formatRemainingProblem(
   { code, message: finding, fix: mend, needsEnrollment }: PreflightFinding,
-  { stanza, next }: Pick<AdoptOutcome, 'stanza' | 'next'>,
+  { stanza, next }: Pick<ClusterAdoptionOutcome, 'stanza' | 'next'>,
   seal: SealStatus,
 ): string[] {
   const head = wrapWithHangingIndent(`  ${code.padEnd(10)}`, `${finding}.`);

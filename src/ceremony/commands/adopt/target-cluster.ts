@@ -22,7 +22,7 @@ interface AdoptTargetOptions extends KubernetesOptionValues {
 }
 
 /** The cluster that is to be adopted, as far as it is known before anybody was asked. */
-export interface AdoptTarget {
+export interface ClusterToAdopt {
   readonly config: Config | undefined;
   /** The name of one that quorate.yaml has, or that somebody chose for a new one. */
   readonly name: string | undefined;
@@ -36,7 +36,10 @@ export interface AdoptTarget {
  * `--address` or the Kubernetes options, else what quorate.yaml describes, else the environment's server, else what the person at the terminal says.
  * @throws QuorateError `usage`, `cluster-unknown`, `document-invalid`.
  */
-export async function resolveAdoptTarget(context: CommandContext, values: AdoptTargetOptions): Promise<AdoptTarget> {
+export async function resolveClusterToAdopt(
+  context: CommandContext,
+  values: AdoptTargetOptions,
+): Promise<ClusterToAdopt> {
   const { cluster: name, address } = values;
   const unwritten = await context.unwritten();
   const config = existsSync(unwritten.file) ? await context.config() : undefined;
@@ -126,7 +129,7 @@ export interface AdministratorSession {
  */
 export async function logInAsAdministrator(
   context: CommandContext,
-  { name, existing, described, unwritten }: AdoptTarget,
+  { name, existing, described, unwritten }: ClusterToAdopt,
   { login }: AdoptTargetOptions,
 ): Promise<AdministratorSession> {
   const cluster = await unwritten.cluster(name ?? 'new', described, login);
@@ -177,7 +180,10 @@ function createNotUnsealedError(surveys: Surveys): QuorateError {
 }
 
 /** What a new cluster is called where nobody says it. */
-export function suggestClusterName({ config, described }: AdoptTarget, { clusterName, flavour }: SealStatus): string {
+export function suggestClusterName(
+  { config, described }: ClusterToAdopt,
+  { clusterName, flavour }: SealStatus,
+): string {
   // The servers make up vault-cluster-1a2b3c4d where their configuration has no cluster_name.
   const own =
     clusterName === undefined || clusterName.startsWith('vault-cluster-') ? '' : sanitiseConfigName(clusterName);

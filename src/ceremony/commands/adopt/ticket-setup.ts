@@ -5,7 +5,7 @@ import { getResponseData } from '../../../vault/responses/parse.ts';
 import type { VaultResource } from '../../../vault/setup/resource.ts';
 import type { CeremonyPrerequisites } from '../../adopt/prerequisites.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
-import { REMOTE_CEREMONY_POLICY, buildTicketRoleWrites } from '../../remote/ticket-role.ts';
+import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleWrites } from '../../remote/ticket-role.ts';
 import { askRemoteCustodians } from '../remote-custodians-option.ts';
 import type { AdministratorSession } from './target-cluster.ts';
 
@@ -26,7 +26,7 @@ interface TicketPrerequisites {
 }
 
 /** Adds the ticket role to what ceremonies need, if it is wanted. A ceremony role never loses its ticket policy. */
-export async function addTicketPrerequisites(
+export async function addCustodianTokenPrerequisites(
   context: CommandContext,
   { session }: AdministratorSession,
   { needs, answer, mayAsk, makesLogin, auth }: RemoteOptions,
@@ -52,7 +52,10 @@ export async function addTicketPrerequisites(
     (await read(`${path}/role-id`))['role_id'] === auth['role-id'];
   const common: readonly VaultResource[] = [
     ...needs.common,
-    ...buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount).map((one): VaultResource => ({ kind: 'plain', ...one })),
+    ...buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount).map((one): VaultResource => ({
+      kind: 'plain',
+      ...one,
+    })),
     ...(isCeremonyRole && current.length > 0
       ? [withRemotePolicy({ kind: 'plain', path, data: { token_policies: current } })]
       : []),

@@ -3,7 +3,7 @@ import { renderYaml } from '../../../core/documents/yaml.ts';
 import { buildYamlSnippet, type YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
 
 /** The snippet that gives `cluster` this login in an existing quorate.yaml. */
-export function buildAuthSnippet(file: string, text: string, cluster: string, auth: AuthSettings): YamlSnippet {
+export function buildAuthConfigSnippet(file: string, text: string, cluster: string, auth: AuthSettings): YamlSnippet {
   return buildYamlSnippet(file, text, ['clusters', cluster], 'auth', auth);
 }
 

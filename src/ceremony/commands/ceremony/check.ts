@@ -1,13 +1,13 @@
 import { dirname, resolve } from 'node:path';
 import type { CeremonyStep } from '../../engine/ceremony-kind.ts';
-import type { LoadedScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { readTextFile } from '../../../core/files/files.ts';
 import { formatCount, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import type { TextColours } from '../../../cli/terminal/terminal.ts';
-import { createCeremonyTools } from '../../cli/common-options.ts';
+import { createCeremonyAdapters } from '../../cli/common-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { type PreflightFinding, toCheckFields } from '../../preflight/findings.ts';
+import { type PreflightFinding, serialisePreflightFinding } from '../../preflight/findings.ts';
 import { sha256 } from '../../record/line-format.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { isErrorFinding } from '../../../core/finding.ts';
@@ -36,15 +36,15 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--remote checks the cluster, so it needs --live', { hint: 'Add --live.' });
     }
     const path = resolve(context.cwd, file);
-    const [{ loadCeremonyScript, checkScriptKeys }, tools, policy, { digestToPgpWords }] = await Promise.all([
+    const [{ loadCeremonyScript, checkScriptPublicKeys }, tools, policy, { digestToPgpWords }] = await Promise.all([
       import('../../engine/load-script.ts'),
-      createCeremonyTools(context),
+      createCeremonyAdapters(context),
       context.policy(),
       import('../../record/pgp-word-list.ts'),
     ]);
     const loaded = await loadCeremonyScript(await readTextFile(path), file);
     const { script, kind } = loaded;
-    const { keys, findings } = await checkScriptKeys(
+    const { keys, findings } = await checkScriptPublicKeys(
       script,
       dirname(path),
       tools,
@@ -68,7 +68,7 @@ export const command = defineCommand({
         words,
         live: values.live === true,
         findings: all.map((finding) => ({
-          ...toCheckFields(finding),
+          ...serialisePreflightFinding(finding),
           ...omitUndefined({ notice: finding.severity === 'note' || undefined, error: finding.error }),
         })),
         steps: steps.map(({ id, title, who }, index) => ({ number: index + 1, id, title, who })),
@@ -105,7 +105,7 @@ function formatPreflightFindings(findings: readonly PreflightFinding[], paint: T
 const TITLE_COLUMN = 18;
 
 /** The printed script: what `run` follows, with who acts beside it, and the people's own steps in their places. */
-function formatSteps(steps: readonly CeremonyStep[], script: LoadedScript['script']): string[] {
+function formatSteps(steps: readonly CeremonyStep[], script: LoadedCeremonyScript['script']): string[] {
   // Two roles in one step go below each other.
   const roles = steps.map(({ who }) => who.split(/(?<=,) /));
   const widest = Math.max(0, ...roles.flat().map((role) => role.length));
@@ -121,7 +121,7 @@ function formatSteps(steps: readonly CeremonyStep[], script: LoadedScript['scrip
   });
 }
 
-function formatManualSteps(script: LoadedScript['script'], id: string): string[] {
+function formatManualSteps(script: LoadedCeremonyScript['script'], id: string): string[] {
   return script.people
     .filter(({ before }) => before === id)
     .flatMap(({ say, record }) => [

@@ -4,7 +4,7 @@ import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { readTextFile, replaceFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
-import type { LoadedScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { findConfiguredRosterFile } from './target.ts';
 
@@ -20,7 +20,7 @@ const ROSTER_RESTORING_KINDS = new Set(['recover', 'restore-snapshot']);
 export async function installNewRoster(
   { cwd, output }: Pick<CommandContext, 'cwd' | 'output'>,
   cluster: ConnectedCluster,
-  { kind: { name: kind }, script }: LoadedScript,
+  { kind: { name: kind }, script }: LoadedCeremonyScript,
   folder: string,
 ): Promise<void> {
   const place = findConfiguredRosterFile(cluster, script.namespace);

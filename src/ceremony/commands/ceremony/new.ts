@@ -20,7 +20,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [kind = '']) {
-    const [{ loadCeremonyKind }, { readCeremonyTemplate }, { writeExclusive }] = await Promise.all([
+    const [{ loadCeremonyKind }, { readCeremonyTemplate }, { writeNewFile }] = await Promise.all([
       import('../../engine/kind-registry.ts'),
       import('../../../core/files/ceremony-templates.ts'),
       import('../../../core/files/files.ts'),
@@ -28,7 +28,7 @@ export const command = defineCommand({
     if (kind !== TICKET_SETUP) await loadCeremonyKind(kind);
     const { text } = await readCeremonyTemplate(kind);
     const file = resolve(context.cwd, values.output ?? `${kind}.yaml`);
-    await writeExclusive(file, addSchemaComment(text, 'ceremony'));
+    await writeNewFile(file, addSchemaComment(text, 'ceremony'));
     context.output.result({ file }, () => [
       file,
       '',

@@ -3,7 +3,7 @@ import { copyFile, constants } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import type { AuthSettings } from '../../../config/auth-methods.ts';
 import type { InitScript } from '../../kinds/init/script.ts';
-import type { LoadedScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { readTextFile } from '../../../core/files/files.ts';
@@ -31,7 +31,7 @@ export interface PostInitResult {
 export async function runPostInitSetup(
   context: CommandContext,
   cluster: ConnectedCluster,
-  { kind, script }: LoadedScript,
+  { kind, script }: LoadedCeremonyScript,
   { folder, scriptFolder }: { readonly folder: string; readonly scriptFolder: string },
 ): Promise<PostInitResult> {
   if (kind.name !== 'init') return {};
@@ -53,7 +53,7 @@ export async function runPostInitSetup(
   const home = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
   const auth = await buildCeremonyAuthSettings(login, folder, relative(home, secretIdFile));
-  const { buildAuthSnippet, buildConfigSnippet } = await import('./auth-snippet.ts');
+  const { buildAuthConfigSnippet, buildConfigSnippet } = await import('./auth-snippet.ts');
   // An existing quorate.yaml describes other clusters, and must not be overwritten.
   const newFile = config === undefined ? 'quorate.yaml' : `${join(home, 'server.yaml')}, for --config`;
   const snippet =
@@ -64,7 +64,7 @@ export async function runPostInitSetup(
           cluster.peers.map(({ address }) => address),
           auth,
         )
-      : buildAuthSnippet(formatRelativePath(context.cwd, config.file), config.text, cluster.name, auth);
+      : buildAuthConfigSnippet(formatRelativePath(context.cwd, config.file), config.text, cluster.name, auth);
   return { auth, snippet, ...(free ? { roster: place } : {}) };
 }
 

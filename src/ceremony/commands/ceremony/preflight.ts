@@ -1,31 +1,31 @@
-import type { PgpKeysByHolder } from '../../shares/pgp-keys.ts';
+import type { PgpKeysByOwner } from '../../shares/pgp-keys.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
-import { type LoadedScript, addRosterSshKeys } from '../../engine/load-script.ts';
+import { type LoadedCeremonyScript, addRosterSshKeys } from '../../engine/load-script.ts';
 import type { CommandContext } from '../../../cli/context.ts';
-import { createCeremonyTools } from '../../cli/common-options.ts';
+import { createCeremonyAdapters } from '../../cli/common-options.ts';
 import { createLazyTemporaryServers } from './temporary-servers.ts';
-import { createWalletNodeOpener } from './wallet-node.ts';
+import { createLazyWalletNodeLoader } from './wallet-node.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
 
 /** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */
 export async function runLivePreflight(
   context: CommandContext,
-  { kind, script }: LoadedScript,
+  { kind, script }: LoadedCeremonyScript,
   scriptFolder: string,
-  keys: PgpKeysByHolder,
+  keys: PgpKeysByOwner,
   { isRemote = false } = {},
 ): Promise<readonly PreflightFinding[]> {
   const cluster = await context.cluster({ cluster: script.cluster });
   const held = context.heldLogin(cluster);
-  const [{ revokeCeremonyToken }, { resolveCeremonyTarget }, policy, tools] = await Promise.all([
+  const [{ revokeCeremonyToken }, { resolveCeremonyClusterOrNamespace }, policy, tools] = await Promise.all([
     import('./runner.ts'),
     import('./target.ts'),
     context.policy(),
-    createCeremonyTools(context),
+    createCeremonyAdapters(context),
   ]);
-  const place = await resolveCeremonyTarget(context, cluster, script.namespace, held.login);
+  const place = await resolveCeremonyClusterOrNamespace(context, cluster, script.namespace, held.login);
   try {
-    const walletNode = createWalletNodeOpener(context, {});
+    const walletNode = createLazyWalletNodeLoader(context, {});
     const run: PreflightContext = {
       ...place,
       policy,
@@ -39,10 +39,10 @@ export async function runLivePreflight(
     const known = addRosterSshKeys(script, place.roster);
     const findings = await kind.preflight(known, run, keys);
     if (!isRemote) return findings;
-    const { checkRemoteCustodians, downgradeTicketFailures } = await import('../../remote/preflight.ts');
+    const { checkRemoteCustodians, downgradeCustodianTokenFailures } = await import('../../remote/preflight.ts');
     return [
       ...findings,
-      ...downgradeTicketFailures(await checkRemoteCustodians(run, { kind, script: known, findings })),
+      ...downgradeCustodianTokenFailures(await checkRemoteCustodians(run, { kind, script: known, findings })),
     ];
   } finally {
     await revokeCeremonyToken(context, held);

@@ -15,19 +15,22 @@ export const command = defineCommand({
     { command: 'quorate ceremony records --unfinished --format json', text: 'machine-readable output' },
   ],
   async run(context, values) {
-    const [{ listRecordedCeremonies, removeRecordIfNoEffect }, { classifyUnsealOutcome }, { resolveRecordsFolder }] =
-      await Promise.all([
-        import('../../engine/ceremony-history.ts'),
-        import('../../unseal/outcome.ts'),
-        import('./runner.ts'),
-      ]);
+    const [
+      { listRecordedCeremonies, removeRecordOfNoOpCeremony },
+      { classifyUnsealOutcome },
+      { resolveRecordsFolder },
+    ] = await Promise.all([
+      import('../../engine/ceremony-history.ts'),
+      import('../../unseal/outcome.ts'),
+      import('./runner.ts'),
+    ]);
     const folder = await resolveRecordsFolder(context, values.records);
     const kept: (Omit<PastCeremony, 'state'> & { readonly state: string })[] = [];
     let removed = 0;
     const attempts = await listRecordedCeremonies(folder);
     for (const [index, attempt] of attempts.entries()) {
       const state = await classifyUnsealOutcome(attempt, attempts.slice(0, index));
-      if (values.prune === true && (await removeRecordIfNoEffect(attempt.folder))) removed += 1;
+      if (values.prune === true && (await removeRecordOfNoOpCeremony(attempt.folder))) removed += 1;
       else if (values.unfinished !== true || state === 'unfinished') kept.push({ ...attempt, state });
     }
     if (values.prune === true) context.output.say(`${formatCount(removed, 'record', 'records')} removed.`);

@@ -8,16 +8,20 @@ import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
 import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 import type { ExternalPrograms } from '../../../core/programs/programs.ts';
 import type { CeremonyEnvironment } from '../../engine/engine.ts';
-import { InvitationPublisher } from '../../remote/invitation-publisher.ts';
-import type { InvitationProgress, RemoteCustodians, SessionTickets } from '../../remote/custodians.ts';
-import { type Invitation, deriveVerificationWords } from '../../remote/invitation.ts';
-import { type Receipt, RECEIPT_SIGNATURE_NAMESPACE, hashReceiptLine } from '../../remote/receipt.ts';
-import { createSessionSigningKey } from '../../remote/session-key.ts';
-import { listSharedFiles, readSharedFile } from '../../remote/exchange-folder.ts';
-import { isTurnRequest, TURN_REQUEST_FILE_SUFFIX } from '../../remote/submission-queue.ts';
+import { CeremonyInvitationPublisher } from '../../remote/invitation-publisher.ts';
+import type {
+  CeremonyInvitationProgress,
+  RemoteCustodians,
+  EncryptedCustodianTokens,
+} from '../../remote/custodians.ts';
+import { type CeremonyInvitation, deriveVerificationWords } from '../../remote/invitation.ts';
+import { type CustodianReceipt, RECEIPT_SIGNATURE_NAMESPACE, hashCustodianReceiptLine } from '../../remote/receipt.ts';
+import { createCeremonySessionSigningKey } from '../../remote/session-key.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/exchange-folder.ts';
+import { isShareSubmissionTurnRequest, SUBMISSION_TURN_REQUEST_FILE_SUFFIX } from '../../remote/submission-queue.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
 import { loadRoster } from '../../roster/roster.ts';
-import { revokeManualTickets, revokeInvitationTickets } from './revoke-tickets.ts';
+import { revokeManuallyIssuedCustodianTokens, revokeInvitationCustodianTokens } from './revoke-tickets.ts';
 
 /** What people type in place of a receipt. */
 const STOP_WORDS = new Set(['lost', 'stop']);
@@ -33,9 +37,9 @@ interface ExchangeOptions extends Pick<CeremonyEnvironment, 'cluster' | 'login'>
  * from the cluster's mailbox, or are pasted at this terminal.
  */
 export class RemoteCustodianExchange implements RemoteCustodians {
-  readonly key = createSessionSigningKey();
-  tickets: SessionTickets | undefined;
-  readonly #broadcast: InvitationPublisher;
+  readonly key = createCeremonySessionSigningKey();
+  tickets: EncryptedCustodianTokens | undefined;
+  readonly #broadcast: CeremonyInvitationPublisher;
   readonly #context: CommandContext;
   readonly #programs: ExternalPrograms;
   readonly #options: ExchangeOptions;
@@ -49,7 +53,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     this.#context = context;
     this.#programs = programs;
     this.#options = options;
-    this.#broadcast = new InvitationPublisher(this.key, options);
+    this.#broadcast = new CeremonyInvitationPublisher(this.key, options);
   }
 
   static async open(
@@ -61,7 +65,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     return new RemoteCustodianExchange(context, programs, options);
   }
 
-  async invite(invitation: Invitation, progress: InvitationProgress): Promise<void> {
+  async invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<void> {
     this.#quietSince = Date.now();
     const isFirst = !this.#broadcast.hasInvited;
     const file = await this.#broadcast.invite(invitation, progress);
@@ -88,7 +92,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     output.say();
   }
 
-  report(progress: InvitationProgress): Promise<void> {
+  report(progress: CeremonyInvitationProgress): Promise<void> {
     return this.#broadcast.report(progress);
   }
 
@@ -107,7 +111,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     return STOP_WORDS.has(line.trim().replaceAll('"', '').toLowerCase()) ? null : line;
   }
 
-  async signer({ bytes, signature }: Receipt): Promise<string | undefined> {
+  async signer({ bytes, signature }: CustodianReceipt): Promise<string | undefined> {
     const place = await mkdtemp(join(tmpdir(), 'quorate-receipt-'));
     try {
       const file = join(place, 'receipt.sig');
@@ -129,17 +133,24 @@ export class RemoteCustodianExchange implements RemoteCustodians {
     const rosterFile = join(folder, ROSTER_FILE);
     const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
     await this.#broadcast.close(state, roster);
-    await revokeInvitationTickets({ output }, this.#options, folder);
+    await revokeInvitationCustodianTokens({ output }, this.#options, folder);
     // Tickets that were issued by hand are meant to last until a stopped ceremony is resumed.
-    if (state === 'complete') await revokeManualTickets({ output }, { ...this.#options, signal }, folder);
+    if (state === 'complete')
+      await revokeManuallyIssuedCustodianTokens({ output }, { ...this.#options, signal }, folder);
   }
 
   /** A receipt that was read is set aside, so that neither this session nor another ceremony meets it again. */
   async #nextFile(): Promise<string | undefined> {
-    for (const path of await listSharedFiles(this.#options.folder, '.receipt', TURN_REQUEST_FILE_SUFFIX)) {
-      const text = this.#readFiles.has(path) ? undefined : await readSharedFile(path);
+    for (const path of await listExchangeFolderFiles(
+      this.#options.folder,
+      '.receipt',
+      SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
+    )) {
+      const text = this.#readFiles.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined) continue;
-      await (isTurnRequest(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() => this.#readFiles.add(path));
+      await (isShareSubmissionTurnRequest(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() =>
+        this.#readFiles.add(path),
+      );
       if (this.#isFirstChannel(text, 'folder')) return text;
     }
     return undefined;
@@ -153,7 +164,7 @@ export class RemoteCustodianExchange implements RemoteCustodians {
   }
 
   #isFirstChannel(line: string, channel: 'folder' | 'mailbox'): boolean {
-    const digest = hashReceiptLine(line);
+    const digest = hashCustodianReceiptLine(line);
     if (!this.#firstChannel.has(digest)) this.#firstChannel.set(digest, channel);
     return this.#firstChannel.get(digest) === channel;
   }

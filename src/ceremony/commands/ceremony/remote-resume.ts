@@ -12,7 +12,7 @@ import { quoteShellWord } from '../../../core/shell-word.ts';
 const NEW_SHARE_STEPS = new Set(['prove', 'unseal', 'verify', 'cold']);
 
 /** Prints the command that resumes with remote custodians, if the ceremony stopped while it waited for new shares. */
-export async function offerRemoteResume(context: CommandContext, folder: string): Promise<void> {
+export async function printRemoteResumeCommand(context: CommandContext, folder: string): Promise<void> {
   const lines = await readRecord(join(folder, RECORD_FILE)).then(
     (record) => record.lines,
     (error: unknown) => {

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { QuorateError } from '../../../core/errors.ts';
-import { writeExclusive } from '../../../core/files/files.ts';
+import { writeNewFile } from '../../../core/files/files.ts';
 import { defineCommand } from '../../../cli/command.ts';
 
 export const command = defineCommand({
@@ -35,7 +35,7 @@ export const command = defineCommand({
       return undefined;
     }
     const file = resolve(cwd, values.output);
-    await writeExclusive(file, page);
+    await writeNewFile(file, page);
     output.result({ head, file }, () => [`${file}: ${lines.length} events, head ${head}`]);
     return undefined;
   },

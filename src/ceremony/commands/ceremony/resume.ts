@@ -1,7 +1,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { readTextFile } from '../../../core/files/files.ts';
-import { acceptFailedCheckOptions, remoteFolderOption } from '../../cli/common-options.ts';
+import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { shareInputOptions } from '../../cli/share-sources.ts';
@@ -14,7 +14,7 @@ export const command = defineCommand({
     ...clusterOptions,
     ...loginOption,
     'longest-wait': acceptFailedCheckOptions['longest-wait'],
-    ...remoteFolderOption,
+    ...remoteExchangeFolderOption,
     'script-folder': {
       value: 'DIR',
       description: 'the folder with the files that the script refers to, if it has moved',

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { listSentInvitations } from '../../remote/sent-invitations.ts';
-import { requiresTickets } from '../../remote/create-invitation.ts';
-import { revokeSessionTickets, listTicketAccessors } from '../../remote/session-tickets.ts';
-import { TICKET_TTL_SECONDS } from '../../remote/ticket-role.ts';
-import { deleteTicketPolicyAndRoles, createTicketIssuer } from '../../remote/tickets.ts';
+import { listSentCeremonyInvitations } from '../../remote/sent-invitations.ts';
+import { requiresCustodianTokens } from '../../remote/create-invitation.ts';
+import { revokeCustodianTokensByAccessor, listCustodianTokenAccessors } from '../../remote/session-tickets.ts';
+import { CUSTODIAN_TOKEN_TTL_SECONDS } from '../../remote/ticket-role.ts';
+import { deleteCustodianTokenPolicyAndRoles, createCustodianTokenIssuer } from '../../remote/tickets.ts';
 import type { CeremonyEnvironment } from '../../engine/engine.ts';
 import { requireClusterLeader, withPeerSession } from '../../cluster/active-node.ts';
 import { RECORD_FILE } from '../../record/folder.ts';
@@ -14,20 +14,20 @@ import type { CommandContext } from '../../../cli/context.ts';
 import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
 
 /** Ends the tickets of a ceremony that is complete, where it had any; says so when it could not. */
-export async function revokeManualTickets(
+export async function revokeManuallyIssuedCustodianTokens(
   { output }: Pick<CommandContext, 'output'>,
   setting: Pick<CeremonyEnvironment, 'cluster' | 'login' | 'signal'>,
   folder: string,
 ): Promise<void> {
   const { lines } = await readRecord(join(folder, RECORD_FILE));
   const opened = lines[0];
-  if (opened?.event !== 'ceremony.opened' || !listSentInvitations(lines).some(requiresTickets)) return;
+  if (opened?.event !== 'ceremony.opened' || !listSentCeremonyInvitations(lines).some(requiresCustodianTokens)) return;
   const had = lines.some((line) => upgradeLegacyLine(line).event === 'tickets.bound');
   try {
     const { home = '' } = setting.cluster;
     // A ceremony may have left its namespace sealed.
     const ended = await withPeerSession(setting, await requireClusterLeader(setting), (session) =>
-      deleteTicketPolicyAndRoles(createTicketIssuer(session.inNamespace(home), folder), opened.id),
+      deleteCustodianTokenPolicyAndRoles(createCustodianTokenIssuer(session.inNamespace(home), folder), opened.id),
     );
     if (ended) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");
   } catch (error) {
@@ -40,7 +40,7 @@ export async function revokeManualTickets(
 }
 
 /** Revokes the tickets in a ceremony's invitations. It only warns, so that it never hides the ceremony's own result. */
-export async function revokeInvitationTickets(
+export async function revokeInvitationCustodianTokens(
   { output }: Pick<CommandContext, 'output'>,
   setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
   folder: string,
@@ -48,10 +48,10 @@ export async function revokeInvitationTickets(
   const record = join(folder, RECORD_FILE);
   if (!existsSync(record)) return;
   try {
-    const accessors = listTicketAccessors((await readRecord(record)).lines);
+    const accessors = listCustodianTokenAccessors((await readRecord(record)).lines);
     const left = await revokeAtAnyPeer(setting, accessors);
     if (left.length > 0) {
-      const hours = TICKET_TTL_SECONDS / 3600;
+      const hours = CUSTODIAN_TOKEN_TTL_SECONDS / 3600;
       output.warn(
         `these tickets (custodians' Vault tokens) may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`,
       );
@@ -71,7 +71,7 @@ async function revokeAtAnyPeer(
   for (const peer of setting.cluster.peers) {
     if (left.length === 0) break;
     const remaining = left;
-    left = await withPeerSession(setting, peer, (session) => revokeSessionTickets(session, remaining)).catch(
+    left = await withPeerSession(setting, peer, (session) => revokeCustodianTokensByAccessor(session, remaining)).catch(
       (error: unknown) => {
         rethrowUnexpected(error);
         return remaining;

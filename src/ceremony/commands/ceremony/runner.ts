@@ -1,19 +1,23 @@
 import { resolve } from 'node:path';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { CeremonyOutcome, CeremonyEnvironment } from '../../engine/engine.ts';
-import type { LoadedScript } from '../../engine/load-script.ts';
-import type { CeremonyLogin, CommandContext } from '../../../cli/context.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
+import type { CeremonyAdminSession, CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { ExternalPrograms } from '../../../core/programs/programs.ts';
 import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
-import { parseAcceptedFindings, createCeremonyTools, readQuorateBuildInfo } from '../../cli/common-options.ts';
-import { createTerminalParticipants } from '../../cli/terminal-participants.ts';
-import { resolveCeremonyTarget, assertScriptNamespaceMatches, assertNamespaceSealReadable } from './target.ts';
+import { parseAcceptedFailedChecks, createCeremonyAdapters, readQuorateBuildInfo } from '../../cli/common-options.ts';
+import { createTerminalParticipantPrompts } from '../../cli/terminal-participants.ts';
+import {
+  resolveCeremonyClusterOrNamespace,
+  assertScriptNamespaceMatches,
+  assertNamespaceSealReadable,
+} from './target.ts';
 import type { RemoteCustodianExchange } from './remote-exchange.ts';
 import { installNewRoster } from './install-roster.ts';
 import { type ShareSource, parseShareSources } from '../../cli/share-sources.ts';
 import { createLazyTemporaryServers } from './temporary-servers.ts';
-import { createWalletNodeOpener } from './wallet-node.ts';
+import { createLazyWalletNodeLoader } from './wallet-node.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { pinOptions } from '../../../hsm/cli/pin-options.ts';
 import { warnIfSwapEnabled } from '../swap-warning.ts';
@@ -32,7 +36,7 @@ interface CeremonyRunFlags extends OptionValues<typeof pinOptions> {
 }
 
 export interface CeremonyRunOptions {
-  readonly loaded: LoadedScript;
+  readonly loaded: LoadedCeremonyScript;
   /** The script's file for the record, and the folder its files are relative to. */
   readonly scriptFile: string;
   readonly scriptFolder: string;
@@ -58,7 +62,7 @@ export async function runOrResumeCeremony(
   context: CommandContext,
   options: CeremonyRunOptions,
 ): Promise<CeremonyOutcome> {
-  const [{ startCeremony, resumeCeremony }, { removeRecordIfNoEffect, findUnfinishedKeyChange }, programs] =
+  const [{ startCeremony, resumeCeremony }, { removeRecordOfNoOpCeremony, findUnfinishedKeyChangeCeremony }, programs] =
     await Promise.all([
       import('../../engine/engine.ts'),
       import('../../engine/ceremony-history.ts'),
@@ -93,7 +97,7 @@ export async function runOrResumeCeremony(
       return await finish(await resumeCeremony(options.loaded, setting, folder));
     }
     const records = await resolveRecordsFolder(context, values.records);
-    const waiting = await findUnfinishedKeyChange(records, options.loaded.script);
+    const waiting = await findUnfinishedKeyChangeCeremony(records, options.loaded.script);
     if (waiting !== undefined) {
       const place = formatRelativePath(context.cwd, waiting.folder);
       const what = `the ceremony in ${place} is unfinished, and may be the only record of which shares are valid`;
@@ -111,7 +115,7 @@ export async function runOrResumeCeremony(
     return await finish(outcome);
   } catch (error) {
     if (folder !== undefined && complete === undefined) await remote?.close(folder, 'stopped');
-    if (folder !== undefined && options.resume === undefined && (await removeRecordIfNoEffect(folder))) {
+    if (folder !== undefined && options.resume === undefined && (await removeRecordOfNoOpCeremony(folder))) {
       context.output.say();
       context.output.say('Nothing was changed on any server, and no record is kept of this attempt.');
     } else if (folder !== undefined && !isQuorateError(error, 'usage')) {
@@ -167,7 +171,7 @@ async function openExchange(
 /** Revokes the login of a command, and says what could not be. */
 export async function revokeCeremonyToken(
   { output }: Pick<CommandContext, 'output'>,
-  held: Pick<CeremonyLogin, 'end'>,
+  held: Pick<CeremonyAdminSession, 'end'>,
 ): Promise<void> {
   for (const left of await held.end()) {
     output.say(`The ceremony's token may stay valid until it expires: accessor ${left}`);
@@ -178,25 +182,25 @@ async function buildCeremonyEnvironment(
   context: CommandContext,
   programs: ExternalPrograms,
   options: CeremonyRunOptions & { readonly sources: readonly ShareSource[] },
-  held: CeremonyLogin,
+  held: CeremonyAdminSession,
 ): Promise<CeremonyEnvironment> {
   const { output } = context;
   const { cluster, loaded, values, sources } = options;
   const { namespace } = loaded.script;
   if (options.resume === undefined) assertScriptNamespaceMatches(cluster, namespace);
-  const place = await resolveCeremonyTarget(context, cluster, namespace, held.login);
+  const place = await resolveCeremonyClusterOrNamespace(context, cluster, namespace, held.login);
   await assertNamespaceSealReadable(place, context.signal);
   return {
     ...place,
     policy: cluster.policy,
-    tools: await createCeremonyTools(context),
+    tools: await createCeremonyAdapters(context),
     signal: context.signal,
     scriptFolder: options.scriptFolder,
-    walletNode: createWalletNodeOpener(context, values),
+    walletNode: createLazyWalletNodeLoader(context, values),
     temporaryServers: createLazyTemporaryServers(context),
     quorate: await readQuorateBuildInfo(),
-    accepted: parseAcceptedFindings(values),
-    people: createTerminalParticipants(context, programs, {
+    accepted: parseAcceptedFailedChecks(values),
+    people: createTerminalParticipantPrompts(context, programs, {
       sources,
       ...omitUndefined({ roster: place.roster, reset: values.reset }),
     }),

@@ -6,13 +6,13 @@ import { digestToPgpWords } from '../../record/pgp-word-list.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { chooseSshSigner, signerOptions } from '../custodian/signer.ts';
+import { chooseSshSigner, sshSigningKeyOptions } from '../custodian/signer.ts';
 
 /** `quorate ceremony sign`: shows what is about to be signed, and signs it. */
 export const command = defineCommand({
   arguments: [{ name: 'RECORD', description: "the ceremony's folder, or its record.jsonl" }],
   options: {
-    ...signerOptions,
+    ...sshSigningKeyOptions,
     disagree: {
       value: 'REASON',
       description: 'sign a statement of disagreement, with this reason, instead of the record',

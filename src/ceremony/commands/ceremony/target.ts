@@ -3,23 +3,23 @@ import { dirname, resolve } from 'node:path';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { CeremonyEnvironment } from '../../engine/engine.ts';
 import type { Roster } from '../../roster/schema.ts';
-import type { CeremonyLogin, CommandContext } from '../../../cli/context.ts';
+import type { CeremonyAdminSession, CommandContext } from '../../../cli/context.ts';
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
-import { type ConnectedCluster, findClustersAt } from '../../../cli/connect-cluster.ts';
+import { type ConnectedCluster, findClustersByPeerAddresses } from '../../../cli/connect-cluster.ts';
 
 /** Where a ceremony works: a cluster, or a namespace of it with a seal of its own. */
-export type CeremonyTarget = Pick<CeremonyEnvironment, 'cluster' | 'login' | 'roster' | 'otherRosters'> &
+export type CeremonyClusterOrNamespace = Pick<CeremonyEnvironment, 'cluster' | 'login' | 'roster' | 'otherRosters'> &
   Required<Pick<CeremonyEnvironment, 'enter'>>;
 
 /** The cluster, or the namespace, as a ceremony sees it, with who holds which share there. Nothing is sent yet. */
-export async function resolveCeremonyTarget(
+export async function resolveCeremonyClusterOrNamespace(
   context: CommandContext,
   cluster: ConnectedCluster,
   namespace: string | undefined,
-  logIn: CeremonyLogin['login'],
-): Promise<CeremonyTarget> {
+  logIn: CeremonyAdminSession['login'],
+): Promise<CeremonyClusterOrNamespace> {
   const entered = await context.enter(cluster, logIn, namespace);
-  const name = formatTargetName(cluster.name, namespace);
+  const name = formatClusterOrNamespaceName(cluster.name, namespace);
   const files = [(await context.config())?.file, findConfiguredRosterFile(cluster, namespace)];
   return {
     cluster: {
@@ -31,13 +31,13 @@ export async function resolveCeremonyTarget(
       configFolders: files.flatMap((file) => (file === undefined ? [] : [resolve(context.cwd, dirname(file))])),
     },
     login: (peer) => entered.login(peer),
-    enter: (inner) => resolveCeremonyTarget(context, cluster, inner, logIn),
-    ...(await loadRosters(context, name, await findTargetNameByAddress(context, cluster, namespace))),
+    enter: (inner) => resolveCeremonyClusterOrNamespace(context, cluster, inner, logIn),
+    ...(await loadRosters(context, name, await findConfiguredClusterNameByAddress(context, cluster, namespace))),
   };
 }
 
 /** What a cluster, or a namespace in it, is called in rosters and messages. */
-export function formatTargetName(cluster: string, namespace: string | undefined): string {
+export function formatClusterOrNamespaceName(cluster: string, namespace: string | undefined): string {
   return namespace === undefined ? cluster : `${cluster}/${namespace}`;
 }
 
@@ -69,7 +69,10 @@ const FATAL_SEAL_STATUS_CODES = new Set<string>(['server-unsupported', 'token-mi
  * Where no peer tells of the namespace's seal for want of a token, or because it has none.
  * @throws QuorateError `server-unsupported`, `token-missing`, `denied`.
  */
-export async function assertNamespaceSealReadable({ cluster }: CeremonyTarget, signal: AbortSignal): Promise<void> {
+export async function assertNamespaceSealReadable(
+  { cluster }: CeremonyClusterOrNamespace,
+  signal: AbortSignal,
+): Promise<void> {
   if (cluster.namespace === undefined) return;
   let hopeless: QuorateError | undefined;
   for (const peer of cluster.peers) {
@@ -85,15 +88,15 @@ export async function assertNamespaceSealReadable({ cluster }: CeremonyTarget, s
 }
 
 /** For servers that are named by address: the name of the place in quorate.yaml that has these addresses too. */
-export async function findTargetNameByAddress(
+export async function findConfiguredClusterNameByAddress(
   context: CommandContext,
   { config, peers }: ConnectedCluster,
   namespace: string | undefined,
 ): Promise<string | undefined> {
   if (config !== undefined) return undefined;
   const addresses = peers.map(({ address }) => address);
-  const [name] = findClustersAt((await context.config())?.clusters ?? {}, addresses);
-  return name === undefined ? undefined : formatTargetName(name, namespace);
+  const [name] = findClustersByPeerAddresses((await context.config())?.clusters ?? {}, addresses);
+  return name === undefined ? undefined : formatClusterOrNamespaceName(name, namespace);
 }
 
 /**
@@ -108,7 +111,7 @@ export async function loadRosters(
   const clusters = Object.entries((await context.config())?.clusters ?? {});
   const files = clusters.flatMap(([key, { roster, namespaces }]) => [
     [key, roster] as const,
-    ...namespaces.map((one) => [formatTargetName(key, one.path), one.roster] as const),
+    ...namespaces.map((one) => [formatClusterOrNamespaceName(key, one.path), one.roster] as const),
   ]);
   let own: Roster | undefined;
   const otherRosters: Roster[] = [];

@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import type { AuditVerificationResult } from '../../record/audit/verify.ts';
-import { toVerifyFindingJson, type VerifyFinding } from '../../record/finding.ts';
+import { toRecordFindingJson, type RecordVerificationFinding } from '../../record/finding.ts';
 import type { ParticipantRole } from '../../record/participants.ts';
-import type { RecordVerification, VerificationJson } from '../../record/verify.ts';
+import type { RecordVerification, RecordVerificationJson } from '../../record/verify.ts';
 import type { TextColours } from '../../../cli/terminal/terminal.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { wrapWithHangingIndent, formatUtcMinute, wrapLines } from '../../../core/text-layout.ts';
@@ -19,13 +19,13 @@ function withAudit(folder: RecordVerification, { findings, audit }: AuditVerific
 }
 
 const OUTCOME_LABELS = { ok: 'ok', error: 'FAIL', unchecked: 'UNCHECKED', note: 'note' } as const satisfies Record<
-  VerifyFinding['severity'],
+  RecordVerificationFinding['severity'],
   string
 >;
 
 /** A verification as lines for people. */
 function formatVerification(verification: RecordVerification, paint: TextColours): readonly string[] {
-  const colour: Record<VerifyFinding['severity'], (text: string) => string> = {
+  const colour: Record<RecordVerificationFinding['severity'], (text: string) => string> = {
     ok: (text) => paint.good(text),
     error: (text) => paint.bad(text),
     unchecked: (text) => paint.bad(text),
@@ -150,7 +150,7 @@ export const command = defineCommand({
             folder,
             await (await import('./audit-logs.ts')).verifyRecordAgainstAuditLogs(context, values, place, logs),
           );
-    const json: VerificationJson = { ...verification, findings: verification.findings.map(toVerifyFindingJson) };
+    const json: RecordVerificationJson = { ...verification, findings: verification.findings.map(toRecordFindingJson) };
     output.result(json, () => formatVerification(verification, output.paint));
     return verification.ok ? EXIT.done : EXIT.unverified;
   },

@@ -4,13 +4,13 @@ import type { NodeOptionValues } from '../../../wallet/cli/load-wallet.ts';
 import type { CeremonyContext, WalletNode, WalletNodeSelector } from '../../engine/ceremony-kind.ts';
 
 /** The node is opened once, because its secret id and its PIN may be good for one use. */
-export function createWalletNodeOpener(
+export function createLazyWalletNodeLoader(
   context: CommandContext,
   values: NodeOptionValues,
 ): NonNullable<CeremonyContext['walletNode']> {
   let opened: Promise<WalletNode> | undefined;
   const open = async ({ wallet, node, home }: WalletNodeSelector): Promise<WalletNode> => {
-    const [{ loadConfiguredWallet, getShareLocation }, { openMpcNode }] = await Promise.all([
+    const [{ loadConfiguredWallet, getShareLocation }, { loadMpcNodeAndLogIn }] = await Promise.all([
       import('../../../wallet/cli/load-wallet.ts'),
       import('../../../wallet/cli/open-node.ts'),
     ]);
@@ -21,7 +21,7 @@ export function createWalletNodeOpener(
       wallet: known.wallet,
       cluster,
       openpgp: await context.openpgp(),
-      node: await openMpcNode(context, known, { ...values, node, ...omitUndefined({ home }) }),
+      node: await loadMpcNodeAndLogIn(context, known, { ...values, node, ...omitUndefined({ home }) }),
     };
   };
   return (choice) => (opened ??= open(choice));

@@ -23,7 +23,7 @@ import {
   type RosterShareMatch,
   loadShareInventory,
   loadKnownRosters,
-  saveMatchedShare,
+  saveShareListedInRoster,
   SHARE_STATE_LABELS,
 } from './stored-shares.ts';
 
@@ -66,7 +66,7 @@ export const command = defineCommand({
       });
     }
     const { listed, message } = await readShare(context, values, file, rosters);
-    const stored = await saveMatchedShare(resolveCustodianHome(context.env), listed, message);
+    const stored = await saveShareListedInRoster(resolveCustodianHome(context.env), listed, message);
     const { id, state = 'unknown' } =
       (await loadShareInventory(context)).shares.find((one) => one.file === stored.file) ?? {};
     const { cluster, generation, holder } = stored;

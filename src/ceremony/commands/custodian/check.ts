@@ -8,11 +8,11 @@ import {
   renderCustodianScriptEntry,
   type CustodianScriptEntry,
 } from '../../custodian/script-entry.ts';
-import { toSignerName } from '../../record/participants.ts';
+import { toSignatureFileStem } from '../../record/participants.ts';
 import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.ts';
 import type { CommandContext } from '../../../cli/context.ts';
-import { findSshKey } from '../../../core/openpgp/custodian-key.ts';
-import { EXIT, QuorateError, rethrowBug } from '../../../core/errors.ts';
+import { exportSshKeyFromPgpKey } from '../../../core/openpgp/custodian-key.ts';
+import { EXIT, QuorateError, rethrowUnlessQuorateError } from '../../../core/errors.ts';
 import { readFileWithLimit } from '../../../core/files/files.ts';
 import type { OpenPgp, PgpPublicKeyInfo } from '../../../core/openpgp/openpgp.ts';
 import type { TextColours } from '../../../cli/terminal/terminal.ts';
@@ -50,7 +50,7 @@ async function checkKeys(
         });
       verdicts.push({ file: name, usable: true, ...facts, signer: await describeSigner(name, bytes, facts) });
     } catch (error) {
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       verdicts.push({ file: name, usable: false, error });
     }
   }
@@ -59,11 +59,11 @@ async function checkKeys(
 
 async function describeSigner(file: string, bytes: Uint8Array, facts: PgpPublicKeyInfo): Promise<Signer | undefined> {
   const parsed = v.safeParse(v.strictTuple([personNameSchema]), facts.userIds);
-  const ssh = await findSshKey(bytes);
+  const ssh = await exportSshKeyFromPgpKey(bytes);
   if (!parsed.success || ssh === undefined) return undefined;
   const [name] = parsed.output;
   // Records and rosters spell the principal differently when the name has accents.
-  const principals = new Set([toSignerName(name), slugifyPersonName(name)]);
+  const principals = new Set([toSignatureFileStem(name), slugifyPersonName(name)]);
   return {
     entry: createCustodianScriptEntry({ name, pgp: facts.fingerprint, ssh: ssh.fingerprint }, basename(file)),
     allowedSigner: `${[...principals].join(',')} ${ssh.line}`,

@@ -3,13 +3,13 @@ import { resolveCustodianHome } from '../../custodian/home.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
 import { readIssuedShareFileInfo, type IssuedShareFileInfo } from '../../custodian/issued-share-file.ts';
 import { saveCustodianShare, type StoredCustodianShare, type ShareStoreEntry } from '../../custodian/share-store.ts';
-import { createDecryptionProof, serialiseDecryptionProof } from '../../shares/decryption-proof.ts';
+import { createShareDecryptionProof, serialiseShareDecryptionProof } from '../../shares/decryption-proof.ts';
 import { CLUSTER_NAME_PATTERN } from '../../roster/schema.ts';
 import type { Share } from '../../shares/share.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
-import { writeExclusiveWith, readFileWithLimit } from '../../../core/files/files.ts';
+import { writeNewFileWithCallback, readFileWithLimit } from '../../../core/files/files.ts';
 import { encodeSecretHex } from '../../../core/hex.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { decodePgpMessage } from '../../../core/openpgp/message.ts';
@@ -19,9 +19,9 @@ import {
   describeStoredShare,
   findShareInRosters,
   loadKnownRosters,
-  parseGeneration,
+  parseShareGenerationOption,
   pickStoredShare,
-  saveMatchedShare,
+  saveShareListedInRoster,
 } from './stored-shares.ts';
 
 const MAX_MESSAGE_BYTES = 64 << 10;
@@ -77,7 +77,7 @@ export const command = defineCommand({
       else if (values.output === undefined) await stdout.write(text);
       else {
         const path = resolve(context.cwd, values.output);
-        await writeExclusiveWith(path, (handle) => text.expose((bytes) => handle.writeFile(bytes)));
+        await writeNewFileWithCallback(path, (handle) => text.expose((bytes) => handle.writeFile(bytes)));
       }
     } finally {
       text.wipe();
@@ -103,7 +103,7 @@ function assertOptionsFit(values: Values, file: string | undefined): void {
       },
     );
   }
-  parseGeneration(values.generation);
+  parseShareGenerationOption(values.generation);
   if (values.cluster !== undefined && !CLUSTER_NAME_PATTERN.test(values.cluster))
     throw new QuorateError('usage', "--cluster takes a cluster's name in quorate.yaml, or CLUSTER/NAMESPACE");
 }
@@ -125,7 +125,7 @@ type Fingerprint = StoredCustodianShare['fingerprint'];
 
 async function prove(context: CommandContext, values: Values, share: Share, source: Source): Promise<void> {
   const { output } = context;
-  const proof = createDecryptionProof(share, source.message, { holder: values.holder, ceremony: values.ceremony });
+  const proof = createShareDecryptionProof(share, source.message, { holder: values.holder, ceremony: values.ceremony });
   try {
     const stored = await storeProved(context, values, share, source, { salt: proof.salt, sha256: proof.sha256 });
     const outcome =
@@ -138,7 +138,7 @@ async function prove(context: CommandContext, values: Values, share: Share, sour
     rethrowUnexpected(error);
     output.warn(`The share was not stored, so keep its file: ${error.message}`);
   }
-  output.result(proof, () => [serialiseDecryptionProof(proof)]);
+  output.result(proof, () => [serialiseShareDecryptionProof(proof)]);
 }
 
 /** Stores the share under the proof's fingerprint, which is the one that the new roster will have. */
@@ -151,10 +151,10 @@ async function storeProved(
 ): Promise<StoredCustodianShare | undefined> {
   const home = resolveCustodianHome(context.env);
   const listed = findShareInRosters(await loadKnownRosters(context), share);
-  if (listed !== undefined) return saveMatchedShare(home, listed, message);
+  if (listed !== undefined) return saveShareListedInRoster(home, listed, message);
   const known = stored ?? issued;
   const cluster = known.cluster ?? values.cluster;
-  const generation = known.generation ?? parseGeneration(values.generation);
+  const generation = known.generation ?? parseShareGenerationOption(values.generation);
   const holder = known.holder ?? values.holder ?? (await loadCustodianIdentity(home))?.name;
   if (cluster === undefined || generation === undefined || holder === undefined) return undefined;
   const ceremony = known.ceremony ?? values.ceremony;

@@ -1,10 +1,10 @@
 import { resolve } from 'node:path';
 import {
-  createShareClaim,
-  mergeShareClaims,
-  parseShareClaim,
-  renderShareClaim,
-  createRosterFromClaims,
+  createEnrollmentClaim,
+  mergeEnrollmentsIntoRoster,
+  parseEnrollmentClaimFile,
+  renderEnrollmentClaimFile,
+  createRosterFromEnrollments,
 } from '../../roster/share-claims.ts';
 import { loadRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
@@ -17,7 +17,7 @@ import {
   readFileWithLimit,
   readTextFile,
   replaceFile,
-  writeExclusive,
+  writeNewFile,
 } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
@@ -86,7 +86,7 @@ export const command = defineCommand({
       if (args.length > 0)
         throw new QuorateError('usage', 'enrollment claim files can only be given with --merge ROSTER');
       const claim = await claimShare(context, values);
-      await writeResult(context, values.output, claim, renderShareClaim(claim));
+      await writeResult(context, values.output, claim, renderEnrollmentClaimFile(claim));
       if (values.output !== undefined) {
         context.output.say(`Wrote ${values.output}, which does not contain the share.`);
         context.output.say('Send it to your administrator.');
@@ -94,14 +94,14 @@ export const command = defineCommand({
       return undefined;
     }
     const claims = await Promise.all(
-      args.map(async (file) => parseShareClaim(await readTextFile(resolve(context.cwd, file)), file)),
+      args.map(async (file) => parseEnrollmentClaimFile(await readTextFile(resolve(context.cwd, file)), file)),
     );
     const place = resolve(context.cwd, merge);
     const roster = await ignoreMissingFile(loadRoster(place));
     const merged =
       roster === undefined
-        ? createRosterFromClaims(claims, parseNewRosterOptions(values))
-        : mergeShareClaims(roster, claims);
+        ? createRosterFromEnrollments(claims, parseNewRosterOptions(values))
+        : mergeEnrollmentsIntoRoster(roster, claims);
     const inPlace = values.output !== undefined && resolve(context.cwd, values.output) === place;
     // Claims come in one by one, and merging only adds: whoever names the roster twice wants it to grow.
     if (inPlace && roster !== undefined) await replaceFile(place, renderRoster(merged));
@@ -115,7 +115,7 @@ export const command = defineCommand({
   },
 });
 
-async function claimShare(context: CommandContext, values: Values): Promise<ReturnType<typeof createShareClaim>> {
+async function claimShare(context: CommandContext, values: Values): Promise<ReturnType<typeof createEnrollmentClaim>> {
   const own = await openCustodianKeys(context, { ...values, quietsTerminal: false });
   const { identity } = own;
   const { cluster, holder = identity?.name } = values;
@@ -129,7 +129,7 @@ async function claimShare(context: CommandContext, values: Values): Promise<Retu
   try {
     const share = parseShare(text, { single: values.single === true });
     try {
-      return createShareClaim(share, { cluster, clusterId: values['cluster-id'], holder, ...keys });
+      return createEnrollmentClaim(share, { cluster, clusterId: values['cluster-id'], holder, ...keys });
     } finally {
       share.bytes.wipe();
     }
@@ -195,6 +195,6 @@ async function writeResult(
   value: unknown,
   text: string,
 ): Promise<void> {
-  if (output !== undefined) await writeExclusive(resolve(context.cwd, output), text);
+  if (output !== undefined) await writeNewFile(resolve(context.cwd, output), text);
   else context.output.result(value, () => [text.trimEnd()]);
 }

@@ -9,7 +9,7 @@ import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { writeExclusiveWith } from '../../../core/files/files.ts';
+import { writeNewFileWithCallback } from '../../../core/files/files.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { generateCustodianKey, type GeneratedCustodianKey } from '../../../core/openpgp/custodian-key.ts';
 import type { AgeRecipients } from '../../../core/programs/age.ts';
@@ -70,7 +70,7 @@ export const command = defineCommand({
         ? ({ protection: 'passphrase' } as const)
         : ({ 'protection': 'age', 'age-identities': [...age.identityFiles] } as const);
     // The public file first: a failure there must not leave an identity that blocks the next try.
-    await writeExclusiveWith(publicFile, async (handle) => {
+    await writeNewFileWithCallback(publicFile, async (handle) => {
       await handle.writeFile(key.publicKey);
       await handle.chmod(PUBLIC_FILE_MODE);
     });

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { renderPaperCopy } from '../../custodian/paper-copy.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { writeExclusiveWith, readFileWithLimit } from '../../../core/files/files.ts';
+import { writeNewFileWithCallback, readFileWithLimit } from '../../../core/files/files.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
 import { shareSelectionOptions, pickStoredShare } from './stored-shares.ts';
@@ -36,7 +36,7 @@ export const command = defineCommand({
     const share = await decryptShare(context, values, await readFileWithLimit(stored.file), stored);
     const sheet = renderPaperCopy(share.bytes, stored);
     try {
-      await writeExclusiveWith(file, (handle) => sheet.expose((bytes) => handle.writeFile(bytes)));
+      await writeNewFileWithCallback(file, (handle) => sheet.expose((bytes) => handle.writeFile(bytes)));
     } finally {
       sheet.wipe();
       share.bytes.wipe();

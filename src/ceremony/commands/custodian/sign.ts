@@ -2,12 +2,12 @@ import { relative, resolve } from 'node:path';
 import { loadRoster } from '../../roster/roster.ts';
 import { signRoster } from '../../roster/signatures.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { chooseSshSigner, signerOptions } from './signer.ts';
+import { chooseSshSigner, sshSigningKeyOptions } from './signer.ts';
 
 /** `quorate custodian sign`: a custodian of the generation before (of its own, for the first) stands by a roster. */
 export const command = defineCommand({
   arguments: [{ name: 'ROSTER', description: 'the reviewed roster' }],
-  options: signerOptions,
+  options: sshSigningKeyOptions,
   examples: [
     { command: 'quorate custodian sign rosters/prod-eu.yaml', text: 'with your custodian key' },
     {

@@ -7,7 +7,7 @@ import type { SshSigner } from '../../../core/programs/ssh-keygen.ts';
 import { openCustodianKeys } from '../../cli/custodian-keys.ts';
 import { passphraseOptions } from '../../cli/passphrase-options.ts';
 
-export const signerOptions = {
+export const sshSigningKeyOptions = {
   key: {
     value: 'FILE',
     description: 'your SSH key: a private key, or the public key of one in ssh-agent (default: your custodian key)',
@@ -31,7 +31,7 @@ interface Signer {
  */
 export async function chooseSshSigner(
   context: CommandContext,
-  values: OptionValues<typeof signerOptions>,
+  values: OptionValues<typeof sshSigningKeyOptions>,
   example: string,
   object: string,
 ): Promise<Signer> {

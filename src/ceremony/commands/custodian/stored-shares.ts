@@ -2,7 +2,7 @@ import { selectStoredShare } from '../../custodian/choose-share.ts';
 import { resolveCustodianHome } from '../../custodian/home.ts';
 import { type StoredShareWithState, type ShareInventory, buildShareInventory } from '../../custodian/share-state.ts';
 import {
-  markSharesInEffect,
+  markStoredSharesAsActivated,
   readLastCeremonyRoster,
   readCustodianShareStore,
   saveCustodianShare,
@@ -37,7 +37,7 @@ export const describeStoredShare = ({
 }: Pick<StoredCustodianShare, 'holder' | 'cluster' | 'generation'>): string =>
   `${holder}'s share of ${cluster}, generation ${generation}`;
 
-export function parseGeneration(text: string | undefined): number | undefined {
+export function parseShareGenerationOption(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   if (/^[1-9]\d{0,5}$/.test(text)) return Number(text);
   throw new QuorateError('usage', '--generation takes a positive whole number');
@@ -64,7 +64,7 @@ export async function pickStoredShare(
   context: CommandContext,
   values: OptionValues<typeof shareSelectionOptions>,
 ): Promise<StoredShareWithState> {
-  const generation = parseGeneration(values.generation);
+  const generation = parseShareGenerationOption(values.generation);
   const inventory = await loadShareInventory(context);
   const share = selectStoredShare(inventory, { ...values, generation });
   context.output.say(`Using ${describeStoredShare(share)} (${SHARE_STATE_LABELS[share.state]}).`);
@@ -94,12 +94,12 @@ export function findShareInRosters(rosters: readonly Roster[], share: Share): Ro
   return undefined;
 }
 
-export async function saveMatchedShare(
+export async function saveShareListedInRoster(
   home: string,
   listed: RosterShareMatch,
   message: Uint8Array,
 ): Promise<StoredCustodianShare> {
   const stored = await saveCustodianShare(home, listed.facts, message);
-  await markSharesInEffect(home, listed.roster);
+  await markStoredSharesAsActivated(home, listed.roster);
   return stored;
 }

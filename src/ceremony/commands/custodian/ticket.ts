@@ -1,13 +1,13 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { type Invitation, parseInvitation } from '../../remote/invitation.ts';
-import { renderWrappedTicket } from '../../remote/joining/ticket.ts';
+import { type CeremonyInvitation, parseCeremonyInvitation } from '../../remote/invitation.ts';
+import { renderWrappedCustodianToken } from '../../remote/joining/ticket.ts';
 import {
-  deleteTicketPolicyAndRoles,
-  issueTicket,
-  buildTicketRoleName,
-  type TicketIssuer,
-  writeTicketPolicy,
+  deleteCustodianTokenPolicyAndRoles,
+  issueWrappedCustodianToken,
+  buildCustodianTokenRoleName,
+  type CustodianTokenIssuer,
+  writeCustodianTokenPolicy,
 } from '../../remote/tickets.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { normalisePersonName } from '../../people/person-names.ts';
@@ -16,7 +16,7 @@ import { locateRecord } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
 import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { writeExclusiveWith, readTextFile } from '../../../core/files/files.ts';
+import { writeNewFileWithCallback, readTextFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
@@ -79,7 +79,7 @@ export const command = defineCommand({
     const issue = values.bind !== true && values.end !== true ? parseTicketRequest(values) : undefined;
     const home = cluster.config?.namespace ?? '';
     const { session } = await context.login(peer, cluster.auth);
-    const login: TicketIssuer = {
+    const login: CustodianTokenIssuer = {
       session,
       announce: (paths) => recordPlannedSetupChanges(context, session, 'quorate custodian ticket', paths),
     };
@@ -128,11 +128,11 @@ async function readCeremonyIdentity(path: string): Promise<{ readonly ceremony: 
 }
 
 /** The newest invitation of a ceremony in a folder; undefined where there is none yet. */
-async function findNewestInvitation(folder: string, ceremony: string): Promise<Invitation | undefined> {
-  const found: { readonly at: number; readonly invitation: Invitation }[] = [];
+async function findNewestInvitation(folder: string, ceremony: string): Promise<CeremonyInvitation | undefined> {
+  const found: { readonly at: number; readonly invitation: CeremonyInvitation }[] = [];
   for (const name of (await readdir(folder).catch(() => [])).filter((one) => one.endsWith('.invitation'))) {
     const path = join(folder, name);
-    const invitation = parseInvitation(await readTextFile(path));
+    const invitation = parseCeremonyInvitation(await readTextFile(path));
     if (invitation.ceremony === ceremony) found.push({ at: (await stat(path)).mtimeMs, invitation });
   }
   return found.sort((a, b) => b.at - a.at)[0]?.invitation;
@@ -140,20 +140,20 @@ async function findNewestInvitation(folder: string, ceremony: string): Promise<I
 
 async function issueTicketFile(
   context: CommandContext,
-  login: TicketIssuer,
+  login: CustodianTokenIssuer,
   { holder, cidrs, ttl, output, ceremony, home }: TicketRequest & TicketScope,
-  invitation: Invitation | undefined,
+  invitation: CeremonyInvitation | undefined,
 ): Promise<void> {
   const path = resolve(context.cwd, output);
   // Before anything is issued: a ticket that has nowhere to go would live all the same.
-  await writeExclusiveWith(path, async (handle) => {
-    await writeTicketPolicy(login, ceremony, invitation, home);
+  await writeNewFileWithCallback(path, async (handle) => {
+    await writeCustodianTokenPolicy(login, ceremony, invitation, home);
     const wrapTtl = Math.min(ttl, MAX_WRAP_TTL_MINUTES * 60);
-    const ticket = await issueTicket(login, { ceremony, holder, cidrs, ttl, wrapTtl });
-    await handle.writeFile(renderWrappedTicket(ticket));
+    const ticket = await issueWrappedCustodianToken(login, { ceremony, holder, cidrs, ttl, wrapTtl });
+    await handle.writeFile(renderWrappedCustodianToken(ticket));
   });
   const file = formatRelativePath(context.cwd, path);
-  const role = buildTicketRoleName(ceremony, holder);
+  const role = buildCustodianTokenRoleName(ceremony, holder);
   const bound = invitation?.step.id;
   context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: bound ?? null, file }, () => [
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,
@@ -166,20 +166,20 @@ async function issueTicketFile(
 
 async function bindAllTickets(
   context: CommandContext,
-  login: TicketIssuer,
+  login: CustodianTokenIssuer,
   { ceremony, home }: TicketScope,
-  invitation: Invitation | undefined,
+  invitation: CeremonyInvitation | undefined,
 ): Promise<void> {
   if (invitation === undefined)
     throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
-  await writeTicketPolicy(login, ceremony, invitation, home);
+  await writeCustodianTokenPolicy(login, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
     `The tickets of ${ceremony} are now bound to step ${invitation.step.id}.`,
   ]);
 }
 
-async function revokeAllTickets(context: CommandContext, login: TicketIssuer, ceremony: string): Promise<void> {
-  await deleteTicketPolicyAndRoles(login, ceremony).catch((error: unknown) => {
+async function revokeAllTickets(context: CommandContext, login: CustodianTokenIssuer, ceremony: string): Promise<void> {
+  await deleteCustodianTokenPolicyAndRoles(login, ceremony).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     throw new QuorateError(
       'denied',

@@ -8,7 +8,7 @@ import { describeQuorum } from '../../snapshot/inspect.ts';
 import { type SnapshotManifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
 import { pruneSnapshots, saveSnapshot } from '../../snapshot/save.ts';
 import { revokeCeremonyToken } from '../ceremony/runner.ts';
-import { resolveCeremonyTarget } from '../ceremony/target.ts';
+import { resolveCeremonyClusterOrNamespace } from '../ceremony/target.ts';
 
 const { cluster: clusterOption, address, ca, pin } = clusterOptions;
 
@@ -32,7 +32,7 @@ export const command = defineCommand({
     const folder = resolve(cwd, directory);
     const cluster = await context.cluster(pickClusterOptions(values));
     const held = context.heldLogin(cluster);
-    const place = await resolveCeremonyTarget(context, cluster, undefined, held.login);
+    const place = await resolveCeremonyClusterOrNamespace(context, cluster, undefined, held.login);
     const save = (): ReturnType<typeof saveSnapshot> => saveSnapshot({ ...place, signal }, folder);
     // cron mails everything that a job writes to standard error.
     const saving = context.prompts.interactive ? output.progress(`saving a snapshot of ${cluster.name}`, save) : save();

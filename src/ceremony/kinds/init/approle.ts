@@ -1,5 +1,5 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { ignoreMissingFile, readSecretFile, replaceFile, writeExclusive } from '../../../core/files/files.ts';
+import { ignoreMissingFile, readSecretFile, replaceFile, writeNewFile } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
 import type { VaultRequestOptions, PeerSession } from '../../../vault/cluster/peer.ts';
 
@@ -43,7 +43,7 @@ export async function ensureSecretIdFile(
         await session.write(`${role}/secret-id-accessor/destroy`, { secret_id_accessor: accessor }, call);
       }
     }
-    await (there === undefined ? writeExclusive : replaceFile)(file, await generateSecretId(session, role, call));
+    await (there === undefined ? writeNewFile : replaceFile)(file, await generateSecretId(session, role, call));
   }
   const named = await session.read(`${role}/role-id`, call);
   const roleId = (named as { role_id?: unknown } | null)?.role_id;

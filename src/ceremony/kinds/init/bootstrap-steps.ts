@@ -1,17 +1,17 @@
 import { QuorateError } from '../../../core/errors.ts';
 import { apiCall } from '../../../vault/api/commands.ts';
-import { applyReviewedWrites } from '../../plan/reviewed-writes.ts';
+import { applyScriptApiWrites } from '../../plan/reviewed-writes.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { recordAuditHashes } from '../../record/audit/audit-hmacs.ts';
-import { REMOTE_CEREMONY_POLICY, TICKET_ROLE } from '../../remote/ticket-role.ts';
+import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
+import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE } from '../../remote/ticket-role.ts';
 import { countRootTokens, verifyBreakGlassAccess, revokeTokenAndVerify, isBreakGlassVerified } from './break-glass.ts';
 import type { CeremonyAuthConfig } from './auth-schema.ts';
 import {
-  type CachedPassword,
+  type CachedCeremonyPassword,
   logInWithCeremonyCredentials,
   createCeremonyCredentials,
 } from './ceremony-credentials.ts';
-import { listTicketRoleWrites, addRemoteCustodianPolicy } from './remote-custodians.ts';
+import { listCustodianTokenRoleWrites, addRemoteCustodianPolicy } from './remote-custodians.ts';
 import type { RootTokenSession } from './root-token-session.ts';
 import type { InitScript } from './script.ts';
 import { findRecordedChecks } from '../../record/events.ts';
@@ -20,14 +20,18 @@ import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
 const ROOT_TOKENS = 'root-tokens';
 
 /** The writes that reviewers approved, and the login that remains. */
-export function initialWritesStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
+export function initialWritesStep(
+  script: InitScript,
+  root: RootTokenSession,
+  known: CachedCeremonyPassword,
+): CeremonyStep {
   const count = script['first-writes'].length;
   const login = script['ceremony-login'];
-  const ticketWrites = listTicketRoleWrites(script);
+  const ticketWrites = listCustodianTokenRoleWrites(script);
   const tickets =
     ticketWrites.length === 0
       ? ''
-      : `, the ticket role and policy ${TICKET_ROLE}, the policy ${REMOTE_CEREMONY_POLICY}`;
+      : `, the ticket role and policy ${CUSTODIAN_TOKEN_ROLE}, the policy ${REMOTE_CEREMONY_POLICY}`;
   return {
     id: 'writes',
     title: `apply ${count} reviewed writes${tickets}${login === undefined ? '' : `, and create the ceremony's ${login.method} credentials`}`,
@@ -36,7 +40,7 @@ export function initialWritesStep(script: InitScript, root: RootTokenSession, kn
     done: (run) => root.finished(run),
     async run(run) {
       const session = await root.session(run);
-      await applyReviewedWrites(run, session, [...script['first-writes'], ...ticketWrites]);
+      await applyScriptApiWrites(run, session, [...script['first-writes'], ...ticketWrites]);
       if (login !== undefined)
         await createCeremonyCredentials(run, session, addRemoteCustodianPolicy(script, login), known);
     },
@@ -76,7 +80,11 @@ export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession
 }
 
 /** A login that is not root can start a rotation and a root generation: the way back in. */
-export function verifyBreakGlassStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
+export function verifyBreakGlassStep(
+  script: InitScript,
+  root: RootTokenSession,
+  known: CachedCeremonyPassword,
+): CeremonyStep {
   return {
     id: 'way-back',
     title: 'verify that the ceremony credentials can start and cancel a key rotation and a root token generation',
@@ -104,7 +112,11 @@ export function verifyBreakGlassStep(script: InitScript, root: RootTokenSession,
 }
 
 /** The root token goes, and that it is gone is proved. */
-export function revokeRootTokenStep(script: InitScript, root: RootTokenSession, known: CachedPassword): CeremonyStep {
+export function revokeRootTokenStep(
+  script: InitScript,
+  root: RootTokenSession,
+  known: CachedCeremonyPassword,
+): CeremonyStep {
   return {
     id: 'revoke',
     title: 'revoke the root token, and verify that it is invalid',
@@ -135,13 +147,17 @@ async function revoke(run: CeremonyContext, root: RootTokenSession): Promise<voi
   }
   const session = await root.session(run);
   const { accessor } = root;
-  await recordAuditHashes(run, { accessor }, () => session.at(session.peer));
+  await recordAuditHmacs(run, { accessor }, () => session.at(session.peer));
   await revokeTokenAndVerify(run, session, accessor);
   root.close();
 }
 
 /** A root token that somebody else made lives on when this ceremony's own is gone. */
-async function countRoots(run: CeremonyContext, login: CeremonyAuthConfig, known: CachedPassword): Promise<void> {
+async function countRoots(
+  run: CeremonyContext,
+  login: CeremonyAuthConfig,
+  known: CachedCeremonyPassword,
+): Promise<void> {
   const session = await logInWithCeremonyCredentials(run, login, known);
   try {
     const roots = await countRootTokens(session);

@@ -2,12 +2,12 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { apiCall, readPath } from '../../../vault/api/commands.ts';
 import type { VaultResponse, PeerSession } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { recordAuditHashes, recordResponseAuditHashes } from '../../record/audit/audit-hmacs.ts';
-import type { RecordLine, NamedRecordEvent } from '../../record/events.ts';
+import { recordAuditHmacs, recordResponseAuditHmacs } from '../../record/audit/audit-hmacs.ts';
+import type { RecordLine, RecordEventByName } from '../../record/events.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { generateOtp } from '../../root-generation/otp.ts';
 import { listRootTokens } from '../../root-generation/tokens.ts';
-import { requestOperationStart } from '../../quorum/server-responses.ts';
+import { requestKeyOperationStart } from '../../quorum/server-responses.ts';
 import { formatCancelCommand } from '../../quorum/server-operation.ts';
 
 /**
@@ -57,7 +57,7 @@ export function isBreakGlassVerified(events: readonly RecordLine[]): boolean {
 
 interface AccessProbe {
   readonly what: string;
-  readonly purpose: NamedRecordEvent<'capability.testing'>['purpose'];
+  readonly purpose: RecordEventByName<'capability.testing'>['purpose'];
   readonly path: string;
   readonly body: () => unknown;
 }
@@ -71,7 +71,11 @@ async function startAndCancel(
   { what, purpose, path, body }: AccessProbe,
 ): Promise<void> {
   const before = await mustRead(session, path);
-  if (before['started'] === true && wasTestInterrupted(run.events, { purpose, path }) && before['progress'] === 0) {
+  if (
+    before['started'] === true &&
+    wasBreakGlassTestInterrupted(run.events, { purpose, path }) &&
+    before['progress'] === 0
+  ) {
     await cancel(session, path, before);
     await run.record({
       event: 'note',
@@ -84,7 +88,7 @@ async function startAndCancel(
   }
   await run.record({ event: 'capability.testing', purpose });
   let lost: QuorateError | undefined;
-  const started = await requestOperationStart(session, path, body()).catch((error: unknown) => {
+  const started = await requestKeyOperationStart(session, path, body()).catch((error: unknown) => {
     if (!isQuorateError(error)) throw error;
     lost = error;
     return undefined;
@@ -98,8 +102,8 @@ async function startAndCancel(
   const gone = after['started'] !== true;
   // No other login is sure to be there while a cluster is new.
   if (nonce !== undefined && started !== undefined) {
-    await recordAuditHashes(run, { nonce }, () => session.at(session.peer));
-    await recordResponseAuditHashes(run, session, { purpose, nonce, replyText: started.text });
+    await recordAuditHmacs(run, { nonce }, () => session.at(session.peer));
+    await recordResponseAuditHmacs(run, session, { purpose, nonce, replyText: started.text });
   }
   await run.record({
     event: 'capability.proved',
@@ -131,7 +135,7 @@ async function startAndCancel(
 }
 
 /** Whether the ceremony was interrupted between starting this operation as a test and recording the result. */
-export function wasTestInterrupted(
+export function wasBreakGlassTestInterrupted(
   events: readonly RecordLine[],
   { purpose, path }: Pick<AccessProbe, 'purpose' | 'path'>,
 ): boolean {

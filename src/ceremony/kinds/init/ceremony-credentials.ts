@@ -7,13 +7,13 @@ import { sendLoginRequest } from '../../../vault/auth/login-request.ts';
 import { MAX_PASSWORD_ATTEMPTS } from '../../../vault/auth/auth-method.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { ensureSecretIdFile, buildAppRoleSettings, CEREMONY_TOKEN_TTL } from './approle.ts';
-import { applyReviewedWrites } from '../../plan/reviewed-writes.ts';
+import { applyScriptApiWrites } from '../../plan/reviewed-writes.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-schema.ts';
 
 /** The password of a ceremony login, kept from when it was chosen or first asked for until the ceremony needs it no more. */
-export class CachedPassword {
+export class CachedCeremonyPassword {
   #password: Secret | undefined;
 
   isKnown(): boolean {
@@ -46,7 +46,7 @@ export async function createCeremonyCredentials(
   run: CeremonyContext,
   root: PeerSession,
   login: CeremonyAuthConfig,
-  known: CachedPassword,
+  known: CachedCeremonyPassword,
 ): Promise<void> {
   try {
     if (login.method === 'approle') await createAppRole(run, root, login);
@@ -63,7 +63,7 @@ export async function createCeremonyCredentials(
 export async function logInWithCeremonyCredentials(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
-  known: CachedPassword,
+  known: CachedCeremonyPassword,
 ): Promise<PeerSession> {
   const isTyped = login.method === 'userpass' && !known.isKnown();
   for (let attempt = 1; ; attempt += 1) {
@@ -78,7 +78,11 @@ export async function logInWithCeremonyCredentials(
   }
 }
 
-async function loginOnce(run: CeremonyContext, login: CeremonyAuthConfig, known: CachedPassword): Promise<PeerSession> {
+async function loginOnce(
+  run: CeremonyContext,
+  login: CeremonyAuthConfig,
+  known: CachedCeremonyPassword,
+): Promise<PeerSession> {
   const peer = await requireActivePeer(run);
   const { path, body, secrets } = await credentials(run, login, known);
   try {
@@ -113,7 +117,7 @@ async function createAppRole(
   login: CeremonyAuthConfig & { method: 'approle' },
 ): Promise<void> {
   const role = `auth/${login.mount}/role/${login.role}`;
-  await applyReviewedWrites(run, root, [{ path: role, data: buildAppRoleSettings(login.policies) }]);
+  await applyScriptApiWrites(run, root, [{ path: role, data: buildAppRoleSettings(login.policies) }]);
   const file = resolve(run.scriptFolder, login['secret-id-file']);
   const roleId = await ensureSecretIdFile(root, role, file, { signal: run.signal, onlyOne: true });
   await replaceFile(join(run.folder, ROLE_ID_FILE), `${roleId}\n`);
@@ -123,7 +127,7 @@ async function createUser(
   run: CeremonyContext,
   root: PeerSession,
   login: CeremonyAuthConfig & { method: 'userpass' },
-  known: CachedPassword,
+  known: CachedCeremonyPassword,
 ): Promise<void> {
   const path = `auth/${login.mount}/users/${login.username}`;
   const password = await run.people.newPassword(`New password of the ceremony user ${login.username}`);
@@ -155,7 +159,7 @@ interface Credentials {
 async function credentials(
   run: CeremonyContext,
   login: CeremonyAuthConfig,
-  known: CachedPassword,
+  known: CachedCeremonyPassword,
 ): Promise<Credentials> {
   if (login.method === 'userpass') {
     const password = await known.get(run, login.username);

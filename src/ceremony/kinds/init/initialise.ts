@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { createExclusive, ignoreMissingFile, readFileWithLimit } from '../../../core/files/files.ts';
+import { createNewFile, ignoreMissingFile, readFileWithLimit } from '../../../core/files/files.ts';
 import type { InitResponse, Peer } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { decodeEncryptedShare, placeIssued } from '../../shares/save-issued.ts';
-import { type PgpKeysByHolder, requirePgpKey } from '../../shares/pgp-keys.ts';
+import { decodeEncryptedShare, writeIssuedShareFiles } from '../../shares/save-issued.ts';
+import { type PgpKeysByOwner, requirePgpKey } from '../../shares/pgp-keys.ts';
 import { slugifyPersonName } from '../../engine/script-schema.ts';
 import { type InitScript, ROOT_TOKEN_HOLDER_NAME } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
@@ -34,7 +34,7 @@ export async function readRootToken(script: InitScript, run: Pick<CeremonyContex
  * The one call whose reply exists only once. Its sink is on disk, exclusive and synced, before the call is made,
  * and the reply is in it before anybody looks at it. What it holds is encrypted to the custodians.
  */
-export function initialiseClusterStep(script: InitScript, keys: PgpKeysByHolder): CeremonyStep {
+export function initialiseClusterStep(script: InitScript, keys: PgpKeysByOwner): CeremonyStep {
   return {
     id: 'initialise',
     title: `${script.namespace === undefined ? 'initialise one peer' : `create the namespace ${script.namespace}`} with ${script.shares} key shares, threshold ${script.threshold}, ${script['insecure-plain-shares'] ? 'all IN PLAINTEXT, for testing only' : 'each encrypted to its custodian'}`,
@@ -69,7 +69,7 @@ export function initialiseClusterStep(script: InitScript, keys: PgpKeysByHolder)
               ? { rootTokenPgpKey: requirePgpKey(keys, ROOT_TOKEN_HOLDER_NAME).binaryBase64 }
               : {}),
           };
-      const sink = await createExclusive(join(run.folder, REPLY_FILE)).catch((error: unknown) => {
+      const sink = await createNewFile(join(run.folder, REPLY_FILE)).catch((error: unknown) => {
         // Left empty by an attempt whose call never left; `done` has seen that nothing is initialised.
         if (isQuorateError(error, 'file-exists')) return reopenEmpty(join(run.folder, REPLY_FILE));
         throw error;
@@ -136,7 +136,7 @@ async function issueFiles(
     ...one,
     content: plain ? new TextEncoder().encode(text) : decodeEncryptedShare(text, one.who, SHARES_COMPROMISED_HINT),
   }));
-  await placeIssued(run, issued);
+  await writeIssuedShareFiles(run, issued);
   if (!plain || run.events.some(({ event }) => event === 'exception')) return;
   await run.record({
     event: 'exception',
@@ -227,7 +227,7 @@ async function diagnoseFailedInit(peer: Peer, error: unknown): Promise<unknown> 
   });
 }
 
-async function reopenEmpty(path: string): ReturnType<typeof createExclusive> {
+async function reopenEmpty(path: string): ReturnType<typeof createNewFile> {
   const { open } = await import('node:fs/promises');
   const handle = await open(path, 'r+');
   const { size } = await handle.stat();

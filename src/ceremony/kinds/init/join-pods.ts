@@ -21,7 +21,7 @@ interface JoinOutcome {
  * Joins the empty pods among `peers` to the active pod, if there is one. Does nothing outside Kubernetes.
  * @throws QuorateError `cancelled`.
  */
-export async function joinEmptyPods(
+export async function joinEmptyPodsToRaft(
   run: CeremonyContext,
   peers: readonly Peer[] = run.cluster.peers,
 ): Promise<JoinOutcome> {
@@ -51,12 +51,12 @@ export async function joinEmptyPods(
  * Runs `unseal`, and meanwhile joins empty pods as soon as one pod is active, as retry_join would.
  * @throws as `unseal`; where that ends in `not-ready` after a failed join, the join's error.
  */
-export async function whileJoiningPods(run: CeremonyContext, unseal: () => Promise<void>): Promise<void> {
+export async function unsealWhileJoiningPodsToRaft(run: CeremonyContext, unseal: () => Promise<void>): Promise<void> {
   const finished = new AbortController();
   const reported = new Set<string>();
   const keepJoining = async (): Promise<QuorateError | undefined> => {
     for (;;) {
-      const { isComplete, failures } = await joinEmptyPods(run);
+      const { isComplete, failures } = await joinEmptyPodsToRaft(run);
       for (const { message } of failures) {
         if (!reported.has(message)) run.people.say(`  ${message}. Trying again.`);
         reported.add(message);

@@ -1,4 +1,4 @@
-import { applyReviewedWrites } from '../../plan/reviewed-writes.ts';
+import { applyScriptApiWrites } from '../../plan/reviewed-writes.ts';
 import type { PreflightContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireRaftLeader, withPeerSession, withActivePeerSession } from '../../cluster/active-node.ts';
 import { checkCeremonyLock } from '../../cluster/ceremony-lock.ts';
@@ -30,6 +30,6 @@ export function namespaceWritesStep(script: InitScript): CeremonyStep {
     who: 'administrator',
     // Each is compared with the server before it is made.
     done: () => false,
-    run: (run) => withActivePeerSession(run, (session) => applyReviewedWrites(run, session, writes)),
+    run: (run) => withActivePeerSession(run, (session) => applyScriptApiWrites(run, session, writes)),
   };
 }

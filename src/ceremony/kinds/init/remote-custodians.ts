@@ -2,14 +2,14 @@ import { type PreflightFinding, preflightNotice } from '../../preflight/findings
 import type { ApiWrite } from '../../plan/reviewed-writes.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
-import { REMOTE_CEREMONY_POLICY, buildTicketRoleWrites } from '../../remote/ticket-role.ts';
+import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleWrites } from '../../remote/ticket-role.ts';
 import type { CeremonyAuthConfig } from './auth-schema.ts';
 import type { InitScript } from './script.ts';
 
 /** The effects of `remote-custodians` in an init script. */
 
-export function listTicketRoleWrites(script: InitScript): readonly ApiWrite[] {
-  return script['remote-custodians'] === true ? buildTicketRoleWrites(CEREMONY_LOCK_LOCATION.mount) : [];
+export function listCustodianTokenRoleWrites(script: InitScript): readonly ApiWrite[] {
+  return script['remote-custodians'] === true ? buildCustodianTokenRoleWrites(CEREMONY_LOCK_LOCATION.mount) : [];
 }
 
 export function addRemoteCustodianPolicy(script: InitScript, login: CeremonyAuthConfig): CeremonyAuthConfig {
@@ -23,13 +23,16 @@ export function validateRemoteCustodians(script: InitScript): readonly string[] 
       'remote-custodians cannot be combined with namespace: the token role for custodians does not cover namespaces',
     ];
   }
-  return listTicketRoleWrites(script)
+  return listCustodianTokenRoleWrites(script)
     .filter(({ path }) => script['first-writes'].some((one) => one.path === path))
     .map(({ path }) => `first-writes: ${path} is also written by remote-custodians; remove one of the two`);
 }
 
 /** Custodians who are remote for the init will probably be remote for later ceremonies too. */
-export function warnIfTicketRoleMissing(script: InitScript, { remote }: PreflightContext): readonly PreflightFinding[] {
+export function warnIfCustodianTokenRoleMissing(
+  script: InitScript,
+  { remote }: PreflightContext,
+): readonly PreflightFinding[] {
   if (remote === undefined || script.namespace !== undefined || script['remote-custodians'] !== undefined) return [];
   return [
     preflightNotice(

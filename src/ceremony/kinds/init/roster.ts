@@ -6,7 +6,7 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { saveRosterWithRecord, ROSTER_FILE } from '../../roster/save.ts';
 import { parseRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { buildRosterEntries, readRecordedShareProofs } from '../../shares/collect-proofs.ts';
+import { buildRosterEntries, readRecordedShareDecryptions } from '../../shares/collect-proofs.ts';
 import type { InitScript } from './script.ts';
 
 /** The roster's first generation, from the custodians' proofs; `clusterId` is known once a peer is unsealed. */
@@ -22,7 +22,7 @@ export function buildInitialRoster(
     generation: 1,
     threshold: script.threshold,
     seal: recovery ? 'recovery' : 'shamir',
-    shares: [...buildRosterEntries(script.custodians, readRecordedShareProofs(run.events))],
+    shares: [...buildRosterEntries(script.custodians, readRecordedShareDecryptions(run.events))],
     previous: [],
   };
 }

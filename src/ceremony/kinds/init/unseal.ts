@@ -5,11 +5,11 @@ import { isFindingAccepted } from '../../preflight/findings.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
-import { selectUnsealTargets, waitForNamespaceStandbys } from '../../unseal/select-targets.ts';
+import { selectPeersToUnseal, waitForNamespaceStandbys } from '../../unseal/select-targets.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../../unseal/wait-for-peers.ts';
 import { getIssuedSharePath } from './initialise.ts';
-import { whileJoiningPods } from './join-pods.ts';
+import { unsealWhileJoiningPodsToRaft } from './join-pods.ts';
 import { buildInitialRoster } from './roster.ts';
 import type { InitScript } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
@@ -31,7 +31,7 @@ export function unsealNewClusterStep(script: InitScript): CeremonyStep {
       return true;
     },
     async run(run) {
-      await whileJoiningPods(run, () => unsealAll(run, script));
+      await unsealWhileJoiningPodsToRaft(run, () => unsealAll(run, script));
       await assertPodsOpen(run);
       await assertSameClusterId(run, run.cluster.peers);
     },
@@ -46,7 +46,7 @@ async function unsealAll(run: CeremonyContext, script: InitScript): Promise<void
     return;
   }
   assertShareCountsMatch(script, surveys);
-  const { sealed } = await selectUnsealTargets(run, surveys, { joining: true });
+  const { sealed } = await selectPeersToUnseal(run, surveys, { joining: true });
   const left = await unsealPeers(
     script['insecure-plain-shares'] ? withPlainShares(run, script) : withIssuedShares(run, script),
     sealed,

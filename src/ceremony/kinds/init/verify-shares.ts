@@ -1,5 +1,5 @@
 import type { CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { readRecordedShareProofs, collectDecryptionProofs } from '../../shares/collect-proofs.ts';
+import { readRecordedShareDecryptions, collectShareDecryptionProofs } from '../../shares/collect-proofs.ts';
 import { getIssuedSharePath } from './initialise.ts';
 import type { InitScript } from './script.ts';
 
@@ -13,7 +13,7 @@ export function verifyIssuedSharesStep(script: InitScript): CeremonyStep {
     title: `all ${script.shares} custodians decrypt their share and give its fingerprint`,
     who: 'custodians',
     done(run) {
-      const proofs = readRecordedShareProofs(run.events);
+      const proofs = readRecordedShareDecryptions(run.events);
       return script.custodians.every(({ name }) => proofs.has(name));
     },
     async run(run) {
@@ -24,7 +24,7 @@ export function verifyIssuedSharesStep(script: InitScript): CeremonyStep {
         single: script.shares === 1,
         generation: 1,
       }));
-      await collectDecryptionProofs(run, issued, () => readRecordedShareProofs(run.events));
+      await collectShareDecryptionProofs(run, issued, () => readRecordedShareDecryptions(run.events));
     },
   };
 }

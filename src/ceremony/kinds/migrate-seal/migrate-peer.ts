@@ -2,7 +2,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import type { SubmittedShare } from '../../shares/share-prompt.ts';
-import { promptUntilDone } from '../../cluster/manual-restart.ts';
+import { promptUntilManualStepVerified } from '../../cluster/manual-restart.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { getCurrentShareSet } from '../../quorum/share-set.ts';
 import { prefixWithPeerName } from '../../unseal/target-state.ts';
@@ -85,7 +85,7 @@ function isReady(look: SealMigrationStatus, { script: { from, to }, phase }: Mig
 async function instruct(run: CeremonyContext, peer: Peer, options: MigratePeerOptions): Promise<void> {
   const { script, phase } = options;
   for (const line of formatSealStanzas(script, phase)) run.people.say(line, { asIs: true });
-  await promptUntilDone(run, {
+  await promptUntilManualStepVerified(run, {
     say: formatSealChangeInstruction(script, phase, peer.name),
     task: { action: 'change-seal', peer: peer.name, seals: phase === 'before' ? 'both' : 'new' },
     why: async () => {

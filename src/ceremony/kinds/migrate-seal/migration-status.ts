@@ -20,7 +20,7 @@ export type SealMigrationStatus =
   | { readonly kind: 'open'; readonly type: string; readonly pending: boolean; readonly leads: boolean };
 
 /** The types of the seals. */
-export interface SealMigrationTypes {
+export interface OldAndNewSealTypes {
   readonly from: string;
   readonly to: string;
 }
@@ -83,7 +83,7 @@ export function isPeerOnNewSeal(
   run: Pick<CeremonyContext, 'events'>,
   { name }: Pick<Peer, 'name'>,
   look: SealMigrationStatus,
-  { from, to }: SealMigrationTypes,
+  { from, to }: OldAndNewSealTypes,
 ): boolean {
   if (look.kind !== 'open' || look.type !== to) return false;
   if (from !== to) return true;
@@ -99,7 +99,7 @@ export function areKeysUnderNewSeal(
   run: Pick<CeremonyContext, 'events'>,
   peer: Peer,
   look: SealMigrationStatus,
-  seals: SealMigrationTypes,
+  seals: OldAndNewSealTypes,
 ): boolean {
   if (look.kind !== 'open' || look.type !== seals.to || look.pending) return false;
   return seals.from !== seals.to || (look.leads && isPeerOnNewSeal(run, peer, look, seals));

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { mayContainSecret } from '../../../core/secret-detection.ts';
-import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, textLineSchema } from '../../engine/script-schema.ts';
+import { COMMON_SCRIPT_FIELDS, scriptFilePathSchema, singleLineTextSchema } from '../../engine/script-schema.ts';
 
 /** As `seal-status` names it: `shamir`, or the name in the seal stanza. */
 const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a seal type, such as shamir or pkcs11'));
@@ -33,7 +33,11 @@ export const migrateSealScriptSchema = v.strictObject({
   ),
   /** Where the snapshot from before the migration goes, and what becomes of it. */
   'snapshot': v.optional(
-    v.strictObject({ folder: v.optional(scriptFilePathSchema), kept: textLineSchema, destroyed: textLineSchema }),
+    v.strictObject({
+      folder: v.optional(scriptFilePathSchema),
+      kept: singleLineTextSchema,
+      destroyed: singleLineTextSchema,
+    }),
   ),
 });
 

@@ -5,7 +5,7 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import type { SubmittedShare } from '../../shares/share-prompt.ts';
 import { requestPeerRestart } from '../../cluster/manual-restart.ts';
 import { assertPeerSafeToStop, STEP_DOWN_TIMEOUT_MS, stepDownActiveNode } from '../../cluster/quorum-safety.ts';
-import { isFindingAccepted, toCheckFields } from '../../preflight/findings.ts';
+import { isFindingAccepted, serialisePreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { takeCeremonySnapshot } from '../../rotation/snapshot.ts';
@@ -22,7 +22,7 @@ import {
   isPeerOnNewSeal,
   fetchMigrationStatus,
   fetchClusterMigrationStatus,
-  type SealMigrationTypes,
+  type OldAndNewSealTypes,
   MIGRATION_STAGE_CHECK,
 } from './migration-status.ts';
 import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from './script.ts';
@@ -62,7 +62,7 @@ async function withHeldShares<T>(work: (kept: SubmittedShare[]) => Promise<T>): 
 }
 
 /** Whether the cluster's keys are under the new seal: a peer that has it in its configuration leads, or says so. */
-async function areMigrated(run: CeremonyContext, seals: SealMigrationTypes): Promise<boolean> {
+async function areMigrated(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<boolean> {
   const looks = await fetchClusterMigrationStatus(run);
   return looks.some(({ peer, look }) => areKeysUnderNewSeal(run, peer, look, seals));
 }
@@ -89,7 +89,7 @@ export function migrateStandbysStep(script: MigrateSealScript): CeremonyStep {
 }
 
 /** The one that is not over: first what an interruption has left shut, then a standby. Never the leader. */
-async function nextStandby(run: CeremonyContext, seals: SealMigrationTypes): Promise<Peer | undefined> {
+async function nextStandby(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<Peer | undefined> {
   const left = (await fetchClusterMigrationStatus(run)).filter(
     ({ peer, look }) => !isPeerOnNewSeal(run, peer, look, seals) && !(look.kind === 'open' && look.leads),
   );
@@ -146,7 +146,7 @@ export function stepDownStep(script: MigrateSealScript): CeremonyStep {
 /** Hours may have passed since the preflight, and the next action puts the keys under the new seal. */
 async function assertSealWorks(run: CeremonyContext, script: MigrateSealScript): Promise<void> {
   if (isFindingAccepted(run, NEW_SEAL_CHECK)) return;
-  for (const { code, ok, finding, mend } of (await checkTransitSeal(script, run)).map(toCheckFields)) {
+  for (const { code, ok, finding, mend } of (await checkTransitSeal(script, run)).map(serialisePreflightFinding)) {
     await run.record({ event: 'check', code, ok, finding, mend });
     if (!ok) throw new QuorateError('not-ready', finding, { hint: `${mend ?? ''} Then resume the ceremony.` });
   }
@@ -176,7 +176,7 @@ export function migrateRemainingPeersStep(script: MigrateSealScript): CeremonySt
 }
 
 /** Where both seals are of one type, an open one that has the old one still is restarted for the proof that follows. */
-async function listUnmigratedPeers(run: CeremonyContext, seals: SealMigrationTypes): Promise<readonly Peer[]> {
+async function listUnmigratedPeers(run: CeremonyContext, seals: OldAndNewSealTypes): Promise<readonly Peer[]> {
   const sameType = seals.from === seals.to;
   return (await fetchClusterMigrationStatus(run)).flatMap(({ peer, look }) =>
     (sameType ? look.kind === 'open' : isPeerOnNewSeal(run, peer, look, seals)) ? [] : [peer],

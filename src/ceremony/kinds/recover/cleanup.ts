@@ -2,13 +2,13 @@ import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { releaseCeremonyLock } from '../../cluster/ceremony-lock.ts';
 import { RotationOperation } from '../../rotation/operation.ts';
-import { selectRestorePeer, type RestorePlan } from '../restore/plan.ts';
+import { selectRestorePeer, type SnapshotRestorePlan } from '../restore/plan.ts';
 import { postRestoreCleanupStep } from '../restore/cleanup.ts';
 import type { RecoverScript } from './script.ts';
 import { type FailedRotation, readFailedRotation } from './failed-rotation.ts';
 
 /** Removes what the failed rotation has left in its snapshot. */
-export function cleanUpFailedRotationStep(script: RecoverScript, plan: RestorePlan): CeremonyStep {
+export function cleanUpFailedRotationStep(script: RecoverScript, plan: SnapshotRestorePlan): CeremonyStep {
   return postRestoreCleanupStep(plan, {
     title:
       "count restored root tokens, remove the failed rotation's ceremony lock and share backup, and report the lost data",

@@ -6,15 +6,15 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { filterRecordLines } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
 import { readRecord, createInvalidRecordError } from '../../record/read.ts';
-import { foundNoValidShares } from '../../rotation/attempt-state.ts';
-import type { RotationPurpose } from '../../rotation/operation.ts';
+import { didRotationLeaveNoValidShares } from '../../rotation/attempt-state.ts';
+import type { KeyRotationKind } from '../../rotation/operation.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import { type Roster, countShares } from '../../roster/schema.ts';
 import { readFileChunks } from '../../snapshot/inspect.ts';
-import { isSnapshotRestored, type RestorePlan } from '../restore/plan.ts';
+import { isSnapshotRestored, type SnapshotRestorePlan } from '../restore/plan.ts';
 import type { RecoverScript } from './script.ts';
 
-const PURPOSES: readonly RotationPurpose[] = ['rotate-root-key', 'rotate-recovery-key'];
+const PURPOSES: readonly KeyRotationKind[] = ['rotate-root-key', 'rotate-recovery-key'];
 
 /** What the record of the failed rotation says. */
 export interface FailedRotation {
@@ -28,7 +28,7 @@ export interface FailedRotation {
   /** RFC 3339, by the clock of the rotation's administrator. */
   readonly taken: string;
   readonly clusterId: string | undefined;
-  readonly purpose: RotationPurpose;
+  readonly purpose: KeyRotationKind;
   /** A seal of its own opens the cluster, and its shares are of the recovery key. */
   readonly opensItself: boolean;
   /** The generation of the shares that the rotation issued. */
@@ -38,7 +38,7 @@ export interface FailedRotation {
 }
 
 /** A recovery is a restore into an empty peer, of the snapshot that the rotation's record names. */
-export function createRecoveryPlan(script: RecoverScript): RestorePlan {
+export function createFailedRotationRestorePlan(script: RecoverScript): SnapshotRestorePlan {
   return {
     peer: script.peer,
     allowsNewServers: false,
@@ -124,7 +124,7 @@ export async function readFailedRotation(
     // Every new share of a root key is proved before the snapshot is taken; under such a seal there are none.
     opensItself: purpose === 'rotate-recovery-key' || issued === undefined,
     issued,
-    hopeless: foundNoValidShares(lines),
+    hopeless: didRotationLeaveNoValidShares(lines),
   };
 }
 

@@ -4,7 +4,7 @@ import type { PolicyRule } from '../../../vault/setup/resource.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { withPeerSession } from '../../cluster/active-node.ts';
-import { detectRotationPurpose, checkQuorumHasSshKeys, runRotationPreflight } from '../../rotation/preflight.ts';
+import { detectKeyRotationKind, checkQuorumHasSshKeys, runRotationPreflight } from '../../rotation/preflight.ts';
 import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
 import { type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
@@ -17,7 +17,7 @@ export async function runRestartPreflight(
 ): Promise<readonly PreflightFinding[]> {
   const surveys = await fetchClusterStatus(run);
   const target = script['to-version'];
-  const isShamir = detectRotationPurpose(surveys) === 'rotate-root-key';
+  const isShamir = detectKeyRotationKind(surveys) === 'rotate-root-key';
   // A restart needs no audit device. Its drill proves the shares, with or without a roster.
   const irrelevant = [
     'audit',

@@ -8,7 +8,7 @@ import {
   STEP_DOWN_TIMEOUT_MS,
   stepDownActiveNode,
 } from '../../cluster/quorum-safety.ts';
-import { isFindingAccepted, toCheckFields } from '../../preflight/findings.ts';
+import { isFindingAccepted, serialisePreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../../cluster/active-node.ts';
 import { acquireAndRecordLock } from '../../cluster/lock-steps.ts';
@@ -16,7 +16,7 @@ import { isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
 import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
-import { unsealRestartedPeer, findRestartProblem } from './unseal-restarted-peer.ts';
+import { unsealRestartedPeer, diagnoseRestartedPeer } from './unseal-restarted-peer.ts';
 import { isPeerRestarted, readPreRestartState, recordPeerStopping } from './progress.ts';
 import { verifyUnsealShares } from './verify-shares.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
@@ -115,7 +115,7 @@ export class RollingRestart {
     const isRestartedAlready =
       baseline !== undefined &&
       seal !== undefined &&
-      findRestartProblem(seal, baseline, script) === undefined &&
+      diagnoseRestartedPeer(seal, baseline, script) === undefined &&
       (seal.sealed ? !seal.recoverySeal : seal.version !== baseline.version);
     if (baseline === undefined || !isRestartedAlready) {
       if (isPeerUnsealed(survey)) {
@@ -136,7 +136,7 @@ export class RollingRestart {
 async function assertSealEncrypts(run: CeremonyContext): Promise<void> {
   const finding = await withActivePeerSession(run, checkSealCanEncrypt);
   if (finding.severity === 'note' || isFindingAccepted(run, finding.code)) return;
-  await run.record({ event: 'check', ...toCheckFields(finding) });
+  await run.record({ event: 'check', ...serialisePreflightFinding(finding) });
   if (!isErrorFinding(finding)) return;
   throw new QuorateError('not-ready', finding.message, {
     hint: 'Do not restart any peer: it would stay sealed. Restore access to the HSM or key service, then resume the ceremony.',

@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import {
   COMMON_SCRIPT_FIELDS,
   scriptFilePathSchema,
-  textLineSchema,
+  singleLineTextSchema,
   peerNameSchema,
   restartCommandSchema,
 } from '../../engine/script-schema.ts';
@@ -25,7 +25,11 @@ export const restartScriptSchema = v.strictObject({
   ),
   /** Where the snapshot from before an upgrade goes, and what becomes of it. */
   'snapshot': v.optional(
-    v.strictObject({ folder: v.optional(scriptFilePathSchema), kept: textLineSchema, destroyed: textLineSchema }),
+    v.strictObject({
+      folder: v.optional(scriptFilePathSchema),
+      kept: singleLineTextSchema,
+      destroyed: singleLineTextSchema,
+    }),
   ),
 });
 

@@ -25,7 +25,7 @@ interface Problem {
 }
 
 /** Describes how a restarted peer differs from the expected one. Such a peer gets no shares. */
-export function findRestartProblem(
+export function diagnoseRestartedPeer(
   seal: SealStatus,
   baseline: PreRestartState,
   script: Expectation,
@@ -110,7 +110,7 @@ async function waitForPeer(
   let lastWithoutProblem = Date.now();
   for (;;) {
     const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
-    const problem = seal && findRestartProblem(seal, baseline, script);
+    const problem = seal && diagnoseRestartedPeer(seal, baseline, script);
     if (problem === undefined) {
       if (seal !== undefined && (!seal.sealed || !seal.recoverySeal)) return seal;
       lastWithoutProblem = Date.now();

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import type { Secret } from '../../../core/secret.ts';
-import { createPieceRecipient } from '../../../wallet/backup/piece-transfer.ts';
-import { getBackupPiecePath, readBackupFile, type SignedBackupManifest } from '../../../wallet/backup/manifest.ts';
-import { identifyBackupPiece } from '../../../wallet/backup/passphrase-pieces.ts';
+import { createPassphrasePieceReceiver } from '../../../wallet/backup/piece-transfer.ts';
+import { getPassphrasePiecePath, readBackupFile, type SignedBackupManifest } from '../../../wallet/backup/manifest.ts';
+import { identifyPassphrasePieceOwner } from '../../../wallet/backup/passphrase-pieces.ts';
 import type { MpcNode } from '../../../wallet/shares/node-interfaces.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import type { RemoteCustodians } from '../../remote/custodians.ts';
@@ -24,7 +24,7 @@ const WANTED = 'the backup pieces';
 const FATAL_ERROR_CODES = new Set<string>(['terminal-needed', 'deadline-passed']);
 
 /** Fills `pieces` up to the backup's threshold. @throws QuorateError `ceremony-interrupted` when too few come. */
-export async function collectBackupPieces(
+export async function collectBackupPassphrasePieces(
   run: CeremonyContext,
   source: ShareBackupSource,
   pieces: Pieces,
@@ -57,7 +57,7 @@ async function collectHere(run: CeremonyContext, source: ShareBackupSource, piec
         peers: [],
         wanted: WANTED,
         holders: custodians.map(({ name }) => name),
-        issued: new Map(custodians.map(({ name }) => [name, join(source.folder, getBackupPiecePath(name))])),
+        issued: new Map(custodians.map(({ name }) => [name, join(source.folder, getPassphrasePiecePath(name))])),
       });
       if (given === null) return;
       who = given.who;
@@ -79,11 +79,11 @@ async function collectRemotely(
 ): Promise<void> {
   const { folder, signed, node } = source;
   const { threshold, custodians } = signed.manifest;
-  const { request, open } = await createPieceRecipient(node, signed);
+  const { request, open } = await createPassphrasePieceReceiver(node, signed);
   const messages = [];
   for (const { name, encrypted } of custodians) {
     try {
-      const bytes = await readBackupFile(folder, getBackupPiecePath(name), encrypted);
+      const bytes = await readBackupFile(folder, getPassphrasePiecePath(name), encrypted);
       messages.push({ holder: name, ciphertext: Buffer.from(bytes).toString('base64'), single: false });
     } catch (error) {
       // The other custodians may be enough, and this one can bring their file from another copy.
@@ -107,7 +107,7 @@ async function collectRemotely(
   });
 }
 
-/** Takes over `piece`. @returns its custodian. @throws QuorateError `share-duplicate`, and as `identifyBackupPiece`. */
+/** Takes over `piece`. @returns its custodian. @throws QuorateError `share-duplicate`, and as `identifyPassphrasePieceOwner`. */
 async function accept(
   run: CeremonyContext,
   source: ShareBackupSource,
@@ -116,7 +116,7 @@ async function accept(
   who: string | undefined,
 ): Promise<string> {
   try {
-    const { custodian, x } = identifyBackupPiece(source.signed.manifest, piece, who);
+    const { custodian, x } = identifyPassphrasePieceOwner(source.signed.manifest, piece, who);
     const { name, pgp, ssh } = custodian;
     if (pieces.has(name))
       throw new QuorateError('share-duplicate', `${name}'s piece of the backup passphrase was already submitted`);

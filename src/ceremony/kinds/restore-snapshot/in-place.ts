@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, EXIT, isNoResponseError, QuorateError } from '../../../core/errors.ts';
-import { writeExclusive } from '../../../core/files/files.ts';
+import { writeNewFile } from '../../../core/files/files.ts';
 import { writePath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
@@ -30,12 +30,12 @@ import { TEMPORARY_SERVER_CHECK_CODE, withOpenSnapshot } from '../../snapshot/re
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { verifyUnsealShares } from '../restart/verify-shares.ts';
-import { readLockTimestamp } from '../restore/lock-timestamp.ts';
+import { readCeremonyLockTimestamp } from '../restore/lock-timestamp.ts';
 import {
   isRestorePending,
   isSnapshotRestored,
   recordRestoreResult,
-  type RestorePlan,
+  type SnapshotRestorePlan,
   SNAPSHOT_UPLOAD_CHECK,
 } from '../restore/plan.ts';
 import { restartPeersWithStaleSealConfig, unsealRestoredPeers } from './rejoin-peers.ts';
@@ -60,7 +60,7 @@ const POLL_INTERVAL_MS = 500;
 
 export function inPlaceRestoreSteps(
   script: RestoreSnapshotScript,
-  plan: RestorePlan,
+  plan: SnapshotRestorePlan,
   held: InMemoryShares,
 ): readonly CeremonyStep[] {
   const steps: readonly CeremonyStep[] = [
@@ -116,7 +116,7 @@ async function confirmIfResumed(run: CeremonyContext): Promise<void> {
 async function prepareUnseal(
   run: CeremonyContext,
   script: RestoreSnapshotScript,
-  plan: RestorePlan,
+  plan: SnapshotRestorePlan,
   held: InMemoryShares,
 ): Promise<void> {
   const { snapshot } = await reloadChosenSnapshot(run, script);
@@ -141,7 +141,7 @@ async function saveCurrentState(run: CeremonyContext, script: RestoreSnapshotScr
   const live = await inspectSnapshot(readFileChunks(file), file);
   const seal = await (await requireActivePeer(run)).sealStatus({ signal: run.signal });
   const manifest = createSnapshotManifest(live, { cluster: run.cluster, seal, roster: run.roster });
-  await writeExclusive(`${file}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
+  await writeNewFile(`${file}${MANIFEST_SUFFIX}`, renderSnapshotManifest(manifest));
   const choice = await chooseSnapshot(run, script, live);
   await recordChosenSnapshot(run, choice, {
     [FORCED]: needsForcedRestore(choice.snapshot, live),
@@ -149,7 +149,7 @@ async function saveCurrentState(run: CeremonyContext, script: RestoreSnapshotScr
   });
 }
 
-async function restore(run: CeremonyContext, script: RestoreSnapshotScript, plan: RestorePlan): Promise<void> {
+async function restore(run: CeremonyContext, script: RestoreSnapshotScript, plan: SnapshotRestorePlan): Promise<void> {
   const wait = (isFresh: boolean): Promise<boolean> => waitUntilApplied(run, plan, isFresh);
   let isApplied = isRestorePending(run) && (await wait(false));
   for (let uploads = 0; !isApplied; uploads += 1) {
@@ -184,7 +184,7 @@ function recordSending(run: CeremonyContext, failure?: string, lockTime = ''): P
   });
 }
 
-async function send(run: CeremonyContext, plan: RestorePlan): Promise<void> {
+async function send(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<void> {
   const source = await plan.source(run);
   const closed = (await fetchClusterStatus(run, REQUEST_TIMEOUT_MS)).filter((one) => !isPeerUnsealed(one));
   if (closed.length > 0 && !isFindingAccepted(run, VOTERS_CHECK_CODE)) {
@@ -197,7 +197,7 @@ async function send(run: CeremonyContext, plan: RestorePlan): Promise<void> {
   const path = writePath(getRecordedSnapshotFacts(run)?.[FORCED] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot');
   const peer = await requireActivePeer(run);
   await withPeerSession(run, peer, async (session) => {
-    const lockTime = await readLockTimestamp(session);
+    const lockTime = await readCeremonyLockTimestamp(session);
     if (lockTime === undefined || !(await holdsCeremonyLock(run, session))) {
       throw new QuorateError('server-unsupported', 'an in-place restore cannot be verified without the ceremony lock', {
         hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
@@ -247,7 +247,7 @@ async function handleFailedUpload(
  * @param isFresh the token worked a moment ago, so that a denial shows that the snapshot has replaced it.
  * @returns false if the cluster goes on serving its own data.
  */
-async function waitUntilApplied(run: CeremonyContext, plan: RestorePlan, isFresh: boolean): Promise<boolean> {
+async function waitUntilApplied(run: CeremonyContext, plan: SnapshotRestorePlan, isFresh: boolean): Promise<boolean> {
   const source = await plan.source(run);
   const deadline = Date.now() + APPLY_TIMEOUT_MS;
   let unchangedSince = Date.now();
@@ -289,7 +289,7 @@ async function detectRestoreByLock(
   const before = String(findRecordedChecks(run.events, SNAPSHOT_UPLOAD_CHECK).at(-1)?.facts?.['lock']);
   let time: string | undefined;
   try {
-    time = await withPeerSession(run, peer, readLockTimestamp);
+    time = await withPeerSession(run, peer, readCeremonyLockTimestamp);
   } catch (error) {
     rethrowUnexpected(error);
     if (error.exit !== EXIT.denied) return undefined;

@@ -4,7 +4,7 @@ import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../../preflight/findings.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { runAuthenticatedChecks, checkPeersReachable } from '../../preflight/common-checks.ts';
-import { missingRules } from '../../../vault/auth/capabilities.ts';
+import { fetchMissingCapabilities } from '../../../vault/auth/capabilities.ts';
 import { checkRaftVoters } from '../../rotation/raft-voters.ts';
 import { chooseSnapshot, describeChosenSnapshot } from '../../snapshot/choose-snapshot.ts';
 import { inspectLiveSnapshot, SNAPSHOT_PATH } from '../../snapshot/download.ts';
@@ -110,7 +110,7 @@ async function checkCapability(
   needed: string,
 ): Promise<PreflightFinding> {
   const options = { reading: false, signal: run.signal };
-  const missing = await missingRules(session.inNamespace(''), [[path, needed]], options);
+  const missing = await fetchMissingCapabilities(session.inNamespace(''), [[path, needed]], options);
   if (missing.length === 0) return passedCheck('rights', `the token has the ${needed} capability on ${path}`);
   return failedCheck(
     'rights',

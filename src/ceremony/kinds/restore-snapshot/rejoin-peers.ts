@@ -2,7 +2,7 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { joinRaftCluster } from '../../../vault/raft/join.ts';
 import { recordAndShowNote } from '../../engine/manual-steps.ts';
-import { promptUntilDone, requestPeerRestart } from '../../cluster/manual-restart.ts';
+import { promptUntilManualStepVerified, requestPeerRestart } from '../../cluster/manual-restart.ts';
 import { waitForReplication } from '../../cluster/quorum-safety.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
@@ -18,7 +18,7 @@ import {
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { prefixWithPeerName } from '../../unseal/target-state.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
-import type { RestorePlan, RestoreSource } from '../restore/plan.ts';
+import type { SnapshotRestorePlan, SnapshotToRestore } from '../restore/plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;
@@ -42,7 +42,10 @@ function waitForAll(
 }
 
 /** The other peers join the restored one, or are unsealed again, and catch up. */
-export function rejoinPeersStep(plan: RestorePlan, { isInPlace }: { readonly isInPlace: boolean }): CeremonyStep {
+export function rejoinRaftPeersStep(
+  plan: SnapshotRestorePlan,
+  { isInPlace }: { readonly isInPlace: boolean },
+): CeremonyStep {
   return {
     id: 'peers',
     title: 'join every peer to the restored cluster, unseal it, and wait until it has caught up',
@@ -78,7 +81,7 @@ export function rejoinPeersStep(plan: RestorePlan, { isInPlace }: { readonly isI
 }
 
 async function startPeer(run: CeremonyContext, peer: Peer, hasData: boolean): Promise<void> {
-  await promptUntilDone(run, {
+  await promptUntilManualStepVerified(run, {
     say: hasData
       ? `Start the servers that are down: ${peer.name}.`
       : `Start the server of ${peer.name}, and no other, with a new empty data folder. It joins the restored cluster.`,
@@ -96,8 +99,8 @@ async function startPeer(run: CeremonyContext, peer: Peer, hasData: boolean): Pr
  */
 export async function restartPeersWithStaleSealConfig(
   run: CeremonyContext,
-  plan: RestorePlan,
-  { quorum, opensItself }: RestoreSource,
+  plan: SnapshotRestorePlan,
+  { quorum, opensItself }: SnapshotToRestore,
 ): Promise<void> {
   if (quorum === undefined || opensItself) return;
   const isOutdated = ({ state, seal }: PeerStatus): boolean =>
@@ -116,8 +119,8 @@ export async function restartPeersWithStaleSealConfig(
 /** Gives the snapshot's shares to every sealed peer. */
 export async function unsealRestoredPeers(
   run: CeremonyContext,
-  plan: RestorePlan,
-  source: RestoreSource,
+  plan: SnapshotRestorePlan,
+  source: SnapshotToRestore,
 ): Promise<void> {
   const sealed = (await survey(run, run.cluster.peers)).flatMap(({ peer, state, seal }) =>
     state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],

@@ -16,7 +16,7 @@ import { collectSnapshotShares } from '../../snapshot/shares.ts';
 import { unsealRestartedPeer } from '../restart/unseal-restarted-peer.ts';
 import { isPeerRestarted, recordPeerStopping } from '../restart/progress.ts';
 import { DEFAULT_RESTART_TIMEOUT_SECONDS } from '../restart/script.ts';
-import { type RestorePlan, SNAPSHOT_UPLOAD_CHECK } from '../restore/plan.ts';
+import { type SnapshotRestorePlan, SNAPSHOT_UPLOAD_CHECK } from '../restore/plan.ts';
 
 /**
  * Whether standbys must be restarted after a restore in place. OpenBao's serve reads since 2.5, and go on using the mounts
@@ -26,7 +26,7 @@ export const needsStandbyRestart = ({ flavour, version }: SealStatus, { peers }:
   flavour === 'openbao' && !isVersionOlderThan(version, '2.5') && peers.length > 1;
 
 /** Needs no login, because the restore may have replaced it. */
-export function restartStandbysStep(plan: RestorePlan, held: InMemoryShares): CeremonyStep {
+export function restartStandbysStep(plan: SnapshotRestorePlan, held: InMemoryShares): CeremonyStep {
   return {
     id: 'standbys',
     title: "OpenBao's standbys are restarted one at a time, so that they drop their old mounts and policies",

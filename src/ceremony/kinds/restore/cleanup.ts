@@ -7,7 +7,7 @@ import { requireActivePeer } from '../../cluster/active-node.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { listRootTokens } from '../../root-generation/tokens.ts';
 import { saveRosterWithRecord } from '../../roster/save.ts';
-import type { RestorePlan } from './plan.ts';
+import type { SnapshotRestorePlan } from './plan.ts';
 
 const ROOT_TOKENS_CHECK = 'root-tokens';
 
@@ -23,7 +23,7 @@ interface CleanupOptions {
 
 /** What came back with the snapshot and should not have, and what did not come back. */
 export function postRestoreCleanupStep(
-  plan: RestorePlan,
+  plan: SnapshotRestorePlan,
   { title, notes, cleanUps, mayReplaceRoster }: CleanupOptions,
 ): CeremonyStep {
   return {

@@ -1,15 +1,15 @@
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
-import { promptUntilDone } from '../../cluster/manual-restart.ts';
+import { promptUntilManualStepVerified } from '../../cluster/manual-restart.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { filterRecordLines } from '../../record/events.ts';
 import { waitForSnapshotApplied } from '../../snapshot/wait-for-restore.ts';
 import {
-  type ThrowawayInitialisation,
-  type ThrowawayKeys,
-  chooseThrowawayShareCount,
+  type PreRestoreInitialisation,
+  type PreRestoreInitKeys,
+  choosePreRestoreShareCount,
 } from '../../snapshot/throwaway-keys.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
@@ -17,8 +17,8 @@ import {
   selectRestorePeer,
   isSnapshotRestored,
   recordRestoreResult,
-  type RestorePlan,
-  type RestoreSource,
+  type SnapshotRestorePlan,
+  type SnapshotToRestore,
 } from './plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
@@ -32,7 +32,7 @@ const SELF_JOIN_MS = 6000;
 const POLL_INTERVAL_MS = 500;
 
 /** People lay the old data aside and start one peer with none; quorate sees that it is so. */
-export function startEmptyPeerStep(plan: RestorePlan): CeremonyStep {
+export function startEmptyPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
   return {
     id: 'empty',
     title: 'stop the peers that have data, set their data aside, and start one peer with an empty data folder',
@@ -54,7 +54,7 @@ export function startEmptyPeerStep(plan: RestorePlan): CeremonyStep {
       if (filterRecordLines(run.events, 'request').some(({ request }) => request === 'PUT sys/init')) {
         run.people.say(`  ${peer.name} holds only temporary data from the interrupted attempt, which can be deleted.`);
       }
-      await promptUntilDone(run, {
+      await promptUntilManualStepVerified(run, {
         say:
           `Start the server of ${peer.name}, and no other, with a new empty data folder. In the listener of its ` +
           `configuration, set http_read_timeout = "1h": by default, an upload of more than 30 s is cut off, and the ` +
@@ -72,12 +72,12 @@ function recordEmpty(run: CeremonyContext, { name }: Peer): Promise<void> {
   return run.record({ event: 'check', code: 'empty', ok: true, finding });
 }
 
-function sizeOf({ size }: RestoreSource): string {
+function sizeOf({ size }: SnapshotToRestore): string {
   return size < 1e6 ? 'less than 1 MB' : `${Math.round(size / 1e6)} MB`;
 }
 
 /** What is still in the way of an empty cluster of one peer. */
-async function whyNotEmpty(run: CeremonyContext, plan: RestorePlan): Promise<string | undefined> {
+async function whyNotEmpty(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<string | undefined> {
   const peer = selectRestorePeer(run, plan);
   const { opensItself } = await plan.source(run);
   const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
@@ -98,8 +98,8 @@ async function whyNotEmpty(run: CeremonyContext, plan: RestorePlan): Promise<str
 
 /** A cluster that lives for some seconds, so that it can be told to become the old one. */
 export function initialiseEmptyPeerStep(
-  plan: RestorePlan,
-  throwaway: ThrowawayInitialisation,
+  plan: SnapshotRestorePlan,
+  throwaway: PreRestoreInitialisation,
   check?: (run: CeremonyContext) => Promise<void>,
 ): CeremonyStep {
   return {
@@ -111,7 +111,7 @@ export function initialiseEmptyPeerStep(
       const peer = selectRestorePeer(run, plan);
       const { opensItself, quorum } = await plan.source(run);
       await check?.(run);
-      const size = chooseThrowawayShareCount(quorum);
+      const size = choosePreRestoreShareCount(quorum);
       await throwaway.initialise(run, peer, { size, opensItself });
       const facts = { status: 200, shares: size };
       await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
@@ -143,7 +143,7 @@ async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
 const hasData = ({ state }: PeerStatus): boolean => state !== 'uninitialised';
 
 /** The snapshot replaces everything that the peer holds, its seal too. */
-export function forceRestoreStep(plan: RestorePlan, throwaway: ThrowawayInitialisation): CeremonyStep {
+export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: PreRestoreInitialisation): CeremonyStep {
   return {
     id: 'restore',
     title: 'force-restore the snapshot on the peer, which restores its data, tokens and keys',
@@ -180,8 +180,8 @@ export function forceRestoreStep(plan: RestorePlan, throwaway: ThrowawayInitiali
 async function send(
   run: CeremonyContext,
   peer: Peer,
-  source: RestoreSource,
-  { session }: ThrowawayKeys,
+  source: SnapshotToRestore,
+  { session }: PreRestoreInitKeys,
 ): Promise<void> {
   const start = Date.now();
   await run.people.progress(`sending the snapshot to ${peer.name}`, () =>

@@ -10,7 +10,7 @@ const REQUEST_TIMEOUT_MS = 10_000;
  * Returns when the ceremony lock's entry was last written, by the server's clock; undefined if there is none.
  * @throws QuorateError `denied`, `sealed`, `server-error`.
  */
-export async function readLockTimestamp(session: PeerSession): Promise<string | undefined> {
+export async function readCeremonyLockTimestamp(session: PeerSession): Promise<string | undefined> {
   const path = `${CEREMONY_LOCK_LOCATION.mount}/data/${CEREMONY_LOCK_LOCATION.path}`;
   const reply = await session.inNamespace('').request('GET', path, undefined, { timeout: REQUEST_TIMEOUT_MS });
   if (reply.status === 404) return undefined;

@@ -5,10 +5,10 @@ import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../../quorum/share-set.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import type { Roster } from '../../roster/schema.ts';
-import type { Quorum } from '../../snapshot/inspect.ts';
+import type { ShareQuorum } from '../../snapshot/inspect.ts';
 
 /** The snapshot that a restore brings back. */
-export interface RestoreSource {
+export interface SnapshotToRestore {
   readonly path: string;
   /** `sha256:` and hexadecimal. */
   readonly digest: string;
@@ -20,14 +20,14 @@ export interface RestoreSource {
   /** It has an auto-unseal seal. */
   readonly opensItself: boolean;
   /** Of its shares. Undefined only with auto-unseal. */
-  readonly quorum: Quorum | undefined;
+  readonly quorum: ShareQuorum | undefined;
   /** Of its shares, where one is known. It becomes the cluster's roster. */
   readonly roster: Roster | undefined;
   readonly set: ShareSet;
 }
 
 /** How the kinds `restore-snapshot` and `recover` use the steps that they have in common. */
-export interface RestorePlan {
+export interface SnapshotRestorePlan {
   /** The peer that starts empty; the cluster's first one by default. */
   readonly peer?: string | undefined;
   readonly restartCommand?: string | undefined;
@@ -35,7 +35,7 @@ export interface RestorePlan {
   readonly allowsNewServers: boolean;
   /** Keeps the shares for the peers that are unsealed later. */
   readonly held?: InMemoryShares;
-  source(run: CeremonyContext): Promise<RestoreSource>;
+  source(run: CeremonyContext): Promise<SnapshotToRestore>;
 }
 
 const RESTORED = 'restored';
@@ -43,7 +43,10 @@ const RESTORED = 'restored';
 export const SNAPSHOT_UPLOAD_CHECK = 'restore-sending';
 
 /** Returns the peer that starts empty. @throws QuorateError `usage` when the cluster has no such peer. */
-export function selectRestorePeer(run: Pick<CeremonyContext, 'cluster'>, plan: Pick<RestorePlan, 'peer'>): Peer {
+export function selectRestorePeer(
+  run: Pick<CeremonyContext, 'cluster'>,
+  plan: Pick<SnapshotRestorePlan, 'peer'>,
+): Peer {
   const { peers, name } = run.cluster;
   const peer = plan.peer === undefined ? peers[0] : peers.find((one) => one.name === plan.peer);
   if (peer !== undefined) return peer;

@@ -5,13 +5,13 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { requireActivePeer, waitForActivePeer } from '../../cluster/active-node.ts';
 import { findRecordedChecks } from '../../record/events.ts';
 import { restartAndAwaitAutoUnseal } from '../../rotation/wait-for-auto-unseal.ts';
-import { describeQuorum, isSameQuorum, type Quorum } from '../../snapshot/inspect.ts';
+import { describeQuorum, isSameQuorum, type ShareQuorum } from '../../snapshot/inspect.ts';
 import { collectSnapshotShares, recordSnapshotDecrypted } from '../../snapshot/shares.ts';
-import { chooseThrowawayShareCount } from '../../snapshot/throwaway-keys.ts';
+import { choosePreRestoreShareCount } from '../../snapshot/throwaway-keys.ts';
 import { isPeerUnsealed, tryFetchSealStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
-import { selectRestorePeer, recordRestoreResult, type RestorePlan } from './plan.ts';
+import { selectRestorePeer, recordRestoreResult, type SnapshotRestorePlan } from './plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 const OLD_SEAL = 'old-seal';
@@ -24,7 +24,7 @@ const MAX_PROMPTS = 5;
  * Only a restart drops the throwaway key from the peer's memory (OpenBao 2.7.2: its seal status stays until then). Where
  * it then still is the throwaway peer, which the records of earlier versions may hide, `unsealRestartedPeer` is done anew.
  */
-export function restartRestoredPeerStep(plan: RestorePlan, bringBack: readonly CeremonyStep[]): CeremonyStep {
+export function restartRestoredPeerStep(plan: SnapshotRestorePlan, bringBack: readonly CeremonyStep[]): CeremonyStep {
   return {
     id: 'restart',
     title: "restart the peer, which then auto-unseals or waits for the snapshot's shares",
@@ -56,7 +56,7 @@ export function restartRestoredPeerStep(plan: RestorePlan, bringBack: readonly C
 }
 
 /** Has the peer restarted. @returns false when what opened itself is another cluster than the snapshot's. */
-async function opensAsOld(run: CeremonyContext, plan: RestorePlan): Promise<boolean> {
+async function opensAsOld(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
   const { clusterId } = await plan.source(run);
   // It seals itself for some seconds when it takes the snapshot, which must not pass for the restart.
@@ -71,7 +71,7 @@ async function opensAsOld(run: CeremonyContext, plan: RestorePlan): Promise<bool
  * Has the peer restarted where it was not yet. @returns false when it then has the throwaway seal.
  * @throws QuorateError `not-ready` when it has neither.
  */
-async function hasOldSeal(run: CeremonyContext, plan: RestorePlan, quorum: Quorum): Promise<boolean> {
+async function hasOldSeal(run: CeremonyContext, plan: SnapshotRestorePlan, quorum: ShareQuorum): Promise<boolean> {
   const peer = selectRestorePeer(run, plan);
   let why = await whyNotOldSeal(run, peer, quorum);
   for (let asked = 0; asked < MAX_PROMPTS; asked += 1) {
@@ -81,7 +81,7 @@ async function hasOldSeal(run: CeremonyContext, plan: RestorePlan, quorum: Quoru
     const isBack = async (): Promise<boolean> => (await whyNotOldSeal(run, peer, quorum)) === undefined;
     await requestPeerRestart(run, peer, say, { isBack, command: plan.restartCommand });
     const seal = await waitForSealStatus(run, peer);
-    const size = chooseThrowawayShareCount(quorum);
+    const size = choosePreRestoreShareCount(quorum);
     if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
     why = await whyNotOldSeal(run, peer, quorum);
   }
@@ -100,7 +100,7 @@ function waitForSealStatus({ signal }: CeremonyContext, peer: Peer): Promise<Sea
   });
 }
 
-async function whyNotOldSeal(run: CeremonyContext, peer: Peer, quorum: Quorum): Promise<string | undefined> {
+async function whyNotOldSeal(run: CeremonyContext, peer: Peer, quorum: ShareQuorum): Promise<string | undefined> {
   const seal = await tryFetchSealStatus(peer, { signal: run.signal, timeout: STATUS_TIMEOUT_MS });
   if (seal === undefined) return `${peer.name} is unreachable`;
   if (!seal.initialised) return `${peer.name} is not initialised: it was started with a different data folder`;
@@ -110,7 +110,7 @@ async function whyNotOldSeal(run: CeremonyContext, peer: Peer, quorum: Quorum): 
 }
 
 /** The old shares, each compared with the roster before it is sent. */
-export function unsealRestoredPeerStep(plan: RestorePlan): CeremonyStep {
+export function unsealRestoredPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
   return {
     id: 'unseal',
     title: "without auto-unseal, custodians submit the snapshot's shares, checked against the roster",
@@ -136,7 +136,7 @@ export function unsealRestoredPeerStep(plan: RestorePlan): CeremonyStep {
 }
 
 /** It is the cluster that was lost, and not another that these shares happen to open. */
-export function verifyClusterIdStep(plan: RestorePlan): CeremonyStep {
+export function verifyClusterIdStep(plan: SnapshotRestorePlan): CeremonyStep {
   return {
     id: 'identity',
     title: 'verify that the peer reports the original cluster id',

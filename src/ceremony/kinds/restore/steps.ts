@@ -1,7 +1,7 @@
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { ThrowawayInitialisation } from '../../snapshot/throwaway-keys.ts';
+import { PreRestoreInitialisation } from '../../snapshot/throwaway-keys.ts';
 import { startEmptyPeerStep, initialiseEmptyPeerStep, forceRestoreStep } from './empty-peer.ts';
-import type { RestorePlan } from './plan.ts';
+import type { SnapshotRestorePlan } from './plan.ts';
 import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } from './restart-and-unseal.ts';
 
 /**
@@ -9,10 +9,10 @@ import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } 
  * @param check runs before the peer is initialised, and may refuse.
  */
 export function restoreToEmptyPeerSteps(
-  plan: RestorePlan,
+  plan: SnapshotRestorePlan,
   check?: (run: CeremonyContext) => Promise<void>,
 ): readonly CeremonyStep[] {
-  const throwaway = new ThrowawayInitialisation();
+  const throwaway = new PreRestoreInitialisation();
   const load = [
     startEmptyPeerStep(plan),
     initialiseEmptyPeerStep(plan, throwaway, check),

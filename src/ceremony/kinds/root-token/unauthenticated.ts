@@ -5,12 +5,12 @@ import type { SharePromptOptions } from '../../shares/share-prompt.ts';
 import { isFindingAccepted } from '../../preflight/findings.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
-import { releaseAndRecordLock, acquireAndRecordLock, withoutAbortSignal } from '../../cluster/lock-steps.ts';
+import { releaseAndRecordLock, acquireAndRecordLock, createUninterruptibleContext } from '../../cluster/lock-steps.ts';
 import { readCeremonyLock, isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
-import { applyPlan, isPlanApplied } from '../../plan/apply.ts';
+import { applyRootTokenPlan, isRootTokenPlanApplied } from '../../plan/apply.ts';
 import type { RootTokenPlan } from '../../plan/schema.ts';
-import { getStartedNonce } from '../../quorum/operation-ownership.ts';
-import { recordAuditHashes } from '../../record/audit/audit-hmacs.ts';
+import { getStartedKeyOperationNonce } from '../../quorum/operation-ownership.ts';
+import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 import { findRecordedChecks, type RecordLine } from '../../record/events.ts';
 import {
   revokeUnexpectedRootTokens,
@@ -21,7 +21,7 @@ import {
 import { generateRootToken } from '../../root-generation/generate.ts';
 import {
   getBaselineRootAccessors,
-  isLastRootShareEvent,
+  isFinalGenerateRootShareEvent,
   recordRootTokenBaseline,
   recordRootTokenCount,
   ROOT_TOKENS_CHECK_CODE,
@@ -52,10 +52,10 @@ export async function recordServerTime(run: CeremonyContext): Promise<void> {
 }
 
 /** Whether the latest root token counted all others after the plan, and was then revoked. */
-export function isUnauthenticatedRunComplete({ events }: Pick<CeremonyContext, 'events'>): boolean {
+export function isUnauthenticatedCeremonyComplete({ events }: Pick<CeremonyContext, 'events'>): boolean {
   const counted = events.findLastIndex((one) => one.event === 'check' && one.code === ROOT_TOKENS_CHECK_CODE);
   const revoked = events.findLastIndex(({ event }) => event === 'token.revoked');
-  return events.findLastIndex(isLastRootShareEvent) < counted && counted < revoked;
+  return events.findLastIndex(isFinalGenerateRootShareEvent) < counted && counted < revoked;
 }
 
 /** Generates a root token, applies the plan with it, and revokes it. */
@@ -70,7 +70,9 @@ export async function generateRootAndApplyPlan(
     try {
       await useToken(asRoot, token, plan);
     } finally {
-      await releaseLock(withoutAbortSignal(asRoot), token.session).finally(() => revokeRootToken(asRoot, token));
+      await releaseLock(createUninterruptibleContext(asRoot), token.session).finally(() =>
+        revokeRootToken(asRoot, token),
+      );
     }
   } catch (error) {
     if (countUnexplainedShares(run.events) > 0) {
@@ -87,14 +89,14 @@ async function useToken(
   { session, accessor = '' }: ActiveRootToken,
   plan: RootTokenPlan,
 ): Promise<void> {
-  for (const nonce of run.events.flatMap((event) => getStartedNonce(event, 'root-token') ?? [])) {
-    await recordAuditHashes(run, { nonce }, () => session.at(session.peer));
+  for (const nonce of run.events.flatMap((event) => getStartedKeyOperationNonce(event, 'root-token') ?? [])) {
+    await recordAuditHmacs(run, { nonce }, () => session.at(session.peer));
   }
   const before = await countAndSweep(run, session, accessor);
   await lock(run, session);
-  if (!isPlanApplied(run, plan)) {
+  if (!isRootTokenPlanApplied(run, plan)) {
     await assertPlanFits(run, session, plan);
-    await applyPlan(run, session, plan);
+    await applyRootTokenPlan(run, session, plan);
   }
   const alive = await revokeUnexpectedRootTokens(run, session, new Set([...before, accessor]));
   await recordRootTokenCount(run, { before: before.size, left: alive - 1 });
@@ -125,10 +127,10 @@ function countUnexplainedShares(events: readonly RecordLine[]): number {
   let isPending = false;
   for (const one of events) {
     const isVoid = one.event === 'last-share.void' || (one.event === 'share.refused' && one.reason === 'shares-wrong');
-    if (isLastRootShareEvent(one)) count += 1;
+    if (isFinalGenerateRootShareEvent(one)) count += 1;
     else if (one.event === 'token.revoked' || (isVoid && isPending)) count = Math.max(0, count - 1);
     else if (one.event !== 'operation.starting') continue;
-    isPending = isLastRootShareEvent(one);
+    isPending = isFinalGenerateRootShareEvent(one);
   }
   return count;
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rethrowUnexpected, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer, PeerSession } from '../../../vault/cluster/peer.ts';
-import { promptUntilDone } from '../../cluster/manual-restart.ts';
+import { promptUntilManualStepVerified } from '../../cluster/manual-restart.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import {
   isPeerUnsealed,
@@ -106,7 +106,7 @@ async function stopByHand(run: CeremonyContext, standbys: readonly PeerStatus[])
   for (const { peer, seal } of standbys) {
     // A restart would unseal it again.
     const action = seal?.recoverySeal === true ? 'stop' : 'restart';
-    await promptUntilDone(run, {
+    await promptUntilManualStepVerified(run, {
       say: `${action === 'stop' ? 'Stop' : 'Restart'} the server of ${peer.name}, because Vault cannot seal a standby and too few peers are left to elect it.`,
       task: { action, peer: peer.name },
       why: async () =>

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { rethrowBug } from '../../../core/errors.ts';
+import { rethrowUnlessQuorateError } from '../../../core/errors.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import type { RecordEvent, RecordLine } from '../events.ts';
 import { allowsUnauthenticatedAccess } from '../../../vault/auth/unauthenticated-access.ts';
-import { isLegacyEndpoint, type EndpointPurpose } from '../../../vault/cluster/server-product.ts';
+import { isLegacyEndpoint, type ProductSpecificEndpointName } from '../../../vault/cluster/server-product.ts';
 import { fetchAuditHashes, type AuditHashes, HASH_TIMEOUT_MS } from '../../../vault/audit/hmacs.ts';
 
 /** What the log of an audit device has an HMAC of, where the record has the text itself. */
@@ -13,7 +13,7 @@ type AuditHashInput = { readonly nonce: string } | { readonly accessor: string }
  * The operation, or the root token, that an event shows to be this ceremony's own: it stands in audit logs as an HMAC.
  * Whoever unseals a server leaves nothing in its log.
  */
-export function findAuditHashInput(event: RecordEvent): AuditHashInput | undefined {
+export function findValuesForAuditHmac(event: RecordEvent): AuditHashInput | undefined {
   switch (event.event) {
     case 'request': {
       const { started, nonce } = event.actual;
@@ -42,7 +42,7 @@ interface Recording {
  * the record, and stops nothing.
  * @param open a login on a server that is open; what it opens is closed.
  */
-export async function recordAuditHashes(
+export async function recordAuditHmacs(
   run: Recording,
   text: AuditHashInput,
   open: () => PeerSession | Promise<PeerSession>,
@@ -62,16 +62,16 @@ export async function recordAuditHashes(
 
 /**
  * Records the HMACs of the reply that started an operation, where the server logs them in place of the nonce. Vault does
- * so for the operations that need a token, from 2.0 on. Like `recordAuditHashes`, it never stops a ceremony.
+ * so for the operations that need a token, from 2.0 on. Like `recordAuditHmacs`, it never stops a ceremony.
  */
-export async function recordResponseAuditHashes(
+export async function recordResponseAuditHmacs(
   run: Recording,
   session: PeerSession,
   {
     purpose,
     nonce,
     replyText,
-  }: { readonly purpose: EndpointPurpose; readonly nonce: string; readonly replyText: string },
+  }: { readonly purpose: ProductSpecificEndpointName; readonly nonce: string; readonly replyText: string },
 ): Promise<void> {
   const { peer } = session;
   if (!isLegacyEndpoint(await peer.endpoint(purpose))) return;
@@ -93,7 +93,7 @@ async function fetchWithTimeout<T>(
       session = await open();
       return await ask(session);
     } catch (error) {
-      rethrowBug(error);
+      rethrowUnlessQuorateError(error);
       if (error.code === 'denied') return { hashes: {}, missing: 'denied' };
       return { hashes: {}, missing: error.code === 'token-missing' ? 'no login' : 'no answer' };
     } finally {

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type AuditEntry, isRefusedRequest, formatClientName } from '../../../vault/audit/entry.ts';
 import { isRecord } from '../../../vault/responses/field-reader.ts';
-import { AuditOperationTracker } from './operation-tracker.ts';
+import { AuditedKeyOperationTracker } from './operation-tracker.ts';
 
 /** Ceremonies tell their nonce there: Vault 1 logs no call of a rotation itself. */
 const LOCK = 'ceremony-lock';
@@ -19,7 +19,7 @@ export interface AuditedRequest {
   readonly nonces: readonly string[];
   /**
    * Vault 2 logged the reply as one HMAC, and no field of the request. The HMAC of the reply to a start stands in `nonces`,
-   * for the start and for the shares that `AuditOperationTracker` assigns to it.
+   * for the start and for the shares that `AuditedKeyOperationTracker` assigns to it.
    */
   readonly opaque: boolean;
   /** The accessor of the token that it was made with, or that it revokes, in the same way. */
@@ -103,7 +103,7 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** What people do together, or what undoes it, by the path of a call that changes something. */
-export function classifyQuorumPath(path: string): string | undefined {
+export function classifyKeyOperationPath(path: string): string | undefined {
   return KINDS.find(([pattern]) => pattern.test(path))?.[1];
 }
 
@@ -128,7 +128,7 @@ export class AuditedRequestSet {
 
   /** In the order of their times. */
   sorted(): readonly AuditedRequest[] {
-    const tracker = new AuditOperationTracker();
+    const tracker = new AuditedKeyOperationTracker();
     return [...this.#byId.values()]
       .sort((a, b) => a.at - b.at)
       .map((call) => {
@@ -152,7 +152,7 @@ function mergeRequests(one: AuditedRequest, other: AuditedRequest): AuditedReque
 }
 
 /** The calls of one operation of a quorum, in their order. */
-export interface AuditedOperation {
+export interface AuditedKeyOperation {
   readonly kind: string;
   readonly calls: readonly AuditedRequest[];
 }
@@ -161,16 +161,20 @@ export interface AuditedOperation {
  * The quorum operations among these calls: those with one nonce belong together. Cancelling one gives nobody any power,
  * and is none.
  */
-export function groupQuorumOperations(calls: readonly AuditedRequest[]): readonly AuditedOperation[] {
+export function groupRequestsByKeyOperation(calls: readonly AuditedRequest[]): readonly AuditedKeyOperation[] {
   const groups = new Map<string, Set<AuditedRequest>>();
   for (const call of calls) {
     const took = call.answered || call.path.endsWith('/seal');
-    if (!took || call.refused || call.operation === 'delete' || classifyQuorumPath(call.path) === undefined) continue;
+    if (!took || call.refused || call.operation === 'delete' || classifyKeyOperationPath(call.path) === undefined)
+      continue;
     const group = new Set([...call.nonces.flatMap((nonce) => [...(groups.get(nonce) ?? [])]), call]);
     for (const { id, nonces } of group) for (const key of [id, ...nonces]) groups.set(key, group);
   }
   return [...new Set(groups.values())].map((group) => {
     const [first, ...rest] = group;
-    return { kind: classifyQuorumPath(first?.path ?? '') ?? '', calls: first === undefined ? [] : [first, ...rest] };
+    return {
+      kind: classifyKeyOperationPath(first?.path ?? '') ?? '',
+      calls: first === undefined ? [] : [first, ...rest],
+    };
   });
 }

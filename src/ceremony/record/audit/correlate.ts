@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import { type AuditedRequest, type AuditedOperation, groupQuorumOperations } from './audited-requests.ts';
+import { type AuditedRequest, type AuditedKeyOperation, groupRequestsByKeyOperation } from './audited-requests.ts';
 import {
   matchesAuditedRequest,
   isAfterCeremony,
@@ -39,7 +39,7 @@ export interface AuditLogCoverage {
 }
 
 /** A quorum operation in the logs that is not of the ceremony. */
-export interface UnrelatedQuorumOperation {
+export interface UnrelatedKeyOperation {
   readonly kind: string;
   readonly from: string;
   readonly to: string;
@@ -57,7 +57,7 @@ export interface UnrelatedQuorumOperation {
 export interface AuditCorrelation {
   readonly logs: readonly AuditLogCoverage[];
   readonly calls: readonly MatchedRequest[];
-  readonly others: readonly UnrelatedQuorumOperation[];
+  readonly others: readonly UnrelatedKeyOperation[];
 }
 
 const time = (at: number): string => new Date(at).toISOString();
@@ -137,7 +137,7 @@ export function correlateWithAuditLogs(
   records: readonly RecordedCeremony[],
 ): Omit<AuditCorrelation, 'logs'> {
   const found = match(ceremony, logged);
-  const left = groupQuorumOperations(logged).filter((operation) => !explains(ceremony, found, operation));
+  const left = groupRequestsByKeyOperation(logged).filter((operation) => !explains(ceremony, found, operation));
   const matches = left.length === 0 ? [] : records.map((one) => [one, match(one, logged)] as const);
   return {
     calls: [...found].map(([{ seq, peer, request, accessor }, { state, call }]) => ({
@@ -162,7 +162,7 @@ export function correlateWithAuditLogs(
 function explains(
   ceremony: RecordedCeremony,
   found: ReadonlyMap<RecordedRequest, Match>,
-  { calls }: AuditedOperation,
+  { calls }: AuditedKeyOperation,
 ): boolean {
   const { texts, unanswered } = ceremony;
   if (calls.some((call) => call.opaque && isAfterCeremony(ceremony, call))) return false;
@@ -177,7 +177,7 @@ function explains(
 
 const TAKES_SHARES = /\/(?:init|attempt|update|verify|unseal)$/;
 
-function describe({ kind, calls }: AuditedOperation): Omit<UnrelatedQuorumOperation, 'meanwhile' | 'ceremony'> {
+function describe({ kind, calls }: AuditedKeyOperation): Omit<UnrelatedKeyOperation, 'meanwhile' | 'ceremony'> {
   const who = calls.find((call) => call.who !== undefined)?.who;
   const address = calls.find(({ from }) => from !== undefined)?.from;
   const completed = calls.some((call) => call.completed || !TAKES_SHARES.test(call.path));

@@ -22,7 +22,7 @@ interface TrackedCall {
  * field of its request. It runs one operation of each kind at a time and refuses a share for any other nonce, so a share
  * belongs to the last operation of its kind that was started.
  */
-export class AuditOperationTracker {
+export class AuditedKeyOperationTracker {
   /** The HMACs of each operation's start, by kind of operation and log. */
   readonly #starts = new Map<string, readonly string[]>();
 

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { RecordLine } from '../events.ts';
-import { findAuditHashInput } from './audit-hmacs.ts';
+import { findValuesForAuditHmac } from './audit-hmacs.ts';
 import type { AuditedRequest } from './audited-requests.ts';
 import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hmacs.ts';
 
@@ -88,8 +88,8 @@ export function summariseRecordForAudit(lines: readonly RecordLine[]): RecordedC
       if (line.event !== 'operation.starting') return [];
       const next = lines
         .slice(index + 1)
-        .find((one) => one.event.startsWith('operation.') || findAuditHashInput(one) !== undefined);
-      const answered = next !== undefined && findAuditHashInput(next) !== undefined;
+        .find((one) => one.event.startsWith('operation.') || findValuesForAuditHmac(one) !== undefined);
+      const answered = next !== undefined && findValuesForAuditHmac(next) !== undefined;
       return answered ? [] : [{ after: times[index] ?? 0, at: times[index + 1] ?? times[index] ?? 0 }];
     }),
     texts,

@@ -1,16 +1,16 @@
-import { createVerifyFinding, type VerifyFinding } from '../finding.ts';
+import { createRecordFinding, type RecordVerificationFinding } from '../finding.ts';
 import type { RecordLine } from '../events.ts';
 import { formatCount } from '../../../core/text-layout.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
-import type { TimedAuditEntry } from '../../../vault/audit/parser.ts';
+import type { AuditEntryWithTimestamp } from '../../../vault/audit/parser.ts';
 import { type AuditLogInput, readAuditLogs } from '../../../vault/audit/read.ts';
 import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
-import { type AuditedRequest, AuditedRequestSet, classifyQuorumPath } from './audited-requests.ts';
+import { type AuditedRequest, AuditedRequestSet, classifyKeyOperationPath } from './audited-requests.ts';
 import { isWithinTimeWindow, type RecordedCeremony, summariseRecordForAudit } from './recorded-requests.ts';
 import {
   type AuditCorrelation,
   type AuditLogCoverage,
-  type UnrelatedQuorumOperation,
+  type UnrelatedKeyOperation,
   correlateWithAuditLogs,
 } from './correlate.ts';
 import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hmacs.ts';
@@ -26,7 +26,7 @@ export interface AuditVerificationOptions {
 }
 
 export interface AuditVerificationResult {
-  readonly findings: readonly VerifyFinding[];
+  readonly findings: readonly RecordVerificationFinding[];
   readonly audit: AuditCorrelation;
 }
 
@@ -41,9 +41,10 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
   // Quorum operations count at any time. Other calls that the record names may be made all day.
   const logged = new AuditedRequestSet(
     (call) =>
-      classifyQuorumPath(call.path) !== undefined || (isWithinTimeWindow(call, known.from, known.to) && isNamed(call)),
+      classifyKeyOperationPath(call.path) !== undefined ||
+      (isWithinTimeWindow(call, known.from, known.to) && isNamed(call)),
   );
-  const add = ({ entry }: TimedAuditEntry, file: string): void => {
+  const add = ({ entry }: AuditEntryWithTimestamp, file: string): void => {
     // A rekey in a server log has no audit entry to compare with.
     if (!isRekeyFromServerLog(entry)) logged.add(entry, file);
   };
@@ -72,10 +73,10 @@ export async function verifyAgainstAuditLogs(options: AuditVerificationOptions):
     ...ownedFindings(audit.others),
     ...audit.others.flatMap((one) => (one.ceremony === undefined ? [otherFinding(one, alone)] : [])),
   ];
-  return { audit, findings: findings.map(([severity, text]) => createVerifyFinding('audit-log', severity, text)) };
+  return { audit, findings: findings.map(([severity, text]) => createRecordFinding('audit-log', severity, text)) };
 }
 
-type AuditFinding = readonly [severity: VerifyFinding['severity'], text: string];
+type AuditFinding = readonly [severity: RecordVerificationFinding['severity'], text: string];
 
 /** Adds what a server says of the texts of which the record has no HMAC. */
 async function askForMissing(
@@ -201,14 +202,14 @@ function callFindings(
 }
 
 /** The records of other ceremonies are not verified here. */
-function ownedFindings(others: readonly UnrelatedQuorumOperation[]): AuditFinding[] {
+function ownedFindings(others: readonly UnrelatedKeyOperation[]): AuditFinding[] {
   const meanwhile = others.filter((one) => one.meanwhile);
   const ids = [...new Set(meanwhile.flatMap(({ ceremony }) => ceremony ?? []))];
   if (ids.length === 0) return [];
   return [['note', `other log entries belong to concurrent ceremonies; verify their records too: ${ids.join(', ')}`]];
 }
 
-function otherFinding(one: UnrelatedQuorumOperation, alone: boolean): AuditFinding {
+function otherFinding(one: UnrelatedKeyOperation, alone: boolean): AuditFinding {
   const who = one.who === undefined ? '' : ` by ${printable(one.who)}`;
   const address = one.address === undefined ? '' : ` from ${printable(one.address)}`;
   const result = one.completed === true ? 'completed' : 'not completed';

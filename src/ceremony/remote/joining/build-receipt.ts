@@ -1,18 +1,18 @@
 import { QuorateError } from '../../../core/errors.ts';
-import { type ShareIdentity, validateShareAgainstRoster } from '../../roster/validate-share.ts';
+import { type ShareRosterMatch, validateShareAgainstRoster } from '../../roster/validate-share.ts';
 import { parseRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { fingerprintShare, type Share } from '../../shares/share.ts';
-import { hashInvitation, hashInvitationScript } from '../invitation.ts';
-import type { ReceiptBody } from '../receipt.ts';
+import { hashCeremonyInvitation, hashInvitationScript } from '../invitation.ts';
+import type { CustodianReceiptBody } from '../receipt.ts';
 import type { CustodianTask } from '../custodian-task.ts';
 import type { ShareSubmissionResponses } from './submit-share.ts';
-import type { InvitationContext } from './verify-cluster.ts';
+import type { InvitationWithLocalCluster } from './verify-cluster.ts';
 import { sha256 } from '../../record/line-format.ts';
 
 /** The message that was issued to this custodian. @throws QuorateError `share-owner` when none was. */
 export function findOwnEncryptedShare(
-  joining: InvitationContext,
+  joining: InvitationWithLocalCluster,
 ): Extract<CustodianTask, { give: 'proof' }>['messages'][number] {
   const { task } = joining.invitation;
   const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
@@ -28,7 +28,7 @@ export function findOwnEncryptedShare(
  * @throws QuorateError `roster-invalid`, `share-owner`.
  */
 export function validateInvitationRoster(
-  { invitation, custodian }: InvitationContext,
+  { invitation, custodian }: InvitationWithLocalCluster,
   own: Roster | undefined,
 ): Roster {
   const { roster } = invitation;
@@ -62,30 +62,30 @@ function sameShares(one: Roster, other: Roster): boolean {
 
 /** Whose share it is, by the roster. @throws QuorateError as `validateShareAgainstRoster`: then nothing was sent. */
 export function validateOwnShare(
-  { custodian }: InvitationContext,
+  { custodian }: InvitationWithLocalCluster,
   share: Share,
   roster: Roster,
   others: readonly Roster[],
-): ShareIdentity & { readonly fingerprint: string } {
+): ShareRosterMatch & { readonly fingerprint: string } {
   const admission = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
   if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share in the roster has no fingerprint');
   return { ...admission, fingerprint: admission.fingerprint };
 }
 
 /** What the custodian signs, of a share that was given or shown. */
-export function buildShareReceipt(
-  joining: Pick<InvitationContext, 'invitation' | 'custodian'>,
+export function buildShareSubmissionReceipt(
+  joining: Pick<InvitationWithLocalCluster, 'invitation' | 'custodian'>,
   x: string,
   fingerprint: string,
   answers: ShareSubmissionResponses,
-): ReceiptBody {
+): CustodianReceiptBody {
   const { invitation, custodian } = joining;
   const { ceremony, step, task, round } = invitation;
   return {
     receipt: 1,
     ceremony,
     script: hashInvitationScript(invitation),
-    invitation: hashInvitation(invitation),
+    invitation: hashCeremonyInvitation(invitation),
     step: step.id,
     give: task.give,
     nonce: task.nonce,
@@ -99,12 +99,15 @@ export function buildShareReceipt(
 }
 
 /** What the custodian signs, of an issued share that they have decrypted. */
-export function buildProofReceipt(
-  joining: InvitationContext,
+export function buildShareDecryptionReceipt(
+  joining: InvitationWithLocalCluster,
   share: Share,
   message: Uint8Array,
   answers: ShareSubmissionResponses,
-): ReceiptBody {
+): CustodianReceiptBody {
   const { salt, sha256: fingerprint } = fingerprintShare(share);
-  return { ...buildShareReceipt(joining, share.x, fingerprint, answers), proof: { salt, ciphertext: sha256(message) } };
+  return {
+    ...buildShareSubmissionReceipt(joining, share.x, fingerprint, answers),
+    proof: { salt, ciphertext: sha256(message) },
+  };
 }

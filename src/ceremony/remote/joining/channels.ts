@@ -1,16 +1,16 @@
 import { unlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { rethrowUnexpected } from '../../../core/errors.ts';
-import type { KvMailbox } from '../mailbox.ts';
-import { listSharedFiles, readSharedFile, writeSharedFile } from '../exchange-folder.ts';
+import type { CeremonyKvMailbox } from '../mailbox.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile, writeExchangeFolderFile } from '../exchange-folder.ts';
 import { parseStatusMessage } from '../status-message.ts';
-import { InvitationInbox, type SignedInvitation } from './inbox.ts';
+import { CeremonyInvitationInbox, type SignedCeremonyInvitation } from './inbox.ts';
 
 /** A custodian's end of the channels to the administrator: a folder, and the cluster's mailbox. */
-export class CustodianChannels {
-  readonly inbox = new InvitationInbox();
+export class CustodianMessageChannels {
+  readonly inbox = new CeremonyInvitationInbox();
   /** Set once the custodian's ticket is decrypted. */
-  mailbox: KvMailbox | undefined;
+  mailbox: CeremonyKvMailbox | undefined;
   readonly #folder: string;
   readonly #readInvitations = new Set<string>();
   /** The keys of the sessions that write their status to the folder. */
@@ -22,13 +22,13 @@ export class CustodianChannels {
   }
 
   /** Whether the administrator writes to this folder, as opposed to one into which an invitation was only saved. */
-  sharesFolder({ session }: SignedInvitation): boolean {
+  sharesFolder({ session }: SignedCeremonyInvitation): boolean {
     return this.#folderSessions.has(session.key);
   }
 
   async poll(): Promise<void> {
-    for (const path of await listSharedFiles(this.#folder, '.invitation', '.status')) {
-      const text = this.#readInvitations.has(path) ? undefined : await readSharedFile(path);
+    for (const path of await listExchangeFolderFiles(this.#folder, '.invitation', '.status')) {
+      const text = this.#readInvitations.has(path) ? undefined : await readExchangeFolderFile(path);
       if (text === undefined || !this.inbox.add(text)) continue;
       const status = parseStatusMessage(text);
       if (status === undefined) this.#readInvitations.add(path);
@@ -38,7 +38,7 @@ export class CustodianChannels {
   }
 
   /** Sends a receipt or a request for a turn by every channel. @returns whether a channel took it. */
-  async send(invitation: SignedInvitation, file: string, line: string): Promise<boolean> {
+  async send(invitation: SignedCeremonyInvitation, file: string, line: string): Promise<boolean> {
     const isInFolder = this.sharesFolder(invitation) && (await this.#write(basename(file), line));
     const isInMailbox = (await this.mailbox?.submit(line)) === true;
     return isInFolder || isInMailbox;
@@ -51,7 +51,7 @@ export class CustodianChannels {
 
   async #write(name: string, line: string): Promise<boolean> {
     try {
-      this.#written.add(await writeSharedFile(this.#folder, name, line));
+      this.#written.add(await writeExchangeFolderFile(this.#folder, name, line));
       return true;
     } catch (error) {
       rethrowUnexpected(error);

@@ -1,6 +1,6 @@
-import type { LoadedScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
 import type { Roster, RosterEntry } from '../../roster/schema.ts';
-import type { Invitation } from '../invitation.ts';
+import type { CeremonyInvitation } from '../invitation.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../receipt.ts';
 
 /** What a custodian consents to. The text comes from the task, which decides where the share goes, not from the title. */
@@ -14,18 +14,18 @@ export function formatNameList(names: readonly string[]): string {
   return rest > 1 ? `${names.slice(0, MAX_LISTED_NAMES).join(', ')} and ${rest} more` : names.join(', ');
 }
 
-export function findRosterEntryByHolder(roster: Roster | undefined, holder: string): RosterEntry | undefined {
+export function findRosterEntryByCustodian(roster: Roster | undefined, holder: string): RosterEntry | undefined {
   return roster?.shares.find((entry) => entry.holder === holder);
 }
 
 /** Whether the invitation wants anything from this custodian. */
-export function isCustodianInvited({ task, roster }: Invitation, custodian: string): boolean {
+export function isCustodianInvited({ task, roster }: CeremonyInvitation, custodian: string): boolean {
   if (task.give === 'proof') return task.messages.some(({ holder }) => holder === custodian);
-  return findRosterEntryByHolder(roster, custodian) !== undefined;
+  return findRosterEntryByCustodian(roster, custodian) !== undefined;
 }
 
 /** Returns the purpose for which a share leaves the machine, or undefined if it stays there. */
-export function describeShareUse({ task, step, namespace }: Invitation): string | undefined {
+export function describeShareUse({ task, step, namespace }: CeremonyInvitation): string | undefined {
   switch (task.give) {
     case 'unseal':
       return `to unseal ${namespace === undefined ? formatNameList(task.peers) : `the namespace ${namespace}`}`;
@@ -47,20 +47,24 @@ export function describeShareUse({ task, step, namespace }: Invitation): string 
  * A rotation closes with two tests in a row: the new shares work, and the old ones do not. One question names both.
  * @returns the fingerprint of the old share, from the custodian's own roster, if this invitation is the first test.
  */
-export function findOldShareToTest(
-  invitation: Invitation,
-  { kind, script }: LoadedScript,
+export function findOldShareForRejectionTest(
+  invitation: CeremonyInvitation,
+  { kind, script }: LoadedCeremonyScript,
   ownRoster: Roster | undefined,
   custodian: string,
 ): string | undefined {
   if (!NEW_SHARE_TESTS.has(invitation.step.id)) return undefined;
   if (!kind.steps(script, new Map()).some(({ id }) => id === RETIRE_OLD_SHARES_STEP)) return undefined;
-  const old = findRosterEntryByHolder(ownRoster, custodian)?.fingerprint.sha256;
-  return old === findRosterEntryByHolder(invitation.roster, custodian)?.fingerprint.sha256 ? undefined : old;
+  const old = findRosterEntryByCustodian(ownRoster, custodian)?.fingerprint.sha256;
+  return old === findRosterEntryByCustodian(invitation.roster, custodian)?.fingerprint.sha256 ? undefined : old;
 }
 
 /** Whether the invitation is the second test, and wants exactly the old share that the question named. */
-export function isOldShareTest({ task, step, roster }: Invitation, custodian: string, oldShare: string): boolean {
+export function isOldShareRejectionTest(
+  { task, step, roster }: CeremonyInvitation,
+  custodian: string,
+  oldShare: string,
+): boolean {
   const isDrill = task.give === 'rotation' && task.use === 'drill' && step.id === RETIRE_OLD_SHARES_STEP;
-  return isDrill && findRosterEntryByHolder(roster, custodian)?.fingerprint.sha256 === oldShare;
+  return isDrill && findRosterEntryByCustodian(roster, custodian)?.fingerprint.sha256 === oldShare;
 }

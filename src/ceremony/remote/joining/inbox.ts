@@ -1,19 +1,19 @@
 import { isQuorateError } from '../../../core/errors.ts';
-import { type Invitation, parseInvitation, hashInvitationSession } from '../invitation.ts';
-import type { SessionSignature } from '../session-key.ts';
+import { type CeremonyInvitation, parseCeremonyInvitation, hashInvitationSessionFields } from '../invitation.ts';
+import type { CeremonySessionSignature } from '../session-key.ts';
 import { isFinalStatusMessage, parseStatusMessage, type CeremonyStatusMessage } from '../status-message.ts';
 
-export type SignedInvitation = Invitation & { readonly session: SessionSignature };
+export type SignedCeremonyInvitation = CeremonyInvitation & { readonly session: CeremonySessionSignature };
 
-export const isSignedInvitation = (invitation: Invitation): invitation is SignedInvitation =>
+export const isSignedCeremonyInvitation = (invitation: CeremonyInvitation): invitation is SignedCeremonyInvitation =>
   invitation.session !== undefined;
 
 /**
  * Keeps the latest invitation and status of each session, whichever channel brought them and in whichever order.
  * Anybody can create a session, so a session counts only after the custodian has compared its words.
  */
-export class InvitationInbox {
-  readonly #invitations = new Map<string, SignedInvitation>();
+export class CeremonyInvitationInbox {
+  readonly #invitations = new Map<string, SignedCeremonyInvitation>();
   readonly #statuses = new Map<string, CeremonyStatusMessage>();
 
   /** @returns whether the line is a signed invitation or status message. */
@@ -25,32 +25,32 @@ export class InvitationInbox {
       return true;
     }
     try {
-      const invitation = parseInvitation(line);
-      if (isSignedInvitation(invitation)) this.addInvitation(invitation);
-      return isSignedInvitation(invitation);
+      const invitation = parseCeremonyInvitation(line);
+      if (isSignedCeremonyInvitation(invitation)) this.addInvitation(invitation);
+      return isSignedCeremonyInvitation(invitation);
     } catch (error) {
       if (isQuorateError(error, 'invitation-invalid')) return false;
       throw error;
     }
   }
 
-  addInvitation(invitation: SignedInvitation): void {
-    const digest = hashInvitationSession(invitation);
+  addInvitation(invitation: SignedCeremonyInvitation): void {
+    const digest = hashInvitationSessionFields(invitation);
     const known = this.#invitations.get(digest)?.session.sequence ?? 0;
     if (invitation.session.sequence > known) this.#invitations.set(digest, invitation);
   }
 
   /** Returns the latest invitation of the same session. */
-  latest(invitation: SignedInvitation): SignedInvitation {
-    return this.#invitations.get(hashInvitationSession(invitation)) ?? invitation;
+  latest(invitation: SignedCeremonyInvitation): SignedCeremonyInvitation {
+    return this.#invitations.get(hashInvitationSessionFields(invitation)) ?? invitation;
   }
 
-  status({ session }: SignedInvitation): CeremonyStatusMessage | undefined {
+  status({ session }: SignedCeremonyInvitation): CeremonyStatusMessage | undefined {
     return this.#statuses.get(session.key);
   }
 
   /** Whether the invitation still wants shares, as far as any message says. */
-  isOpen(invitation: SignedInvitation): boolean {
+  isOpen(invitation: SignedCeremonyInvitation): boolean {
     const { sequence } = invitation.session;
     if (this.latest(invitation).session.sequence > sequence) return false;
     const status = this.status(invitation);
@@ -59,30 +59,30 @@ export class InvitationInbox {
   }
 
   /** Whether the administrator has confirmed this custodian's receipt for the invitation. */
-  hasReceived(invitation: SignedInvitation, custodian: string): boolean {
+  hasReceived(invitation: SignedCeremonyInvitation, custodian: string): boolean {
     const status = this.status(invitation);
     return status?.invitation === invitation.session.sequence && status.received.includes(custodian);
   }
 
-  hasTurn(invitation: SignedInvitation, custodian: string): boolean {
+  hasTurn(invitation: SignedCeremonyInvitation, custodian: string): boolean {
     const status = this.status(invitation);
     return status?.invitation === invitation.session.sequence && status.turns.includes(custodian);
   }
 
   /** Returns an invitation of the session that has resumed the same ceremony, if there is one. */
-  successor(invitation: SignedInvitation): SignedInvitation | undefined {
+  successor(invitation: SignedCeremonyInvitation): SignedCeremonyInvitation | undefined {
     const { ceremony, session } = invitation;
     return this.#newest((other) => other.ceremony === ceremony && other.session.started > session.started);
   }
 
   /** Returns an invitation of the session that started last, unless that session has ended. */
-  running(): SignedInvitation | undefined {
+  running(): SignedCeremonyInvitation | undefined {
     const newest = this.#newest(() => true);
     const status = newest && this.status(newest);
     return status !== undefined && isFinalStatusMessage(status) ? undefined : newest;
   }
 
-  #newest(matches: (invitation: SignedInvitation) => boolean): SignedInvitation | undefined {
+  #newest(matches: (invitation: SignedCeremonyInvitation) => boolean): SignedCeremonyInvitation | undefined {
     const found = [...this.#invitations.values()].filter(matches);
     return found.sort((a, b) => a.session.started.localeCompare(b.session.started)).at(-1);
   }

@@ -1,9 +1,14 @@
 import { unlink } from 'node:fs/promises';
 import { QuorateError } from '../../../core/errors.ts';
 import { ignoreMissingFile, readTextFile, replaceFile } from '../../../core/files/files.ts';
-import { toSignerName } from '../../record/participants.ts';
-import type { Invitation } from '../invitation.ts';
-import { parseReceipt, type ReceiptBody, serialiseReceiptBody, renderReceipt } from '../receipt.ts';
+import { toSignatureFileStem } from '../../record/participants.ts';
+import type { CeremonyInvitation } from '../invitation.ts';
+import {
+  parseCustodianReceipt,
+  type CustodianReceiptBody,
+  serialiseCustodianReceiptBody,
+  renderCustodianReceipt,
+} from '../receipt.ts';
 
 /**
  * What a custodian's machine remembers of one share that is asked for, so that being killed at any moment loses nothing:
@@ -14,22 +19,22 @@ type JournalState =
   /** It may have been given; the answer was not read. */
   | { readonly kind: 'sending' }
   /** The answer was read, and is not signed yet. */
-  | { readonly kind: 'answered'; readonly body: ReceiptBody }
-  | { readonly kind: 'done'; readonly line: string; readonly body: ReceiptBody };
+  | { readonly kind: 'answered'; readonly body: CustodianReceiptBody }
+  | { readonly kind: 'done'; readonly line: string; readonly body: CustodianReceiptBody };
 
-export interface ReceiptJournal {
+export interface CustodianReceiptJournal {
   /** Where the receipt is, or will be. */
   readonly file: string;
   /** @throws QuorateError `file-exists` when a receipt for something else is there. */
   read(): Promise<JournalState>;
   /** Before anything is sent. */
   sending(): Promise<void>;
-  answered(body: ReceiptBody): Promise<void>;
+  answered(body: CustodianReceiptBody): Promise<void>;
   /** @returns the receipt's line. */
-  done(body: ReceiptBody, signature: Uint8Array): Promise<string>;
+  done(body: CustodianReceiptBody, signature: Uint8Array): Promise<string>;
 }
 
-type ReceiptSubject = Pick<ReceiptBody, 'ceremony' | 'give' | 'nonce' | 'round'>;
+type ReceiptSubject = Pick<CustodianReceiptBody, 'ceremony' | 'give' | 'nonce' | 'round'>;
 
 /**
  * What a receipt counts for. An interrupted ceremony asks for the same in another invitation: whoever has given for the
@@ -40,11 +45,17 @@ function formatReceiptSubject({ ceremony, give, nonce, round }: ReceiptSubject):
 }
 
 /** The name of a custodian's receipt, the same for all invitations that ask for the same. */
-export function buildReceiptFileName({ ceremony, task, round }: Invitation, custodian: string): string {
-  return `${ceremony}-${task.give}-${task.nonce.slice(0, 8)}-${round}-${toSignerName(custodian)}.receipt`;
+export function buildCustodianReceiptFileName(
+  { ceremony, task, round }: CeremonyInvitation,
+  custodian: string,
+): string {
+  return `${ceremony}-${task.give}-${task.nonce.slice(0, 8)}-${round}-${toSignatureFileStem(custodian)}.receipt`;
 }
 
-export function createReceiptJournal(file: string, { ceremony, task, round }: Invitation): ReceiptJournal {
+export function createCustodianReceiptJournal(
+  file: string,
+  { ceremony, task, round }: CeremonyInvitation,
+): CustodianReceiptJournal {
   const subject = formatReceiptSubject({ ceremony, give: task.give, nonce: task.nonce, round });
   const pending = `${file}.pending`;
   return {
@@ -52,7 +63,7 @@ export function createReceiptJournal(file: string, { ceremony, task, round }: In
     async read() {
       const line = (await ignoreMissingFile(readTextFile(file)))?.trim();
       if (line !== undefined) {
-        const { body } = parseReceipt(line);
+        const { body } = parseCustodianReceipt(line);
         if (formatReceiptSubject(body) === subject) return { kind: 'done', line, body };
         throw new QuorateError(
           'file-exists',
@@ -64,12 +75,13 @@ export function createReceiptJournal(file: string, { ceremony, task, round }: In
       }
       const [of = '', text = ''] = ((await ignoreMissingFile(readTextFile(pending))) ?? '').split('\n');
       if (of !== subject) return { kind: 'nothing' };
-      return text === '' ? { kind: 'sending' } : { kind: 'answered', body: JSON.parse(text) as ReceiptBody };
+      return text === '' ? { kind: 'sending' } : { kind: 'answered', body: JSON.parse(text) as CustodianReceiptBody };
     },
     sending: () => replaceFile(pending, `${subject}\n`),
-    answered: (body) => replaceFile(pending, `${subject}\n${new TextDecoder().decode(serialiseReceiptBody(body))}`),
+    answered: (body) =>
+      replaceFile(pending, `${subject}\n${new TextDecoder().decode(serialiseCustodianReceiptBody(body))}`),
     async done(body, signature) {
-      const line = renderReceipt({ bytes: serialiseReceiptBody(body), signature });
+      const line = renderCustodianReceipt({ bytes: serialiseCustodianReceiptBody(body), signature });
       await replaceFile(file, `${line}\n`);
       await unlink(pending).catch(() => undefined);
       return line;

@@ -9,7 +9,7 @@ import { matchesShareFingerprint, type Share } from '../../shares/share.ts';
  * present the share of another cluster as a new one, and the next step would send it to this cluster's servers.
  * @throws QuorateError `invitation-invalid`.
  */
-export async function assertNewShare(
+export async function assertShareNotAlreadyHeld(
   home: string,
   share: Share,
   { cluster, ceremony }: { readonly cluster: string; readonly ceremony: string },

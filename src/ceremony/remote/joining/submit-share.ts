@@ -1,21 +1,21 @@
-import { QuorateError, rethrowBug } from '../../../core/errors.ts';
+import { QuorateError, rethrowUnlessQuorateError } from '../../../core/errors.ts';
 import type { Peer, SealStatus, PeerSession } from '../../../vault/cluster/peer.ts';
 import { AutoUnsealError } from '../../../vault/responses/auto-unseal-error.ts';
 import { withActivePeerSession } from '../../cluster/active-node.ts';
-import type { ShareResponse, QuorumOperationResult, QuorumOperation } from '../../quorum/operation.ts';
+import type { ShareSubmissionResponse, QuorumOperationResult, QuorumOperation } from '../../quorum/operation.ts';
 import { ServerKeyOperation } from '../../quorum/server-operation.ts';
 import type { Share } from '../../shares/share.ts';
 import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';
 import { createNamespacePeer } from '../../unseal/select-targets.ts';
-import type { ReceiptBody, ReceiptPeerResponse } from '../receipt.ts';
+import type { CustodianReceiptBody, CustodianReceiptPeerResponse } from '../receipt.ts';
 import type { CustodianTask } from '../custodian-task.ts';
-import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
+import { type InvitationWithLocalCluster, StaleInvitationError } from './verify-cluster.ts';
 
 /** Of a peer that wants no share. */
 const ALREADY_UNSEALED_REASON = 'the peer was already unsealed';
 
 /** What a receipt says of the servers' answers. */
-export type ShareSubmissionResponses = Pick<ReceiptBody, 'said' | 'issued' | 'encoded'>;
+export type ShareSubmissionResponses = Pick<CustodianReceiptBody, 'said' | 'issued' | 'encoded'>;
 
 /** What the share was for is no longer there; nothing was counted. */
 interface OperationGone {
@@ -29,7 +29,7 @@ interface OperationGone {
  *   no answer came, and `resumeShareSubmission` can find out what became of the share.
  */
 export async function submitCustodianShare(
-  joining: InvitationContext,
+  joining: InvitationWithLocalCluster,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const outcome = await submitShareOnce(joining, share);
@@ -38,7 +38,7 @@ export async function submitCustodianShare(
 }
 
 async function submitShareOnce(
-  joining: InvitationContext,
+  joining: InvitationWithLocalCluster,
   share: Share,
 ): Promise<ShareSubmissionResponses | OperationGone> {
   const { task } = joining.invitation;
@@ -59,9 +59,9 @@ async function submitShareOnce(
 /** A server's answer as a receipt has it. */
 function toReceiptResponse(
   { peer, request }: QuorumOperation,
-  answer: ShareResponse,
+  answer: ShareSubmissionResponse,
   nonce: string,
-): ReceiptPeerResponse {
+): CustodianReceiptPeerResponse {
   const place = { peer, request, ...(nonce === '' ? {} : { nonce }) };
   switch (answer.kind) {
     case 'counted':
@@ -102,7 +102,7 @@ function extractOperationOutput({ issued, encoded }: QuorumOperationResult): Omi
  * @throws QuorateError as `submitCustodianShare`, but `not-ready` only while no peer leads.
  */
 export async function resumeShareSubmission(
-  joining: InvitationContext,
+  joining: InvitationWithLocalCluster,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
   const { task } = joining.invitation;
@@ -131,7 +131,7 @@ export async function resumeShareSubmission(
 }
 
 async function submitToSealedPeers(
-  { cluster, signal }: InvitationContext,
+  { cluster, signal }: InvitationWithLocalCluster,
   task: Extract<CustodianTask, { give: 'unseal' }>,
   share: Share,
 ): Promise<ShareSubmissionResponses> {
@@ -151,13 +151,17 @@ async function submitToSealedPeers(
   return { said };
 }
 
-async function unsealOne(peer: Peer, share: Share, sealFailures: QuorateError[]): Promise<ReceiptPeerResponse> {
+async function unsealOne(
+  peer: Peer,
+  share: Share,
+  sealFailures: QuorateError[],
+): Promise<CustodianReceiptPeerResponse> {
   const refused = { peer: peer.name, request: `POST ${peer.unsealPath}`, answer: 'refused' } as const;
   let seal: SealStatus;
   try {
     seal = await peer.sealStatus();
   } catch (error) {
-    rethrowBug(error);
+    rethrowUnlessQuorateError(error);
     return { ...refused, why: truncateReason(error.message) };
   }
   if (!seal.sealed) return { ...refused, why: ALREADY_UNSEALED_REASON };
@@ -178,7 +182,7 @@ function createUnconfirmedError(peer: string, why: string): QuorateError {
   });
 }
 
-function createUnclearResponse(peer: string, request: string, why: string): ReceiptPeerResponse {
+function createUnclearResponse(peer: string, request: string, why: string): CustodianReceiptPeerResponse {
   return { peer, request, answer: 'unclear', why: truncateReason(why) };
 }
 

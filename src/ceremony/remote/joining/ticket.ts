@@ -5,8 +5,8 @@ import { Secret } from '../../../core/secret.ts';
 import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
-import { decodeMessageLine, parseJsonOrUndefined, encodeMessageLine } from '../line-encoding.ts';
-import { buildTicketRoleName, type WrappedTicket } from '../tickets.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from '../line-encoding.ts';
+import { buildCustodianTokenRoleName, type WrappedCustodianToken } from '../tickets.ts';
 
 /** A ticket's file: as it was handed over, and after its opening with the token itself. Mode 0600 in both. */
 
@@ -16,13 +16,13 @@ const wrapped = v.strictObject({ ceremony: v.string(), holder: v.string(), wrapp
 const opened = v.strictObject({ ceremony: v.string(), holder: v.string(), token: v.string() });
 
 /** The file's one line. */
-export function renderWrappedTicket(ticket: WrappedTicket): string {
-  return `${encodeMessageLine(KIND, JSON.stringify(ticket))}\n`;
+export function renderWrappedCustodianToken(ticket: WrappedCustodianToken): string {
+  return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
 }
 
 /** The line of a ticket that needs no unwrapping. */
-export function renderUnwrappedTicket(ticket: v.InferOutput<typeof opened>): string {
-  return `${encodeMessageLine(KIND, JSON.stringify(ticket))}\n`;
+export function renderUnwrappedCustodianToken(ticket: v.InferOutput<typeof opened>): string {
+  return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
 }
 
 /**
@@ -30,8 +30,8 @@ export function renderUnwrappedTicket(ticket: v.InferOutput<typeof opened>): str
  * pass off any message to this custodian as a ticket, such as their share, and a token is sent to the servers.
  * @throws QuorateError `invitation-invalid`.
  */
-export function parseUnwrappedTicket(plaintext: Secret, ceremony: string, custodian: string): Secret {
-  const found = parseJsonOrUndefined(decodeMessageLine(KIND, plaintext.exposeText()));
+export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string, custodian: string): Secret {
+  const found = parseJsonOrUndefined(decodePasteableMessage(KIND, plaintext.exposeText()));
   plaintext.wipe();
   if (v.is(opened, found) && found.ceremony === ceremony && found.holder === custodian) {
     return Secret.fromText(found.token);
@@ -51,7 +51,7 @@ export function parseUnwrappedTicket(plaintext: Secret, ceremony: string, custod
  * @throws QuorateError `ticket-opened` when somebody else has opened it, or it is not one that quorate has issued for
  *   this custodian and ceremony; `file-invalid`, `file-mode`.
  */
-export async function unwrapTicketFile(
+export async function unwrapCustodianTokenFile(
   peer: Peer,
   file: string,
   whose: { readonly ceremony: string; readonly custodian: string },
@@ -59,7 +59,7 @@ export async function unwrapTicketFile(
   const text = await readSecretFile(file);
   let found: unknown;
   try {
-    found = parseJsonOrUndefined(decodeMessageLine(KIND, text.exposeText()));
+    found = parseJsonOrUndefined(decodePasteableMessage(KIND, text.exposeText()));
   } finally {
     text.wipe();
   }
@@ -81,7 +81,7 @@ export async function unwrapTicketFile(
   const token = await unwrap(peer, found);
   const { ceremony, holder } = found;
   try {
-    await replaceFile(file, renderUnwrappedTicket({ ceremony, holder, token: token.exposeText() }));
+    await replaceFile(file, renderUnwrappedCustodianToken({ ceremony, holder, token: token.exposeText() }));
     return token;
   } catch (error) {
     token.wipe();
@@ -90,14 +90,14 @@ export async function unwrapTicketFile(
 }
 
 /** A look first: it tells who made the wrapping, and does not open it. */
-async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
+async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret> {
   const anonymous = peer.session();
   const wrapping = Secret.fromText(ticket.wrapped);
   try {
     const look = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrapping });
     if (look.status !== 200) throw createTicketUnwrapError('the response-wrapping token is no longer valid');
     const expected = endpointPath('tokenCreateRole', {
-      role_name: buildTicketRoleName(ticket.ceremony, ticket.holder),
+      role_name: buildCustodianTokenRoleName(ticket.ceremony, ticket.holder),
     });
     if (getResponseData(look)['creation_path'] !== expected || ticket.path !== expected) {
       throw createTicketUnwrapError('the wrapped token was not issued to you for this ceremony');

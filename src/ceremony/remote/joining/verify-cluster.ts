@@ -1,17 +1,17 @@
 import { QuorateError } from '../../../core/errors.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import type { LoadedScript } from '../../engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
 import { type PeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
-import type { Invitation } from '../invitation.ts';
+import type { CeremonyInvitation } from '../invitation.ts';
 
 /**
  * A custodian's own view: an invitation that they were handed, and the cluster as their own quorate.yaml describes it. Shares
  * go there and nowhere else.
  */
-export interface InvitationContext extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
-  readonly invitation: Invitation;
+export interface InvitationWithLocalCluster extends Pick<CeremonyContext, 'cluster' | 'signal' | 'login'> {
+  readonly invitation: CeremonyInvitation;
   /** The invitation's script, checked as any script is. */
-  readonly loaded: LoadedScript;
+  readonly loaded: LoadedCeremonyScript;
   readonly custodian: string;
 }
 
@@ -20,8 +20,8 @@ export interface InvitationContext extends Pick<CeremonyContext, 'cluster' | 'si
  * @throws QuorateError `invitation-invalid` for any other.
  */
 export function resolveInvitationNamespace(
-  { namespace }: Invitation,
-  { script, kind }: LoadedScript,
+  { namespace }: CeremonyInvitation,
+  { script, kind }: LoadedCeremonyScript,
   known: readonly string[],
 ): string | undefined {
   if (namespace === script.namespace) return namespace;
@@ -40,12 +40,12 @@ export function resolveInvitationNamespace(
  * certificates, of one cluster with the same id.
  * @throws QuorateError `cluster-mismatch`, `server-identity`.
  */
-export async function verifyInvitationCluster({
+export async function verifyClusterMatchesInvitation({
   invitation,
   cluster,
   signal,
   loaded,
-}: InvitationContext): Promise<readonly PeerStatus[]> {
+}: InvitationWithLocalCluster): Promise<readonly PeerStatus[]> {
   const meant = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
   if (meant !== cluster.name) {
     throw new QuorateError('cluster-mismatch', `the script is for ${meant}, not for ${cluster.name}`);

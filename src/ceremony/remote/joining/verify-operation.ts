@@ -8,15 +8,15 @@ import { RotationOperation } from '../../rotation/operation.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { describePeerState, type PeerStatus } from '../../cluster/peer-status.ts';
 import type { CustodianTask } from '../custodian-task.ts';
-import { type InvitationContext, StaleInvitationError } from './verify-cluster.ts';
+import { type InvitationWithLocalCluster, StaleInvitationError } from './verify-cluster.ts';
 
 /**
  * What the servers say of the operation that a custodian is invited to, compared with the script that they read.
  * @returns lines for the custodian.
  * @throws QuorateError `not-ready` when there is no such operation; `invitation-invalid` when it is not the script's.
  */
-export async function verifyInvitedOperation(
-  joining: InvitationContext,
+export async function verifyKeyOperationMatchesScript(
+  joining: InvitationWithLocalCluster,
   surveys: readonly PeerStatus[],
 ): Promise<readonly string[]> {
   const { task } = joining.invitation;
@@ -41,7 +41,7 @@ export async function verifyInvitedOperation(
 }
 
 async function checkRotation(
-  { loaded }: InvitationContext,
+  { loaded }: InvitationWithLocalCluster,
   task: Extract<CustodianTask, { give: 'rotation' }>,
   session: PeerSession,
 ): Promise<readonly string[]> {
@@ -77,7 +77,7 @@ async function checkRotation(
 }
 
 async function checkVerification(
-  { loaded }: InvitationContext,
+  { loaded }: InvitationWithLocalCluster,
   task: Extract<CustodianTask, { give: 'verification' }>,
   session: PeerSession,
 ): Promise<readonly string[]> {

@@ -9,20 +9,20 @@ import {
   parsePolicyRulePath,
   formatPlaceholderPath,
 } from '../path-patterns.ts';
-import { joinAccessSteps, type ObtainedCredential, type AccessStep } from '../access-steps.ts';
-import type { ModelledCredential, ClusterAccessModel } from '../cluster-model.ts';
-import { listReducedCredentials } from './reduced-credentials.ts';
+import { joinAccessSteps, type TokenWithAccessSteps, type AccessStep } from '../access-steps.ts';
+import type { SimulatedVaultToken, ClusterAccessModel } from '../cluster-model.ts';
+import { listTokensAfterPolicyRemoval } from './reduced-credentials.ts';
 import type { PolicyAttachmentLink, PolicyRemovalRequest } from './policy-removal-requests.ts';
 import { listPolicyAttachmentRoutes, type PolicyAttachmentRoute } from './policy-attachment-routes.ts';
 
 /** Editors with the same policies, which differ only in the values of their templates. */
 interface EditorClass {
   readonly mayAllow: (request: PolicyRemovalRequest) => boolean;
-  readonly editors: ObtainedCredential[];
+  readonly editors: TokenWithAccessSteps[];
 }
 
 interface Restricted {
-  readonly open: ObtainedCredential;
+  readonly open: TokenWithAccessSteps;
   routes?: readonly PolicyAttachmentRoute[];
   /** The number of its links that were breakable when it was last reduced. */
   breakable: number;
@@ -41,7 +41,7 @@ export class DenyRemovalSearch {
   /** The steps that break a link, by the link's id. */
   readonly #trails = new Map<string, readonly AccessStep[]>();
   /** Results of this class: their originals are reduced again, so they need not be. */
-  readonly #reduced = new WeakSet<ModelledCredential>();
+  readonly #reduced = new WeakSet<SimulatedVaultToken>();
   #hasChanged = false;
 
   constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator) {
@@ -49,7 +49,7 @@ export class DenyRemovalSearch {
     this.#evaluator = evaluator;
   }
 
-  add(open: ObtainedCredential): void {
+  add(open: TokenWithAccessSteps): void {
     const { credential } = open;
     if (this.#evaluator.isEditor(credential)) this.addEditor(open);
     if (this.#reduced.has(credential) || !this.#evaluator.isRestricted(credential)) return;
@@ -57,7 +57,7 @@ export class DenyRemovalSearch {
     this.#hasChanged = true;
   }
 
-  addEditor(editor: ObtainedCredential): void {
+  addEditor(editor: TokenWithAccessSteps): void {
     const { credential } = editor;
     const key = this.#evaluator.keyOf(credential);
     if (this.#editorKeys.has(key)) return;
@@ -70,7 +70,7 @@ export class DenyRemovalSearch {
   }
 
   /** Yields the reduced credentials that have become possible since the last call. */
-  *reduce(): Generator<ObtainedCredential> {
+  *reduce(): Generator<TokenWithAccessSteps> {
     if (!this.#hasChanged || this.#classes.size === 0) return;
     this.#hasChanged = false;
     const tried = new Set<string>();
@@ -85,7 +85,7 @@ export class DenyRemovalSearch {
       const breakable = entry.routes.flatMap(({ links }) => links).filter(canBreak).length;
       if (breakable === entry.breakable) continue;
       entry.breakable = breakable;
-      for (const remainder of listReducedCredentials(this.#world, credential, entry.routes, canBreak)) {
+      for (const remainder of listTokensAfterPolicyRemoval(this.#world, credential, entry.routes, canBreak)) {
         this.#reduced.add(remainder.credential);
         yield {
           credential: remainder.credential,
@@ -95,7 +95,7 @@ export class DenyRemovalSearch {
     }
   }
 
-  #listRelevantRoutes(credential: ModelledCredential): readonly PolicyAttachmentRoute[] {
+  #listRelevantRoutes(credential: SimulatedVaultToken): readonly PolicyAttachmentRoute[] {
     const usesTemplates = this.#evaluator.usesTemplates(credential);
     return listPolicyAttachmentRoutes(this.#world, credential).filter(({ kind, id }) =>
       kind === 'token' || kind === 'identity' ? this.#evaluator.speaking([id]).length > 0 : usesTemplates,
@@ -118,7 +118,7 @@ export class DenyRemovalSearch {
 }
 
 /** Rules out requests for all holders of some policies at once, so that thousands of holders are not asked one by one. */
-function createFilter(world: ClusterAccessModel, { token, identity }: ModelledCredential): EditorClass['mayAllow'] {
+function createFilter(world: ClusterAccessModel, { token, identity }: SimulatedVaultToken): EditorClass['mayAllow'] {
   const rules = [...token, ...identity]
     .flatMap((key) => world.policies.get(key)?.rules ?? [])
     .map((rule) => ({ rule, path: parsePolicyRulePath(rule.namespace + renderRuleForAnyEntity(rule).path) }));
@@ -136,7 +136,7 @@ function createFilter(world: ClusterAccessModel, { token, identity }: ModelledCr
 
 function findStep(
   evaluator: PolicyEvaluator,
-  editor: ModelledCredential,
+  editor: SimulatedVaultToken,
   request: PolicyRemovalRequest,
   effect: string,
 ): AccessStep | undefined {

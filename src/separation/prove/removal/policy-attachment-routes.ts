@@ -1,27 +1,27 @@
 import { listDirectoryGroups } from '../role-credentials.ts';
 import {
-  type ModelledCredential,
-  buildPolicyKeys,
+  type SimulatedVaultToken,
+  buildNamespacedPolicyNames,
   type NamespacedRole,
-  type PolicyKey,
-  buildPolicyKey,
+  type NamespacedPolicyName,
+  buildNamespacedPolicyName,
   type ClusterAccessModel,
 } from '../cluster-model.ts';
 import {
   type PolicyAttachmentLink,
-  linkEntityToAllPolicies,
-  linkEntityToPolicy,
-  linkGroupToParent,
-  linkGroupToPolicy,
-  linkMemberToGroup,
-  linkRoleToAllPolicies,
-  linkRoleToDefaultPolicy,
-  linkRoleToEntity,
-  linkRoleToPolicy,
-  linkToAliasValues,
-  linkToGroupValues,
-  linkToPolicy,
-  linkUserToDirectoryGroup,
+  buildEntityPolicyListLink,
+  buildEntityPolicyLink,
+  buildSubgroupLink,
+  buildGroupPolicyLink,
+  buildGroupMembershipLink,
+  buildRolePolicyListLink,
+  buildRoleDefaultPolicyLink,
+  buildRoleEntityLink,
+  buildRolePolicyLink,
+  buildAliasTemplateValuesLink,
+  buildGroupTemplateValuesLink,
+  buildPolicyExistenceLink,
+  buildUserDirectoryGroupLink,
   type NamespacedGroup,
 } from './policy-removal-requests.ts';
 
@@ -37,36 +37,36 @@ export interface PolicyAttachmentRoute {
 /** Lists the routes to a credential's policies, and to its entity's groups and aliases. */
 export function listPolicyAttachmentRoutes(
   world: ClusterAccessModel,
-  credential: ModelledCredential,
+  credential: SimulatedVaultToken,
 ): readonly PolicyAttachmentRoute[] {
   const { role, entity: known } = credential;
   // A token alone cannot log in again, and the server refuses it once its entity is deleted.
   const login =
-    role === undefined || known === undefined ? [] : [linkRoleToEntity(role, known.namespace, known.entity)];
+    role === undefined || known === undefined ? [] : [buildRoleEntityLink(role, known.namespace, known.entity)];
   const memberships = listMemberships(world, credential, login);
   const toPolicy = (
     kind: 'token' | 'identity',
-    key: PolicyKey,
+    key: NamespacedPolicyName,
     chains: readonly (readonly PolicyAttachmentLink[])[],
   ): PolicyAttachmentRoute[] =>
     (chains.length === 0 ? [[]] : chains).map((links) => ({
       kind,
       id: key,
-      links: [linkToPolicy(world, key), ...links],
+      links: [buildPolicyExistenceLink(world, key), ...links],
     }));
-  const identityChains = (key: PolicyKey): readonly (readonly PolicyAttachmentLink[])[] => [
-    ...(known !== undefined && buildPolicyKeys(known.namespace, known.entity.policies).includes(key)
+  const identityChains = (key: NamespacedPolicyName): readonly (readonly PolicyAttachmentLink[])[] => [
+    ...(known !== undefined && buildNamespacedPolicyNames(known.namespace, known.entity.policies).includes(key)
       ? [
           [
-            linkEntityToPolicy(known.namespace, known.entity, key),
-            linkEntityToAllPolicies(known.namespace, known.entity),
+            buildEntityPolicyLink(known.namespace, known.entity, key),
+            buildEntityPolicyListLink(known.namespace, known.entity),
             ...login,
           ],
         ]
       : []),
     ...memberships
-      .filter(({ placed }) => buildPolicyKeys(placed.namespace, placed.group.policies).includes(key))
-      .map(({ placed, links }) => [linkGroupToPolicy(placed, key), ...links]),
+      .filter(({ placed }) => buildNamespacedPolicyNames(placed.namespace, placed.group.policies).includes(key))
+      .map(({ placed, links }) => [buildGroupPolicyLink(placed, key), ...links]),
   ];
   const policies = [
     ...credential.token.flatMap((key) =>
@@ -81,12 +81,12 @@ export function listPolicyAttachmentRoutes(
     ...memberships.map(({ placed, links }): PolicyAttachmentRoute => ({
       kind: 'group',
       id: placed.group.id,
-      links: [...links, linkToGroupValues(placed)],
+      links: [...links, buildGroupTemplateValuesLink(placed)],
     })),
     ...known.entity.aliases.map((alias): PolicyAttachmentRoute => ({
       kind: 'alias',
       id: alias.id,
-      links: [linkToAliasValues(known.namespace, alias)],
+      links: [buildAliasTemplateValuesLink(known.namespace, alias)],
     })),
   ];
 }
@@ -99,7 +99,7 @@ interface Membership {
 /** One entry for each chain of groups, so a group that is reached in two ways appears twice. */
 function listMemberships(
   world: ClusterAccessModel,
-  { entity, group }: ModelledCredential,
+  { entity, group }: SimulatedVaultToken,
   login: readonly PolicyAttachmentLink[],
 ): readonly Membership[] {
   const climb = (
@@ -111,30 +111,34 @@ function listMemberships(
     ...world
       .parentGroups(placed.group.id)
       .filter((parent) => parent !== placed && !below.includes(parent))
-      .flatMap((parent) => climb(parent, [linkGroupToParent(placed, parent), ...links], [...below, placed])),
+      .flatMap((parent) => climb(parent, [buildSubgroupLink(placed, parent), ...links], [...below, placed])),
   ];
   const direct = [
     ...(entity === undefined ? [] : world.directGroups(entity.entity.id)),
     ...world.groups.filter((placed) => placed.group.id === group),
   ];
-  return direct.flatMap((placed) => climb(placed, [linkMemberToGroup(world, placed), ...login], []));
+  return direct.flatMap((placed) => climb(placed, [buildGroupMembershipLink(world, placed), ...login], []));
 }
 
 function listRoleChains(
   world: ClusterAccessModel,
   role: NamespacedRole,
-  key: PolicyKey,
+  key: NamespacedPolicyName,
 ): readonly (readonly PolicyAttachmentLink[])[] {
   const chainsFrom = (
     source: NamespacedRole,
     links: readonly PolicyAttachmentLink[],
   ): readonly (readonly PolicyAttachmentLink[])[] =>
-    buildPolicyKeys(source.namespace, source.policies).includes(key)
-      ? [[linkRoleToPolicy(source, key), linkRoleToAllPolicies(source), ...links]]
+    buildNamespacedPolicyNames(source.namespace, source.policies).includes(key)
+      ? [[buildRolePolicyLink(source, key), buildRolePolicyListLink(source), ...links]]
       : [];
   return [
     ...chainsFrom(role, []),
-    ...listDirectoryGroups(world, role).flatMap((group) => chainsFrom(group, [linkUserToDirectoryGroup(role, group)])),
-    ...(key === buildPolicyKey(role.namespace, 'default') && !role.noDefault ? [[linkRoleToDefaultPolicy(role)]] : []),
+    ...listDirectoryGroups(world, role).flatMap((group) =>
+      chainsFrom(group, [buildUserDirectoryGroupLink(role, group)]),
+    ),
+    ...(key === buildNamespacedPolicyName(role.namespace, 'default') && !role.noDefault
+      ? [[buildRoleDefaultPolicyLink(role)]]
+      : []),
   ];
 }

@@ -1,15 +1,15 @@
 import type { PolicyEvaluator } from '../policy-evaluator.ts';
 import type { Principal } from '../principals.ts';
-import type { ModelledCredential } from '../cluster-model.ts';
+import type { SimulatedVaultToken } from '../cluster-model.ts';
 
 /**
  * Indexes one cluster's principals by name and entity, because a person can remove a deny from one login with another.
  * @returns a function that lists the credentials of a principal's other logins that can edit policies, identities or roles.
  */
-export function indexPolicyEditors(
+export function indexWhoCanEditPolicies(
   principals: readonly Principal[],
   evaluator: PolicyEvaluator,
-): (principal: Principal) => readonly ModelledCredential[] {
+): (principal: Principal) => readonly SimulatedVaultToken[] {
   const listNames = ({ whom, credentials }: Principal): readonly string[] => [
     ...(whom.names ?? []),
     ...credentials.flatMap(({ entity }) => entity?.entity.id ?? []),

@@ -5,7 +5,7 @@ import {
   getPolicyName,
   getPolicyNamespace,
   type NamespacedRole,
-  type PolicyKey,
+  type NamespacedPolicyName,
   type ClusterAccessModel,
 } from '../cluster-model.ts';
 
@@ -76,7 +76,10 @@ function editAlias(namespace: string, { id }: Alias, parameters: readonly string
   ]);
 }
 
-export function linkToPolicy({ export: { flavour } }: ClusterAccessModel, key: PolicyKey): PolicyAttachmentLink {
+export function buildPolicyExistenceLink(
+  { export: { flavour } }: ClusterAccessModel,
+  key: NamespacedPolicyName,
+): PolicyAttachmentLink {
   const [base, name] = [`${getPolicyNamespace(key)}sys`, getPolicyName(key)];
   const listRequests = (): readonly PolicyRemovalRequest[] =>
     listPolicyCaseVariants(name, flavour).flatMap((spelling) => {
@@ -89,7 +92,10 @@ export function linkToPolicy({ export: { flavour } }: ClusterAccessModel, key: P
   return { id: `policy ${key}`, effect: `removes policy ${name}`, listRequests };
 }
 
-export function linkGroupToPolicy({ group, namespace }: NamespacedGroup, key: PolicyKey): PolicyAttachmentLink {
+export function buildGroupPolicyLink(
+  { group, namespace }: NamespacedGroup,
+  key: NamespacedPolicyName,
+): PolicyAttachmentLink {
   return {
     id: `group-policy ${group.id} ${key}`,
     effect: `removes policy ${getPolicyName(key)} from group ${group.name}`,
@@ -97,7 +103,7 @@ export function linkGroupToPolicy({ group, namespace }: NamespacedGroup, key: Po
   };
 }
 
-export function linkGroupToParent(
+export function buildSubgroupLink(
   member: NamespacedGroup,
   { group, namespace }: NamespacedGroup,
 ): PolicyAttachmentLink {
@@ -111,7 +117,7 @@ export function linkGroupToParent(
   };
 }
 
-export function linkMemberToGroup(
+export function buildGroupMembershipLink(
   world: ClusterAccessModel,
   { group, namespace }: NamespacedGroup,
 ): PolicyAttachmentLink {
@@ -138,7 +144,7 @@ export function linkMemberToGroup(
 }
 
 /** The values that a templated rule reads from a group: without them the rule is dropped. */
-export function linkToGroupValues({ group, namespace }: NamespacedGroup): PolicyAttachmentLink {
+export function buildGroupTemplateValuesLink({ group, namespace }: NamespacedGroup): PolicyAttachmentLink {
   return {
     id: `group-values ${group.id}`,
     effect: `changes the values that templates read from group ${group.name}`,
@@ -146,7 +152,7 @@ export function linkToGroupValues({ group, namespace }: NamespacedGroup): Policy
   };
 }
 
-export function linkToAliasValues(namespace: string, alias: Alias): PolicyAttachmentLink {
+export function buildAliasTemplateValuesLink(namespace: string, alias: Alias): PolicyAttachmentLink {
   return {
     id: `alias-values ${alias.id}`,
     effect: `changes the values that templates read from alias ${alias.name}`,
@@ -154,7 +160,11 @@ export function linkToAliasValues(namespace: string, alias: Alias): PolicyAttach
   };
 }
 
-export function linkEntityToPolicy(namespace: string, entity: ExportedEntity, key: PolicyKey): PolicyAttachmentLink {
+export function buildEntityPolicyLink(
+  namespace: string,
+  entity: ExportedEntity,
+  key: NamespacedPolicyName,
+): PolicyAttachmentLink {
   return {
     id: `entity-policy ${entity.id} ${key}`,
     effect: `removes policy ${getPolicyName(key)} from entity ${entity.name}`,
@@ -163,7 +173,7 @@ export function linkEntityToPolicy(namespace: string, entity: ExportedEntity, ke
 }
 
 /** A merge keeps the source entity's tokens and groups, and drops all of its policies. */
-export function linkEntityToAllPolicies(namespace: string, entity: ExportedEntity): PolicyAttachmentLink {
+export function buildEntityPolicyListLink(namespace: string, entity: ExportedEntity): PolicyAttachmentLink {
   return {
     id: `entity-policies ${entity.id}`,
     effect: `removes the policies of entity ${entity.name}`,
@@ -172,7 +182,7 @@ export function linkEntityToAllPolicies(namespace: string, entity: ExportedEntit
 }
 
 /** Without this link, the next login by the role creates an entity that has no policies and no groups. */
-export function linkRoleToEntity(
+export function buildRoleEntityLink(
   role: NamespacedRole,
   namespace: string,
   entity: ExportedEntity,
@@ -196,7 +206,7 @@ export function linkRoleToEntity(
   };
 }
 
-export function linkRoleToPolicy(role: NamespacedRole, key: PolicyKey): PolicyAttachmentLink {
+export function buildRolePolicyLink(role: NamespacedRole, key: NamespacedPolicyName): PolicyAttachmentLink {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => [
     write(path, ...POLICY_PARAMETERS),
@@ -210,7 +220,7 @@ export function linkRoleToPolicy(role: NamespacedRole, key: PolicyKey): PolicyAt
 }
 
 /** All of a role's policies at once. A directory's user can still log in when the server's entry is deleted. */
-export function linkRoleToAllPolicies(role: NamespacedRole): PolicyAttachmentLink {
+export function buildRolePolicyListLink(role: NamespacedRole): PolicyAttachmentLink {
   const path = getRoleApiPath(role);
   const listRequests = (): readonly PolicyRemovalRequest[] => {
     if (role.type === 'approle') return [remove(`${path}/policies`)];
@@ -219,7 +229,7 @@ export function linkRoleToAllPolicies(role: NamespacedRole): PolicyAttachmentLin
   return { id: `role-policies ${path}`, effect: `removes the policies of ${role.name}`, listRequests };
 }
 
-export function linkUserToDirectoryGroup(user: NamespacedRole, group: NamespacedRole): PolicyAttachmentLink {
+export function buildUserDirectoryGroupLink(user: NamespacedRole, group: NamespacedRole): PolicyAttachmentLink {
   return {
     id: `user-group ${getRoleApiPath(user)} ${group.name}`,
     effect: `removes ${user.name} from group ${group.name}`,
@@ -227,7 +237,7 @@ export function linkUserToDirectoryGroup(user: NamespacedRole, group: Namespaced
   };
 }
 
-export function linkRoleToDefaultPolicy(role: NamespacedRole): PolicyAttachmentLink {
+export function buildRoleDefaultPolicyLink(role: NamespacedRole): PolicyAttachmentLink {
   const path = DIRECTORY_AUTH_TYPES.has(role.type) ? `${role.namespace}auth/${role.mount}config` : getRoleApiPath(role);
   return {
     id: `role-default ${path}`,

@@ -1,13 +1,13 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { CAPABILITY_BITS } from '../../policy/parse.ts';
-import { predictNewEntity } from '../role-credentials.ts';
-import type { ModelledCredential, ResolvedEntity, ClusterAccessModel } from '../cluster-model.ts';
+import { predictEntityFromFirstLogin } from '../role-credentials.ts';
+import type { SimulatedVaultToken, ResolvedEntity, ClusterAccessModel } from '../cluster-model.ts';
 import type { PolicyAttachmentLink } from './policy-removal-requests.ts';
 import type { PolicyAttachmentRoute } from './policy-attachment-routes.ts';
 
 /** A credential after some of its links were broken. */
-export interface ReducedCredential {
-  readonly credential: ModelledCredential;
+export interface TokenAfterPolicyRemoval {
+  readonly credential: SimulatedVaultToken;
   readonly broken: readonly PolicyAttachmentLink[];
 }
 
@@ -16,12 +16,12 @@ export interface ReducedCredential {
  * a request needs at most two policies, one that allows it and one that adds sudo, and fewer other policies never
  * hinder it. So each such choice is kept while everything else is removed. Single links come first, for short reports.
  */
-export function listReducedCredentials(
+export function listTokensAfterPolicyRemoval(
   world: ClusterAccessModel,
-  credential: ModelledCredential,
+  credential: SimulatedVaultToken,
   routes: readonly PolicyAttachmentRoute[],
   canBreak: (link: PolicyAttachmentLink) => boolean,
-): readonly ReducedCredential[] {
+): readonly TokenAfterPolicyRemoval[] {
   const breakable = routes.filter(({ links }) => links.some(canBreak));
   const toPolicies = breakable.filter(({ kind }) => kind === 'token' || kind === 'identity');
   const withSudo = toPolicies.filter(({ id }) =>
@@ -57,17 +57,18 @@ export function listReducedCredentials(
 }
 
 function breakLinks(
-  credential: ModelledCredential,
+  credential: SimulatedVaultToken,
   routes: readonly PolicyAttachmentRoute[],
   broken: readonly PolicyAttachmentLink[],
-): ModelledCredential {
+): SimulatedVaultToken {
   const ids = new Set(broken.map(({ id }) => id));
   const isLost = (kind: PolicyAttachmentRoute['kind'], id: string): boolean => {
     const own = routes.filter((route) => route.kind === kind && route.id === id);
     return own.length > 0 && own.every(({ links }) => links.some((link) => ids.has(link.id)));
   };
   const reduceEntity = (known: ResolvedEntity): ResolvedEntity => {
-    if (credential.role !== undefined && isLost('entity', known.entity.id)) return predictNewEntity(credential.role);
+    if (credential.role !== undefined && isLost('entity', known.entity.id))
+      return predictEntityFromFirstLogin(credential.role);
     const groups = known.template.groups.filter(({ id }) => !isLost('group', id));
     const aliases = known.template.aliases.filter(({ id }) => !isLost('alias', id));
     return { ...known, template: { ...known.template, groups, aliases } };

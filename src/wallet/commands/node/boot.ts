@@ -2,14 +2,14 @@ import { dirname, resolve } from 'node:path';
 import * as v from 'valibot';
 import type { CommandContext } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readTextFile, writeExclusive } from '../../../core/files/files.ts';
+import { readTextFile, writeNewFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
-import type { NodeBootResult, MissingStateOptions } from '../../shares/boot.ts';
+import type { NodeBootResult, BootWithoutLocalStateOptions } from '../../shares/boot.ts';
 import {
   execWithShares,
   findWritableTmpfs,
   findNodeProgram,
-  serialiseShareHandover,
+  serialiseSharesForNodeProgram,
   assertFolderOnTmpfs,
 } from '../../shares/exec-with-shares.ts';
 import { defineCommand } from '../../../cli/command.ts';
@@ -21,7 +21,7 @@ import {
   type NodeOptionValues,
   type OpenedNodeKeys,
   openNodeKeys,
-  openNodeStore,
+  connectToNodeKvStore,
   getShareLocation,
   walletOptions,
 } from '../../cli/load-wallet.ts';
@@ -108,11 +108,11 @@ export const command = defineCommand({
       createBootAttempt(context, known, values, missing, certify),
     );
     report(context, exec, { wallet: name, node }, boot);
-    const bytes = serialiseShareHandover(name, node, boot.shares, tls);
+    const bytes = serialiseSharesForNodeProgram(name, node, boot.shares, tls);
     tls?.wipe();
     for (const { share } of boot.shares) share.fill(0);
     try {
-      if (output !== undefined) await writeExclusive(output, bytes);
+      if (output !== undefined) await writeNewFile(output, bytes);
       if (found === undefined) return undefined;
       await context.close();
       if (values.ready === true) await notifySystemdReady(context);
@@ -134,7 +134,7 @@ function createBootAttempt(
   context: CommandContext,
   known: ResolvedWallet,
   values: NodeOptionValues,
-  missing: MissingStateOptions,
+  missing: BootWithoutLocalStateOptions,
   certify: (signer: NodeSigner) => Promise<void>,
 ): () => Promise<NodeBootResult> {
   let keys: OpenedNodeKeys | undefined;
@@ -147,7 +147,7 @@ function createBootAttempt(
         context.output.warn(`${absent.message}; the node cannot take part in a share refresh. ${absent.hint ?? ''}`);
     }
     if (node === undefined) {
-      node = await openNodeStore(context, known, keys);
+      node = await connectToNodeKvStore(context, known, keys);
       await certify(keys.keys.signer);
     }
     const { bootNode } = await import('../../shares/boot.ts');
@@ -238,14 +238,14 @@ async function readMissingStateOptions(
   context: CommandContext,
   wallet: string,
   values: { readonly 'first-boot'?: boolean; readonly 'acknowledgements'?: string },
-): Promise<MissingStateOptions> {
+): Promise<BootWithoutLocalStateOptions> {
   const file = values.acknowledgements;
   if (file === undefined) return { firstBoot: values['first-boot'] === true };
   const text = await readTextFile(resolve(context.cwd, file), 64 << 20);
-  const { publishedStatementSchema } = await import('../../shares/epochs.ts');
+  const { publishedEpochStatementSchema } = await import('../../shares/epochs.ts');
   const schema = v.strictObject({
     wallet: v.literal(wallet),
-    stores: v.record(v.string(), v.array(publishedStatementSchema)),
+    stores: v.record(v.string(), v.array(publishedEpochStatementSchema)),
   });
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (!result.success) {

@@ -10,7 +10,7 @@ import { publishBackupReport } from '../../shares/confirm-and-retire.ts';
 import {
   loadBackupPlan,
   nodeCommandOptions,
-  openMpcNode,
+  loadMpcNodeAndLogIn,
   walletArgument,
   warnIfBackupOnSameDisk,
 } from '../../cli/open-node.ts';
@@ -51,7 +51,7 @@ export const command = defineCommand({
         hint: 'Specify --to DIR, or list folders under "copies:" in the node\'s backup settings.',
       });
     }
-    const node = await openMpcNode(context, known, values);
+    const node = await loadMpcNodeAndLogIn(context, known, values);
     const { report, copies } = await node.state.exclusively(async () => {
       const made = await ensureBackupCopies(
         known.wallet,

@@ -7,15 +7,15 @@ import { mayContainSecret } from '../../../core/secret-detection.ts';
 import { manualConfirmationSchema, type Wallet } from '../../shares/epochs.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
 import type { MpcNode } from '../../shares/node-interfaces.ts';
-import { confirmEpoch, type SubmittedEvidence } from '../../shares/confirm-and-retire.ts';
+import { confirmEpoch, type TestSignatureOrManualConfirmation } from '../../shares/confirm-and-retire.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
 import {
   parseWaitDeadline,
-  runRefreshUntilSettled,
+  runShareRefreshUntilDone,
   reportRefreshProgress,
   waitForEpochOption,
 } from './refresh-loop.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
 import { parseEpoch } from './staging-output.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
@@ -59,7 +59,7 @@ export const command = defineCommand({
     const epoch = parseEpoch(values.epoch);
     const until = parseWaitDeadline(values.wait);
     const known = await resolveNodeWallet(context, name, values);
-    const node = await openMpcNode(context, known, values);
+    const node = await loadMpcNodeAndLogIn(context, known, values);
     if (offered === undefined) return showState(context, known.wallet, node);
     const confirmed = await confirmEpoch(known.wallet, node, offered, epoch);
     const { evidence } = confirmed;
@@ -67,7 +67,7 @@ export const command = defineCommand({
       evidence.type === 'signature'
         ? `the ${evidence.algorithm} signature is valid`
         : 'by manual decision, without evidence';
-    const progress = await runRefreshUntilSettled(context, known, node, until, {
+    const progress = await runShareRefreshUntilDone(context, known, node, until, {
       done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
     });
     const exit = reportRefreshProgress(context, known, node, progress, confirmed);
@@ -75,7 +75,7 @@ export const command = defineCommand({
   },
 });
 
-function readOffered(values: OptionValues<typeof options>): SubmittedEvidence | undefined {
+function readOffered(values: OptionValues<typeof options>): TestSignatureOrManualConfirmation | undefined {
   const { signature, as: by, reason } = values;
   if (values['without-evidence'] !== true) {
     if ((by ?? reason) !== undefined) throw new QuorateError('usage', '--as and --reason require --without-evidence');

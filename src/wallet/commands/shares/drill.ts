@@ -7,13 +7,13 @@ import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
 import { readBackupDrills, recordBackupDrill } from '../../backup/drill.ts';
 import {
   findCorruptBackupFiles,
-  getBackupPiecePath,
+  getPassphrasePiecePath,
   readBackupFile,
   readBackupManifest,
   type SignedBackupManifest,
   verifyBackupManifest,
 } from '../../backup/manifest.ts';
-import { findBackupCustodian, identifyBackupPiece } from '../../backup/passphrase-pieces.ts';
+import { findBackupCustodian, identifyPassphrasePieceOwner } from '../../backup/passphrase-pieces.ts';
 import { buildWalletFromConfig } from '../../shares/wallet-from-config.ts';
 
 const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
@@ -83,13 +83,13 @@ async function drill(
   }
   announceGpgPrompt(context, { owner: custodian.name, object: 'the backup piece' });
   const piece = await gpg.decrypt(
-    await readBackupFile(folder, getBackupPiecePath(custodian.name), custodian.encrypted),
+    await readBackupFile(folder, getPassphrasePiecePath(custodian.name), custodian.encrypted),
     {
       signal,
     },
   );
   try {
-    identifyBackupPiece(signed.manifest, piece, custodian.name);
+    identifyPassphrasePieceOwner(signed.manifest, piece, custodian.name);
   } finally {
     piece.wipe();
   }

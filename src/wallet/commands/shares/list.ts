@@ -2,13 +2,13 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { collectStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
-import { type WalletAdvice, computeWalletStatus } from '../../shares/status.ts';
+import { collectEpochStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
+import { type WalletStatusWarning, computeWalletStatus } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { exitStatusForStoreErrors, openNodeStores, createOperatorSessionCache } from './operator-sessions.ts';
+import { exitStatusForStoreErrors, connectToNodeKvStores, createOperatorSessionCache } from './operator-sessions.ts';
 import {
   loadConfiguredWallet,
-  type SharedClusterGroups,
+  type NodesSharingClusters,
   formatSharedClusterWarnings,
   walletOptions,
 } from '../../cli/load-wallet.ts';
@@ -23,10 +23,10 @@ interface WalletSummary {
   readonly committed: number;
   readonly next?: number;
   readonly settled: boolean;
-  readonly advice: readonly WalletAdvice['code'][];
+  readonly advice: readonly WalletStatusWarning['code'][];
   /** Nodes whose store was not reached. */
   readonly away: readonly string[];
-  readonly sharedRoot: SharedClusterGroups;
+  readonly sharedRoot: NodesSharingClusters;
 }
 
 /** `quorate shares list`: the wallets of quorate.yaml, and the epoch of each. */
@@ -48,8 +48,8 @@ export const command = defineCommand({
     const reasons: string[] = [];
     const lineOf = async (name: string): Promise<WalletSummary> => {
       const known = await loadConfiguredWallet(context, name, values);
-      const { reached, shared } = await openNodeStores(context, known, loginAt);
-      const gathered = await collectStatements(known.wallet, reached);
+      const { reached, shared } = await connectToNodeKvStores(context, known, loginAt);
+      const gathered = await collectEpochStatements(known.wallet, reached);
       const { statements, faults } = gathered;
       const signs = findStoreAnomalies(known.wallet, gathered);
       const { committed, next, settled, advice } = computeWalletStatus(
@@ -89,7 +89,7 @@ function row(line: WalletSummary): string[] {
   return [line.wallet, line.nodes.join(' '), line.threshold.toString(), epoch, describeWalletState(line)];
 }
 
-const ADVICE_LABELS: Readonly<Record<WalletAdvice['code'], string>> = {
+const ADVICE_LABELS: Readonly<Record<WalletStatusWarning['code'], string>> = {
   'share-lost': 'a share is lost',
   'backup-missing': 'a backup is missing',
   'epoch-kept': 'an earlier epoch is not retired',

@@ -9,20 +9,20 @@ import {
   type ResolvedWallet,
   getShareLocation,
   assertNodeClusterId,
-  type SharedClusterGroups,
+  type NodesSharingClusters,
 } from '../../cli/load-wallet.ts';
 
 interface Stores {
   readonly reached: readonly NodeStoreConnection[];
   /** Nodes that share a cluster, by quorate.yaml and by what the clusters say of themselves. */
-  readonly shared: SharedClusterGroups;
+  readonly shared: NodesSharingClusters;
 }
 
 /**
  * All nodes' stores as an operator reaches them; those that cannot be reached carry their fault.
  * @throws QuorateError `policy` when nodes turn out to share a cluster, and nobody accepts that.
  */
-export async function openNodeStores(
+export async function connectToNodeKvStores(
   context: CommandContext,
   known: ResolvedWallet,
   loginAt: OperatorSessionCache = createOperatorSessionCache(context),

@@ -19,7 +19,7 @@ import {
 import { type ShareToStage, stageShare } from '../../shares/stage.ts';
 import { epochOption, parseEpoch, reportStagedEpoch } from './staging-output.ts';
 import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
-import { nodeCommandOptions, prepareMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeWithDeferredLogin, walletArgument } from '../../cli/open-node.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 const options = {
@@ -71,7 +71,7 @@ export const command = defineCommand({
     const known = await resolveNodeWallet(context, name, values);
     const described = parseShareMetadata(values);
     parseWaitDeadline(values.wait);
-    const connect = await prepareMpcNode(context, known, values);
+    const connect = await loadMpcNodeWithDeferredLogin(context, known, values);
     const given = await readNewShare(context, values, described);
     try {
       const node = await connect();

@@ -3,12 +3,12 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CommandContext } from '../../../cli/context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
-import { isShareLost, type PublishedStatement, type Wallet } from '../../shares/epochs.ts';
+import { isShareLost, type PublishedEpochStatement, type Wallet } from '../../shares/epochs.ts';
 import { readNodeWalletState } from '../../shares/node-state.ts';
 import { type RefreshStepResult, runNextRefreshStep, type PendingRefreshPhase } from '../../shares/refresh-steps.ts';
 import { findShareLossError } from '../../shares/stored-share.ts';
 import type { MpcNode } from '../../shares/node-interfaces.ts';
-import { listWalletAdvice } from '../../shares/status.ts';
+import { listWalletStatusWarnings } from '../../shares/status.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { ResolvedWallet } from '../../cli/load-wallet.ts';
 import { listNodesKeepingPreviousEpoch } from '../../shares/confirmation.ts';
@@ -43,7 +43,7 @@ export interface RefreshProgress {
  * @param staged the epoch that this command has staged.
  * @throws QuorateError `epoch-conflict` when that epoch was abandoned; `share-undecryptable`; as `advance`.
  */
-export async function runRefreshUntilSettled(
+export async function runShareRefreshUntilDone(
   context: CommandContext,
   known: ResolvedWallet,
   opened: MpcNode,
@@ -51,7 +51,7 @@ export async function runRefreshUntilSettled(
   { staged, done = [] }: { readonly staged?: number; readonly done?: readonly string[] } = {},
 ): Promise<RefreshProgress> {
   const { wallet } = known;
-  const { node, changed } = watchStoreChanges(opened);
+  const { node, changed } = watchKvStoreChanges(opened);
   const did = [...done];
   let waitsFor: PendingRefreshPhase | undefined;
   for (;;) {
@@ -122,7 +122,7 @@ async function collectRefreshWarnings(
   };
   return [
     ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT_WARNING] : []),
-    ...listWalletAdvice(wallet, view).flatMap(({ code, text }) => (shown[code] ? [text] : [])),
+    ...listWalletStatusWarnings(wallet, view).flatMap(({ code, text }) => (shown[code] ? [text] : [])),
   ];
 }
 
@@ -151,12 +151,12 @@ function describeWait(waitsFor: PendingRefreshPhase): string {
  * The node, and whether its store has other statements than at its last step. Only then is there another step to take, and
  * a step reads the encrypted shares too.
  */
-export function watchStoreChanges({ store, ...node }: MpcNode): {
+export function watchKvStoreChanges({ store, ...node }: MpcNode): {
   readonly node: MpcNode;
   readonly changed: () => Promise<boolean>;
 } {
-  let seen: readonly PublishedStatement[] = [];
-  const statements = async (): Promise<readonly PublishedStatement[]> => (seen = await store.statements());
+  let seen: readonly PublishedEpochStatement[] = [];
+  const statements = async (): Promise<readonly PublishedEpochStatement[]> => (seen = await store.statements());
   return {
     node: { ...node, store: { ...store, statements } },
     changed: async () => !isDeepStrictEqual(seen, await store.statements()),

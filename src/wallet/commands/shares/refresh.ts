@@ -5,21 +5,26 @@ import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import { abandonEpochOrLostShare } from '../../shares/abandon-epoch.ts';
 import { isVerifiableScheme } from '../../shares/commitment.ts';
-import { isEpochUncommittable, type PublishedStatement, computeWalletState, type Wallet } from '../../shares/epochs.ts';
+import {
+  isEpochUncommittable,
+  type PublishedEpochStatement,
+  computeWalletState,
+  type Wallet,
+} from '../../shares/epochs.ts';
 import { republishCommitRecord } from '../../shares/node-state.ts';
-import { relayStatements } from '../../shares/relay-statements.ts';
+import { copyEpochStatementsBetweenStores } from '../../shares/relay-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
 import {
   parseWaitDeadline,
   INITIAL_POLL_INTERVAL_MS,
-  runRefreshUntilSettled,
+  runShareRefreshUntilDone,
   nextPollInterval,
   sleepUnlessCancelled,
   reportRefreshProgress,
 } from './refresh-loop.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, openNodeStores } from './operator-sessions.ts';
+import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-sessions.ts';
 import { runCommitmentVerifier } from '../../cli/verifier-program.ts';
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
@@ -66,7 +71,7 @@ export const command = defineCommand({
       return copyStatements(context, await loadConfiguredWallet(context, name, values), until, values.next === true);
     }
     const known = await resolveNodeWallet(context, name, values);
-    const node = await openMpcNode(context, known, values);
+    const node = await loadMpcNodeAndLogIn(context, known, values);
     const done: string[] = [];
     if (values.republish === true) {
       context.output.say(`republished the commit record of epoch ${await republishCommitRecord(known.wallet, node)}`);
@@ -80,7 +85,7 @@ export const command = defineCommand({
       context,
       known,
       node,
-      await runRefreshUntilSettled(context, known, node, until, { done }),
+      await runShareRefreshUntilDone(context, known, node, until, { done }),
     );
   },
 });
@@ -92,12 +97,12 @@ async function copyStatements(
   next: boolean,
 ): Promise<ExitStatus> {
   const { wallet } = known;
-  const { reached, shared } = await openNodeStores(context, known);
+  const { reached, shared } = await connectToNodeKvStores(context, known);
   const check = verifyStagedEpochs(context, wallet);
-  let before: readonly PublishedStatement[] | undefined;
+  let before: readonly PublishedEpochStatement[] | undefined;
   let wanted: number | undefined;
   for (let pause = INITIAL_POLL_INTERVAL_MS; ; pause = nextPollInterval(pause)) {
-    const gathered = await relayStatements(wallet, reached, check);
+    const gathered = await copyEpochStatementsBetweenStores(wallet, reached, check);
     const status = computeWalletStatus(wallet, computeWalletState(wallet, gathered.statements));
     wanted ??= status.committed + (next ? 1 : 0);
     const isDone = status.settled && status.committed >= wanted;
@@ -122,7 +127,7 @@ async function copyStatements(
 function verifyStagedEpochs(
   context: CommandContext,
   wallet: Wallet,
-): (statements: readonly PublishedStatement[]) => Promise<void> {
+): (statements: readonly PublishedEpochStatement[]) => Promise<void> {
   const { verifier } = wallet;
   const passed = new Set<number>();
   return async (statements) => {

@@ -9,10 +9,10 @@ import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { getVerifiedStatementEpoch } from '../../shares/epochs.ts';
-import { collectStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
+import { collectEpochStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
 import { walletArgument } from '../../cli/open-node.ts';
-import { openNodeStores } from './operator-sessions.ts';
+import { connectToNodeKvStores } from './operator-sessions.ts';
 import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares replace-key WALLET`: pins a node's new signing key, and keeps the old one for the epochs that it signed. */
@@ -50,7 +50,7 @@ export const command = defineCommand({
     if (old === key) {
       const signs = findStoreAnomalies(
         wallet,
-        await collectStatements(wallet, (await openNodeStores(context, known)).reached),
+        await collectEpochStatements(wallet, (await connectToNodeKvStores(context, known)).reached),
       );
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
@@ -100,7 +100,10 @@ export const command = defineCommand({
 /** The node's own store may be lost with it. Every epoch that can be committed is staged in the other stores too. */
 async function findLastEpoch(context: CommandContext, known: ConfiguredWallet, node: string): Promise<number> {
   const { wallet } = known;
-  const { statements, faults } = await collectStatements(wallet, (await openNodeStores(context, known)).reached);
+  const { statements, faults } = await collectEpochStatements(
+    wallet,
+    (await connectToNodeKvStores(context, known)).reached,
+  );
   for (const [other, { message }] of faults) {
     if (other === node) continue;
     throw new QuorateError('server-unreachable', `cannot read ${other}'s store: ${message}`, {

@@ -3,7 +3,7 @@ import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { stageRevertToEpoch } from '../../shares/stage.ts';
 import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
 import { epochOption, parseEpoch, reportStagedEpoch } from './staging-output.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
@@ -31,7 +31,7 @@ export const command = defineCommand({
     const [to, next] = [parseIntegerOption(values.to, '--to'), parseEpoch(values.epoch)];
     parseWaitDeadline(values.wait);
     const known = await resolveNodeWallet(context, name, values);
-    const node = await openMpcNode(context, known, values);
+    const node = await loadMpcNodeAndLogIn(context, known, values);
     const { epoch } = await stageRevertToEpoch(known.wallet, node, to, next);
     return reportStagedEpoch(context, known, node, {
       epoch,

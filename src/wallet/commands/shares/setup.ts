@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { CommandContext } from '../../../cli/context.ts';
-import { findLeftoversIfPermitted, runSetup, type SetupTarget } from '../../../cli/run-setup.ts';
+import { findStaleResourcesIfPermitted, runSetup, type ServerSetupPlan } from '../../../cli/run-setup.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { type ResourceChange, diffResource, diffResources } from '../../../vault/setup/diff.ts';
 import { readAuthMounts } from '../../../vault/setup/stale-resources.ts';
-import { createPlainResource } from '../../../vault/setup/resource.ts';
+import { createVaultResource } from '../../../vault/setup/resource.ts';
 import { recordPlannedSetupChanges } from '../../../cli/record-setup-changes.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
 import { buildNodeResources } from '../../setup/resources.ts';
@@ -82,7 +82,7 @@ export const command = defineCommand({
     if (secretIds?.length === 0) warnings.push('no secret id was issued: none of the nodes has an AppRole role');
     const missing = secretIds?.filter(({ exists }) => !exists) ?? [];
 
-    const targets: SetupTarget[] = [];
+    const targets: ServerSetupPlan[] = [];
     for (const one of nodes) {
       const { node, session } = one;
       const { changes, lacksParts } = await compareNode(context, name, one, check);
@@ -163,7 +163,7 @@ async function searchLeftovers(
   const { signal } = context;
   const wallets = (await context.config())?.wallets ?? {};
   const searchAt = <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> =>
-    findLeftoversIfPermitted(context, `roles and policies on the cluster of ${node}`, find);
+    findStaleResourcesIfPermitted(context, `roles and policies on the cluster of ${node}`, find);
   const readable = [];
   for (const one of nodes) {
     readable.push(
@@ -193,7 +193,7 @@ async function compareNode(
   const path = getAclPolicyPath(getNodePolicyName(wallet, node));
   const index = changes.findIndex(({ resource, state }) => resource.path === path && state === 'changed');
   if (check && index !== -1) {
-    const earlier = createPlainResource(path, { policy: renderLegacyNodePolicy(mount, wallet) });
+    const earlier = createVaultResource(path, { policy: renderLegacyNodePolicy(mount, wallet) });
     const change = await diffResource(session, earlier, context.signal);
     if (change.state === 'same') return { changes: changes.with(index, change), lacksParts: true };
   }

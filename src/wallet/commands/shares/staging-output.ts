@@ -4,7 +4,7 @@ import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import type { MpcNode } from '../../shares/node-interfaces.ts';
 import { epochSchema } from '../../shares/statement.ts';
-import { parseWaitDeadline, runRefreshUntilSettled, reportRefreshProgress } from './refresh-loop.ts';
+import { parseWaitDeadline, runShareRefreshUntilDone, reportRefreshProgress } from './refresh-loop.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { ResolvedWallet } from '../../cli/load-wallet.ts';
 
@@ -39,6 +39,6 @@ export async function reportStagedEpoch(
     return EXIT.done;
   }
   context.output.say(line);
-  const progress = await runRefreshUntilSettled(context, known, node, parseWaitDeadline(wait), { staged: epoch });
+  const progress = await runShareRefreshUntilDone(context, known, node, parseWaitDeadline(wait), { staged: epoch });
   return reportRefreshProgress(context, known, node, progress, result);
 }

@@ -1,13 +1,13 @@
 import type { CommandContext } from '../../../cli/context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { type CollectedStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
+import { type CollectedEpochStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
 import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
 import { assessLossTolerance, getNoRedundancyWarning, type LossTolerance } from '../../shares/loss-tolerance.ts';
 import {
   type ConfiguredWallet,
   type ResolvedWallet,
-  type SharedClusterGroups,
+  type NodesSharingClusters,
   formatSharedClusterWarnings,
 } from '../../cli/load-wallet.ts';
 
@@ -15,8 +15,8 @@ import {
 export function reportWalletStatus(
   context: CommandContext,
   known: ConfiguredWallet,
-  gathered: CollectedStatements,
-  shared: SharedClusterGroups,
+  gathered: CollectedEpochStatements,
+  shared: NodesSharingClusters,
   extra: object = {},
 ): void {
   const { wallet, config } = known;
@@ -63,7 +63,7 @@ const COLUMNS = [
 ] as const;
 
 /** Columns without an entry are left out, to keep the table narrow. */
-function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedStatements, width: number): string[] {
+function nodeLines({ nodes }: WalletStatus, { lacks, faults }: CollectedEpochStatements, width: number): string[] {
   const columns = COLUMNS.filter(([, key], at) => at < 3 || nodes.some((one) => one[key].length > 0));
   const store = (node: string): string => {
     const missing = lacks.get(node) ?? 0;

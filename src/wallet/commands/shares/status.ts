@@ -1,9 +1,9 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { collectStatements } from '../../shares/relay-statements.ts';
+import { collectEpochStatements } from '../../shares/relay-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, openNodeStores } from './operator-sessions.ts';
+import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-sessions.ts';
 import { loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */
@@ -24,8 +24,8 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     const known = await loadConfiguredWallet(context, name, values);
-    const { reached, shared } = await openNodeStores(context, known);
-    const gathered = await collectStatements(known.wallet, reached);
+    const { reached, shared } = await connectToNodeKvStores(context, known);
+    const gathered = await collectEpochStatements(known.wallet, reached);
     if (values.export !== undefined) {
       const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(gathered.lists) })}\n`;
       await replaceFile(resolve(context.cwd, values.export), text);

@@ -11,14 +11,14 @@ import {
   type NodeStoreContents,
   verifyWallet,
 } from '../../shares/verify.ts';
-import { nodeCommandOptions, openMpcNode, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { exitStatusForStoreErrors, openNodeStores } from './operator-sessions.ts';
+import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-sessions.ts';
 import { runShareVerifier } from '../../cli/verifier-program.ts';
 import {
   type ResolvedWallet,
   loadConfiguredWallet,
-  type SharedClusterGroups,
+  type NodesSharingClusters,
   formatSharedClusterWarnings,
 } from '../../cli/load-wallet.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
@@ -44,7 +44,7 @@ export const command = defineCommand({
     if (values.node === undefined) {
       if (values.home !== undefined) throw new QuorateError('usage', '--home requires --node');
       const known = await loadConfiguredWallet(context, name, values);
-      const { reached, shared } = await openNodeStores(context, known);
+      const { reached, shared } = await connectToNodeKvStores(context, known);
       const stores = await Promise.all(reached.map(readStoreContents));
       const findings = await verifyWallet(known.wallet, stores, createCommitmentChecker(context, known.wallet));
       const exit = report(context, known, findings, shared, stores);
@@ -52,7 +52,7 @@ export const command = defineCommand({
       return exit;
     }
     const known = await resolveNodeWallet(context, name, values);
-    const node = await openMpcNode(context, known, values, { reading: true });
+    const node = await loadMpcNodeAndLogIn(context, known, values, { reading: true });
     const stores = [await readStoreContents({ node: node.name, store: node.store })];
     const { verifyNodeShares } = await import('./verify-node.ts');
     const findings = [
@@ -73,7 +73,7 @@ function report(
   context: CommandContext,
   known: ResolvedWallet,
   findings: readonly WalletFinding[],
-  shared: SharedClusterGroups,
+  shared: NodesSharingClusters,
   stores: readonly NodeStoreContents[],
 ): ExitStatus {
   context.output.result({ wallet: known.wallet.name, findings, sharedRoot: shared }, () => [

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { buildAuthSnippet } from '../../../../src/ceremony/commands/ceremony/auth-snippet.ts';
+import { buildAuthConfigSnippet } from '../../../../src/ceremony/commands/ceremony/auth-snippet.ts';
 import { pasteSnippet } from '../../../support/paste-snippet.ts';
 
 const auth = { 'method': 'approle', 'mount': 'approle', 'role-id': '12345678e10', 'secret-id-file': 'a b: c' } as const;
@@ -15,7 +15,7 @@ it.each([
   ['a flow cluster with auth', 'clusters:\n  prod: { auth: {\n    method: token }, ca: x }\n'],
   ['Windows line ends', 'clusters:\r\n  prod:\r\n    auth:\r\n      method: token\r\n    ca: x\r\n'],
 ])('changes only the login of a file with %s', (_name, text) => {
-  const { instruction, lines } = buildAuthSnippet('quorate.yaml', text, 'prod', auth);
+  const { instruction, lines } = buildAuthConfigSnippet('quorate.yaml', text, 'prod', auth);
   const pasted = pasteSnippet(text, `To log in from now on, ${instruction}:\n\n${lines.join('\n')}`);
   const { clusters } = parse(text) as { clusters: object };
   expect(parse(pasted)).toEqual({ clusters: { ...clusters, prod: { ca: 'x', auth } } });

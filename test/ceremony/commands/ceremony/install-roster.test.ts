@@ -2,7 +2,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { installNewRoster } from '../../../../src/ceremony/commands/ceremony/install-roster.ts';
-import type { LoadedScript } from '../../../../src/ceremony/engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../../../src/ceremony/engine/load-script.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
 import type { ConnectedCluster } from '../../../../src/cli/connect-cluster.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
@@ -21,7 +21,7 @@ async function namedAfter(kind: string): Promise<string> {
   await writeFile(place, renderRoster({ ...roster, generation: 2 }));
   await writeFile(join(folder, 'roster.yaml'), renderRoster(roster));
   const cluster = { config: { roster: place } } as unknown as ConnectedCluster;
-  const loaded = { kind: { name: kind }, script: {} } as unknown as LoadedScript;
+  const loaded = { kind: { name: kind }, script: {} } as unknown as LoadedCeremonyScript;
   await installNewRoster(capture(cwd).context, cluster, loaded, folder);
   return /^generation: .*$/m.exec(await readFile(place, 'utf8'))?.[0] ?? '';
 }

@@ -5,10 +5,10 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import {
   deriveVerificationWords,
-  parseInvitation,
-  renderInvitation,
+  parseCeremonyInvitation,
+  renderCeremonyInvitation,
 } from '../../../../src/ceremony/remote/invitation.ts';
-import { createSessionSigningKey } from '../../../../src/ceremony/remote/session-key.ts';
+import { createCeremonySessionSigningKey } from '../../../../src/ceremony/remote/session-key.ts';
 import { renderYaml } from '../../../../src/core/documents/yaml.ts';
 import { restartAsAsked } from '../../../support/remote-rotation.ts';
 import { callPeer, freshCluster, leaderIndex, reseal } from '../../../support/cluster.ts';
@@ -250,10 +250,10 @@ describe('an open join', () => {
     deceived.enter(alice.passphrase);
     await deceived.waitFor('The administrator has your receipt');
 
-    const { session: _, ...genuine } = parseInvitation(await readFile(file, 'utf8'));
+    const { session: _, ...genuine } = parseCeremonyInvitation(await readFile(file, 'utf8'));
     const task = { give: 'root-token', nonce: genuine.task.nonce } as const;
-    const forged = createSessionSigningKey().sign('invitation', { ...genuine, task });
-    await writeFile(join(alice.cwd, 'Downloads', 'forged.invitation'), `${renderInvitation(forged)}\n`);
+    const forged = createCeremonySessionSigningKey().sign('invitation', { ...genuine, task });
+    await writeFile(join(alice.cwd, 'Downloads', 'forged.invitation'), `${renderCeremonyInvitation(forged)}\n`);
     await deceived.waitFor(asks('Does the administrator read the same words'));
     expect(await wordsOn(deceived)).toBe(deriveVerificationWords(forged).join(' '));
     expect(await wordsOn(deceived)).not.toBe(await wordsOn(desk));

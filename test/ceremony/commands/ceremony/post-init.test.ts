@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { loadConfig } from '../../../../src/config/config.ts';
 import { ceremonyAuthSchema } from '../../../../src/ceremony/kinds/init/auth-schema.ts';
-import type { LoadedScript } from '../../../../src/ceremony/engine/load-script.ts';
+import type { LoadedCeremonyScript } from '../../../../src/ceremony/engine/load-script.ts';
 import { runPostInitSetup } from '../../../../src/ceremony/commands/ceremony/post-init.ts';
 import { formatCeremonySummary } from '../../../../src/ceremony/commands/ceremony/summary.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
@@ -31,7 +31,7 @@ it('prints a whole quorate.yaml after an init without one', async () => {
   const after = await runPostInitSetup(
     context as unknown as CommandContext,
     { name: 'server', peers: [{ address: 'https://vault.example:8200' }] } as unknown as ConnectedCluster,
-    loaded as unknown as LoadedScript,
+    loaded as unknown as LoadedCeremonyScript,
     { folder, scriptFolder: join(cwd, 'ceremonies') },
   );
   const lines = formatCeremonySummary({ folder, result: 'complete', head: 'ab'.repeat(32), signers: [] }, after);
@@ -56,7 +56,7 @@ it('says where the new roster is when that of another cluster is in its place, w
   const warned: string[] = [];
   const context = { cwd, output: { warn: (line: string) => warned.push(line) } } as unknown as CommandContext;
   const cluster = { config: { roster: place } } as unknown as ConnectedCluster;
-  const loaded = { kind: { name: 'init' }, script: {} } as unknown as LoadedScript;
+  const loaded = { kind: { name: 'init' }, script: {} } as unknown as LoadedCeremonyScript;
   const after = (): Promise<unknown> => runPostInitSetup(context, cluster, loaded, { folder, scriptFolder: cwd });
 
   expect(await after()).toEqual({ roster: place });

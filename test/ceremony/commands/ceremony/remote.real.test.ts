@@ -60,14 +60,14 @@ describe('an unseal', () => {
 
     // In Alice's name, by Cleo's key; then Alice's own twice.
     const own = (await readFile(await receiptOf(alice, invitation), 'utf8')).trim();
-    const { parseReceipt, RECEIPT_SIGNATURE_NAMESPACE, renderReceipt } =
+    const { parseCustodianReceipt, RECEIPT_SIGNATURE_NAMESPACE, renderCustodianReceipt } =
       await import('../../../../src/ceremony/remote/receipt.ts');
     const { sshKeygen } = await (
       await import('../../../../src/core/programs/programs.ts')
     ).loadExternalPrograms(process.env);
-    const { bytes } = parseReceipt(own);
+    const { bytes } = parseCustodianReceipt(own);
     const signature = await sshKeygen.sign({ key: cleo.sshKeyFile, namespace: RECEIPT_SIGNATURE_NAMESPACE, bytes });
-    desk.enter(renderReceipt({ bytes, signature }));
+    desk.enter(renderCustodianReceipt({ bytes, signature }));
     await desk.waitFor('in the name of Alice was signed by Cleo');
     desk.enter(own.slice(0, -40));
     await desk.waitFor("the input is not a custodian's signed receipt");

@@ -3,7 +3,7 @@ import { chmod, copyFile, mkdir, mkdtemp, readFile, rm, stat, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { parseDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
+import { parseShareDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
 import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
 import { fingerprintShare, matchesShareFingerprint } from '../../../../src/ceremony/shares/share.ts';
 import { omitUndefined } from '../../../../src/core/omit-undefined.ts';
@@ -132,7 +132,7 @@ describe('custodian decrypt', () => {
     expect(status).toBe(0);
     expect(stdout.trimEnd().split('\n')).toHaveLength(1);
     const ciphertext = Uint8Array.from(await readFile(at('alice.pgp')));
-    const proof = parseDecryptionProof(stdout, { holder: 'Alice Example', ciphertext, ceremony: 'init-19fe' });
+    const proof = parseShareDecryptionProof(stdout, { holder: 'Alice Example', ciphertext, ceremony: 'init-19fe' });
     expect(fingerprintShare(sample(1), proof.salt).sha256).toBe(proof.sha256);
     expect(stdout).not.toContain(sampleText(1).slice(0, 16));
   });
@@ -141,7 +141,7 @@ describe('custodian decrypt', () => {
     const ciphertext = Uint8Array.from(await readFile(at('alice.pgp')));
     await writeFile(at('alice.b64'), Buffer.from(ciphertext).toString('base64'));
     const { stdout } = await custodian(['decrypt', 'alice.b64', '--proof']);
-    expect(parseDecryptionProof(stdout, { holder: 'Alice Example', ciphertext }).x).toBe(sample(1).x);
+    expect(parseShareDecryptionProof(stdout, { holder: 'Alice Example', ciphertext }).x).toBe(sample(1).x);
   });
 
   test('decrypts with a key file, and without gpg', async () => {

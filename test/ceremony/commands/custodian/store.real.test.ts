@@ -2,8 +2,8 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { parseDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
-import { createNextRosterGeneration } from '../../../../src/ceremony/roster/roster.ts';
+import { parseShareDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
+import { createRosterForNewShares } from '../../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../../src/ceremony/roster/schema.ts';
 import { createLaptop, issueTo, type Laptop } from '../../../support/custodian-laptop.ts';
 import { formsOf, layDesk, rosterOf } from '../../../support/desk.ts';
@@ -56,9 +56,9 @@ it('picks the live share before and after a rotation', async () => {
   expect([during.stdout, during.stderr]).toEqual([`${FIRST}\n`, expect.stringContaining('generation 2')]);
 
   const ciphertext = await readFile(join(laptop.folder, 'second.pgp'));
-  const { x, salt, sha256 } = parseDecryptionProof(line, { holder: 'Alice Example', ciphertext });
+  const { x, salt, sha256 } = parseShareDecryptionProof(line, { holder: 'Alice Example', ciphertext });
   const entry = { holder: 'Alice Example', x, fingerprint: { salt, sha256 }, status: 'claimed' } as const;
-  await review(laptop, createNextRosterGeneration(roster, [entry], { threshold: 1 }));
+  await review(laptop, createRosterForNewShares(roster, [entry], { threshold: 1 }));
   expect([await decrypt(laptop), await decrypt(laptop, '--generation', '1')]).toEqual([SECOND, FIRST]);
 
   const [live, old] = await list(laptop);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { RecordEvent } from '../../../../src/ceremony/record/events.ts';
-import { wasTestInterrupted } from '../../../../src/ceremony/kinds/init/break-glass.ts';
+import { wasBreakGlassTestInterrupted } from '../../../../src/ceremony/kinds/init/break-glass.ts';
 
 const ROTATION = { purpose: 'rotate-root-key', path: 'sys/rekey/init' } as const;
 const GENERATION = { purpose: 'generate-root', path: 'sys/generate-root/attempt' } as const;
@@ -27,5 +27,5 @@ it.each([
   ],
 ])('decides whether a running root token generation is its own after %s', (_name, events, expected) => {
   const lines = events.map((event, seq) => ({ ...event, seq, time: '2027-01-12T10:00:00.000Z', prev: 'none' }));
-  expect(wasTestInterrupted(lines, GENERATION)).toBe(expected);
+  expect(wasBreakGlassTestInterrupted(lines, GENERATION)).toBe(expected);
 });

@@ -6,7 +6,7 @@ import { command } from '../../../../src/ceremony/commands/ceremony/verify.ts';
 import { RecordedCeremonies } from '../../../../src/ceremony/record/audit/recorded-ceremonies.ts';
 import { type AuditVerificationOptions, verifyAgainstAuditLogs } from '../../../../src/ceremony/record/audit/verify.ts';
 import { openAuditLog } from '../../../../src/vault/audit/read.ts';
-import type { VerificationJson } from '../../../../src/ceremony/record/verify.ts';
+import type { RecordVerificationJson } from '../../../../src/ceremony/record/verify.ts';
 import type { Command } from '../../../../src/cli/command.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
@@ -26,7 +26,7 @@ import { prepareRotation, restarting, rosterOf, rotationScript } from '../../../
 import { FLAVOUR, PATHS, SERVER } from '../../../support/server.ts';
 import { capture } from '../../commands/ceremony/context.ts';
 import { fetchAuditHashes } from '../../../../src/vault/audit/hmacs.ts';
-import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
+import { toRecordFindingJson } from '../../../../src/ceremony/record/finding.ts';
 
 describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
   const extra = FLAVOUR === 'openbao' ? 'unsafe_allow_api_audit_creation = true' : '';
@@ -49,14 +49,16 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     return kept;
   }
 
-  async function verify(folder: string): Promise<{ readonly verification: VerificationJson; readonly said: string }> {
+  async function verify(
+    folder: string,
+  ): Promise<{ readonly verification: RecordVerificationJson; readonly said: string }> {
     const { context, lines, results } = capture(dirname(folder));
     await command.run(context, { audit: [log] } as unknown as Parameters<Command['run']>[1], [folder]);
-    return { verification: results[0] as VerificationJson, said: lines.join('\n') };
+    return { verification: results[0] as RecordVerificationJson, said: lines.join('\n') };
   }
 
   /** What is not as it should be in the logs; nobody signs in these tests. */
-  const wrongIn = ({ findings }: Pick<VerificationJson, 'findings'>): readonly string[] =>
+  const wrongIn = ({ findings }: Pick<RecordVerificationJson, 'findings'>): readonly string[] =>
     findings.flatMap(({ about, outcome, text }) =>
       about === 'audit log' && (outcome === 'fail' || outcome === 'unchecked') ? [`${outcome}: ${text}`] : [],
     );
@@ -133,7 +135,7 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
         logs: [openAuditLog(log)],
         others: () => Promise.resolve([]),
       });
-      return wrongIn({ findings: findings.map(toVerifyFindingJson) }).filter(
+      return wrongIn({ findings: findings.map(toRecordFindingJson) }).filter(
         (text) => !text.startsWith('fail: operation without a ceremony record'),
       );
     };

@@ -2,7 +2,7 @@
 import { rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { VerificationJson } from '../../../../src/ceremony/record/verify.ts';
+import type { RecordVerificationJson } from '../../../../src/ceremony/record/verify.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
 import { renderYaml } from '../../../../src/core/documents/yaml.ts';
 import { callPeer, initialisedCluster, reseal, temporaryFolder, unsealAll } from '../../../support/cluster.ts';
@@ -52,7 +52,7 @@ it('ties ceremonies from before and after the upgrade to one log, and alerts for
   for (const record of records) {
     const { findings, audit } = JSON.parse(
       (await run('ceremony', 'verify', record, '--audit', auditFile)).stdout,
-    ) as VerificationJson;
+    ) as RecordVerificationJson;
     const wrong = findings.filter(({ about, outcome }) => about === 'audit log' && !['ok', 'note'].includes(outcome));
     expect([wrong, audit?.calls[0]?.state], record).toEqual([[], 'found']);
   }

@@ -10,7 +10,7 @@ import { createWatchRules } from '../../../../src/watch/create-rules.ts';
 import { type WatcherState, AuditLogWatcher } from '../../../../src/watch/watcher.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { call, hmac, idle, recordOf, text } from './samples.ts';
-import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
+import { toRecordFindingJson } from '../../../../src/ceremony/record/finding.ts';
 
 /* Logs of Vault 2 that real servers take too long to write: hours apart, of peers whose clocks differ, with parts missing. */
 
@@ -51,7 +51,7 @@ async function problems(
     others,
   });
   return findings
-    .map(toVerifyFindingJson)
+    .map(toRecordFindingJson)
     .flatMap(({ outcome, text: said }) => (outcome === 'ok' ? [] : [`${outcome}: ${said}`]));
 }
 

@@ -12,7 +12,7 @@ import {
 import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import { call, hmac, idle, loggedToken, recordOf, rootToken, text } from './samples.ts';
-import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
+import { toRecordFindingJson } from '../../../../src/ceremony/record/finding.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-logs-'));
 afterAll(() => {
@@ -41,7 +41,7 @@ async function compare(
     ...options,
   });
   const wrong = result.findings
-    .map(toVerifyFindingJson)
+    .map(toRecordFindingJson)
     .flatMap(({ outcome, text: said }) =>
       outcome === 'fail' || outcome === 'unchecked' ? [`${outcome}: ${said}`] : [],
     );

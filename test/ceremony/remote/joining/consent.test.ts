@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { describeRosterChanges } from '../../../../src/ceremony/commands/ceremony/joining/overview.ts';
-import type { Invitation } from '../../../../src/ceremony/remote/invitation.ts';
-import { describeShareUse, isOldShareTest } from '../../../../src/ceremony/remote/joining/consent.ts';
+import type { CeremonyInvitation } from '../../../../src/ceremony/remote/invitation.ts';
+import { describeShareUse, isOldShareRejectionTest } from '../../../../src/ceremony/remote/joining/consent.ts';
 import { rosterOf } from '../../../support/desk.ts';
 import { anInvitation } from '../samples.ts';
 
@@ -12,14 +12,14 @@ const newRoster = rosterOf(shares('b2'), { cluster: 'prod', threshold: 2, genera
 describe('the consent to test the old share', () => {
   const task = { give: 'rotation', nonce: 'a-nonce-1', purpose: 'rotate-root-key', use: 'drill' } as const;
   const retire = anInvitation({ task, step: { number: '9', id: 'retire', title: 'retire' }, roster: oldRoster });
-  const covers = (changes: Partial<Invitation>): boolean =>
-    isOldShareTest({ ...retire, ...changes }, 'Alice Example', oldRoster.shares[0]!.fingerprint.sha256);
+  const covers = (changes: Partial<CeremonyInvitation>): boolean =>
+    isOldShareRejectionTest({ ...retire, ...changes }, 'Alice Example', oldRoster.shares[0]!.fingerprint.sha256);
 
   it('covers the drill with that share', () => {
     expect(covers({})).toBe(true);
   });
 
-  it.each<[string, Partial<Invitation>]>([
+  it.each<[string, Partial<CeremonyInvitation>]>([
     ['the new share', { roster: newRoster }],
     ['a rotation', { task: { ...task, use: 'rotation' } }],
     ['a root token', { task: { give: 'root-token', nonce: task.nonce } }],

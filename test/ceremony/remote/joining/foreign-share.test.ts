@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CustodianShareReader } from '../../../../src/ceremony/commands/ceremony/joining/read-share.ts';
 import { saveCustodianShare } from '../../../../src/ceremony/custodian/share-store.ts';
-import { assertNewShare } from '../../../../src/ceremony/remote/joining/new-share.ts';
+import { assertShareNotAlreadyHeld } from '../../../../src/ceremony/remote/joining/new-share.ts';
 import { parseShare } from '../../../../src/ceremony/shares/share.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
 import { Secret } from '../../../../src/core/secret.ts';
@@ -53,14 +53,16 @@ describe('a new share', () => {
   const staging = { cluster: 'staging', ceremony: 'init-of-prod' };
 
   it('is refused if the store has it for another cluster', async () => {
-    expect(await codeOf(assertNewShare(home, share, staging, []))).toBe('invitation-invalid');
+    expect(await codeOf(assertShareNotAlreadyHeld(home, share, staging, []))).toBe('invitation-invalid');
   });
 
   it("is refused if another cluster's roster has it", async () => {
-    expect(await codeOf(assertNewShare(join(home, 'empty'), share, staging, [prod]))).toBe('invitation-invalid');
+    expect(await codeOf(assertShareNotAlreadyHeld(join(home, 'empty'), share, staging, [prod]))).toBe(
+      'invitation-invalid',
+    );
   });
 
   it('can be proved again in the ceremony that issued it', async () => {
-    await expect(assertNewShare(home, share, { ...staging, cluster: 'prod' }, [])).resolves.toBeUndefined();
+    await expect(assertShareNotAlreadyHeld(home, share, { ...staging, cluster: 'prod' }, [])).resolves.toBeUndefined();
   });
 });

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
-  type ReceiptJournal,
-  createReceiptJournal,
-  buildReceiptFileName,
+  type CustodianReceiptJournal,
+  createCustodianReceiptJournal,
+  buildCustodianReceiptFileName,
 } from '../../../../src/ceremony/remote/joining/journal.ts';
-import type { Invitation } from '../../../../src/ceremony/remote/invitation.ts';
+import type { CeremonyInvitation } from '../../../../src/ceremony/remote/invitation.ts';
 import { aReceipt, anInvitation } from '../samples.ts';
 
 let home: string;
@@ -16,8 +16,8 @@ beforeAll(async () => {
 });
 afterAll(() => rm(home, { recursive: true }));
 
-const journalFor = (invitation: Invitation): ReceiptJournal =>
-  createReceiptJournal(join(home, buildReceiptFileName(invitation, 'Alice Example')), invitation);
+const journalFor = (invitation: CeremonyInvitation): CustodianReceiptJournal =>
+  createCustodianReceiptJournal(join(home, buildCustodianReceiptFileName(invitation, 'Alice Example')), invitation);
 
 const first = anInvitation();
 

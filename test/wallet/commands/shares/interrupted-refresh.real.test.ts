@@ -1,9 +1,9 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ABANDONED_STATEMENT } from '../../../../src/wallet/shares/epochs.ts';
+import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/epochs.ts';
 import { createKvNodeStore } from '../../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../../src/wallet/shares/refresh-steps.ts';
-import { relayStatements } from '../../../../src/wallet/shares/relay-statements.ts';
-import { signStatement, serialiseStatement } from '../../../../src/wallet/shares/statement.ts';
+import { copyEpochStatementsBetweenStores } from '../../../../src/wallet/shares/relay-statements.ts';
+import { signNodeStatement, serialiseNodeStatement } from '../../../../src/wallet/shares/statement.ts';
 import { strikable, STRIKES, type StruckWallet } from '../../shares/refresh-fault-injection.ts';
 import { makeWorld } from '../../shares/simulated-wallet.ts';
 import { chanceOf } from '../../../faults/random.ts';
@@ -91,7 +91,7 @@ describe('the stores of a wallet', () => {
     for (let epoch = 1; epoch <= 10; epoch += 1) {
       for (const node of nodes) await put(node, epoch);
       for (const did of ['signed', 'acknowledged', epoch === 1 ? 'nothing' : 'retired']) {
-        expect((await relayStatements(wallet, reached)).faults).toEqual(new Map());
+        expect((await copyEpochStatementsBetweenStores(wallet, reached)).faults).toEqual(new Map());
         for (const node of nodes) {
           expect((await runNextRefreshStep(wallet, node)).did).toBe(did);
           if (did === 'acknowledged' && epoch > 1) await confirmEpoch(wallet, node, decision);
@@ -110,8 +110,13 @@ describe('the stores of a wallet', () => {
 
     // As many as twenty nodes leave, more than a request may have texts.
     const abandoned = Array.from({ length: 200 }, async (_, at) => {
-      const text = serialiseStatement(ABANDONED_STATEMENT, { wallet: wallet.name, epoch: 100 + at });
-      const signed = await signStatement(ABANDONED_STATEMENT.format, text, north.name, north.keys.signer);
+      const text = serialiseNodeStatement(EPOCH_ABANDONED_STATEMENT_FORMAT, { wallet: wallet.name, epoch: 100 + at });
+      const signed = await signNodeStatement(
+        EPOCH_ABANDONED_STATEMENT_FORMAT.format,
+        text,
+        north.name,
+        north.keys.signer,
+      );
       return { kind: 'abandoned' as const, ...signed };
     });
     await north.store.publish(await Promise.all(abandoned));

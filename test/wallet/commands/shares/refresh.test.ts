@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { runRefreshSteps, watchStoreChanges } from '../../../../src/wallet/commands/shares/refresh-loop.ts';
+import { runRefreshSteps, watchKvStoreChanges } from '../../../../src/wallet/commands/shares/refresh-loop.ts';
 import { makeWorld } from '../../shares/simulated-wallet.ts';
 
 describe('the steps that a node can take', () => {
@@ -26,7 +26,7 @@ describe('the steps that a node can take', () => {
     let read = 0;
     const { store, ...rest } = north.over();
     const counted = { ...store, envelopes: () => ((read += 1), store.envelopes()) };
-    const { node, changed } = watchStoreChanges({ ...rest, store: counted });
+    const { node, changed } = watchKvStoreChanges({ ...rest, store: counted });
     await stageOne(north, 1);
     expect((await runRefreshSteps(wallet, node)).waitsFor).toBe('staging');
     read = 0;

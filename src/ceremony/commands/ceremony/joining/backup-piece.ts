@@ -3,32 +3,32 @@ import type { CommandContext } from '../../../../cli/context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { wrapWithHangingIndent } from '../../../../core/text-layout.ts';
 import type { Secret } from '../../../../core/secret.ts';
-import { encryptBackupPiece, verifyPieceRequest } from '../../../../wallet/backup/piece-transfer.ts';
+import { encryptPassphrasePiece, verifyPassphrasePieceRequest } from '../../../../wallet/backup/piece-transfer.ts';
 import {
   parseBackupManifest,
   type SignedBackupManifest,
   verifyBackupManifest,
 } from '../../../../wallet/backup/manifest.ts';
-import { findBackupCustodian, identifyBackupPiece } from '../../../../wallet/backup/passphrase-pieces.ts';
+import { findBackupCustodian, identifyPassphrasePieceOwner } from '../../../../wallet/backup/passphrase-pieces.ts';
 import { loadConfiguredWallet } from '../../../../wallet/cli/load-wallet.ts';
 import { sha256 } from '../../../../wallet/shares/envelope.ts';
 import type { RestoreShareScript } from '../../../kinds/restore-share/script.ts';
-import type { LoadedScript } from '../../../engine/load-script.ts';
-import { type Invitation, deriveVerificationWords } from '../../../remote/invitation.ts';
-import { buildShareReceipt } from '../../../remote/joining/build-receipt.ts';
-import { createReceiptJournal, buildReceiptFileName } from '../../../remote/joining/journal.ts';
-import { serialiseReceiptBody } from '../../../remote/receipt.ts';
+import type { LoadedCeremonyScript } from '../../../engine/load-script.ts';
+import { type CeremonyInvitation, deriveVerificationWords } from '../../../remote/invitation.ts';
+import { buildShareSubmissionReceipt } from '../../../remote/joining/build-receipt.ts';
+import { createCustodianReceiptJournal, buildCustodianReceiptFileName } from '../../../remote/joining/journal.ts';
+import { serialiseCustodianReceiptBody } from '../../../remote/receipt.ts';
 import type { CustodianTask } from '../../../remote/custodian-task.ts';
 import { readShareSource } from '../../../cli/share-sources.ts';
-import type { SingleStepJoinOptions } from './single-step.ts';
+import type { SingleCeremonyStepOptions } from './single-step.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
-import { showReceipt } from './show-receipt.ts';
+import { showCustodianReceipt } from './show-receipt.ts';
 import { confirmVerificationWords } from './show-invitation.ts';
 
 type PieceTask = Extract<CustodianTask, { give: 'backup-piece' }>;
 
-interface RestoreJoinOptions extends SingleStepJoinOptions {
-  readonly invitation: Invitation;
+interface RestoreJoinOptions extends SingleCeremonyStepOptions {
+  readonly invitation: CeremonyInvitation;
   readonly participant: JoiningCustodian;
 }
 
@@ -36,10 +36,10 @@ interface RestoreJoinOptions extends SingleStepJoinOptions {
  * Hands a custodian's piece of a backup to the restoring node. The custodian's own quorate.yaml decides which node that is:
  * its pinned key must have signed the recipient key. No server is contacted.
  */
-export async function joinShareRestore(
+export async function joinShareRestoreCeremony(
   context: CommandContext,
   options: RestoreJoinOptions,
-  loaded: LoadedScript,
+  loaded: LoadedCeremonyScript,
   task: PieceTask,
 ): Promise<void> {
   const { invitation, participant } = options;
@@ -57,7 +57,7 @@ export async function joinShareRestore(
   }
   const { wallet } = await loadConfiguredWallet(context, header.wallet, { 'accept-shared-root': true });
   verifyBackupManifest(wallet, signed);
-  verifyPieceRequest(wallet, signed, task);
+  verifyPassphrasePieceRequest(wallet, signed, task);
   const custodian = findBackupCustodian(signed.manifest, participant.name);
   const key = participant.signingKeys.find(({ fingerprint }) => fingerprint === custodian.ssh);
   if (key === undefined) {
@@ -69,24 +69,29 @@ export async function joinShareRestore(
           : `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
-  const journal = createReceiptJournal(
-    options.receipt ?? join(context.cwd, buildReceiptFileName(invitation, custodian.name)),
+  const journal = createCustodianReceiptJournal(
+    options.receipt ?? join(context.cwd, buildCustodianReceiptFileName(invitation, custodian.name)),
     invitation,
   );
   const before = await journal.read();
   if (before.kind === 'done') {
-    showReceipt(context, journal, before.body, before.line);
+    showCustodianReceipt(context, journal, before.body, before.line);
     return;
   }
   showRequest(context, invitation, script, signed);
   await confirmVerificationWords(context, invitation, options.words);
   const piece = await readPiece(context, options, task, custodian);
   try {
-    const { x } = identifyBackupPiece(signed.manifest, piece, custodian.name);
+    const { x } = identifyPassphrasePieceOwner(signed.manifest, piece, custodian.name);
     const said = [{ peer: header.node, request: 'backup piece', answer: 'elsewhere' as const }];
-    const body = buildShareReceipt({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
-    const whole = { ...body, piece: await encryptBackupPiece(task, piece) };
-    showReceipt(context, journal, whole, await journal.done(whole, await key.sign(serialiseReceiptBody(whole))));
+    const body = buildShareSubmissionReceipt({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
+    const whole = { ...body, piece: await encryptPassphrasePiece(task, piece) };
+    showCustodianReceipt(
+      context,
+      journal,
+      whole,
+      await journal.done(whole, await key.sign(serialiseCustodianReceiptBody(whole))),
+    );
   } finally {
     piece.wipe();
   }
@@ -114,7 +119,7 @@ async function readPiece(
 
 function showRequest(
   { output }: CommandContext,
-  invitation: Invitation,
+  invitation: CeremonyInvitation,
   script: Partial<RestoreShareScript>,
   { manifest }: SignedBackupManifest,
 ): void {

@@ -1,34 +1,38 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { printIndented } from '../../../../cli/terminal/print-indented.ts';
 import { findCustodianShare } from '../../../custodian/share-store.ts';
-import type { CustodianChannels } from '../../../remote/joining/channels.ts';
-import { describeShareUse, findOldShareToTest, isOldShareTest } from '../../../remote/joining/consent.ts';
-import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
+import type { CustodianMessageChannels } from '../../../remote/joining/channels.ts';
+import {
+  describeShareUse,
+  findOldShareForRejectionTest,
+  isOldShareRejectionTest,
+} from '../../../remote/joining/consent.ts';
+import type { SignedCeremonyInvitation } from '../../../remote/joining/inbox.ts';
 import { RETIRE_OLD_SHARES_STEP } from '../../../remote/receipt.ts';
 import type { Roster } from '../../../roster/schema.ts';
-import type { JoinContext } from './answer-invitation.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** Input is dropped for this long after a question was withdrawn, so that its answer cannot go to the next question. */
 const WITHDRAWAL_PAUSE_MS = 2000;
 
-export type ConsentDecision = 'yes' | 'no' | 'withdrawn';
+export type ShareConsentDecision = 'yes' | 'no' | 'withdrawn';
 
 /** Asks the custodian before each use of a share. */
 export class ShareConsentPrompt {
-  readonly #setting: JoinContext;
-  readonly #channels: CustodianChannels;
+  readonly #setting: CeremonyJoinContext;
+  readonly #channels: CustodianMessageChannels;
   readonly #ownRoster: Roster | undefined;
   /** The fingerprint of the old share whose test the custodian has agreed to. It is good for one invitation. */
   #oldShare: string | undefined;
 
-  constructor(setting: JoinContext, channels: CustodianChannels, ownRoster: Roster | undefined) {
+  constructor(setting: CeremonyJoinContext, channels: CustodianMessageChannels, ownRoster: Roster | undefined) {
     this.#setting = setting;
     this.#channels = channels;
     this.#ownRoster = ownRoster;
   }
 
-  async ask(invitation: SignedInvitation): Promise<ConsentDecision> {
+  async ask(invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
     const { loaded, participant } = this.#setting;
     const { name, keys } = participant;
     const use = describeShareUse(invitation);
@@ -38,14 +42,14 @@ export class ShareConsentPrompt {
     }
     const agreed = this.#oldShare;
     this.#oldShare = undefined;
-    if (agreed !== undefined && isOldShareTest(invitation, name, agreed)) {
+    if (agreed !== undefined && isOldShareRejectionTest(invitation, name, agreed)) {
       this.#say(`As you agreed, your old share will be sent to the servers, ${use}.`);
       return 'yes';
     }
-    const oldShare = findOldShareToTest(invitation, loaded, this.#ownRoster, name);
+    const oldShare = findOldShareForRejectionTest(invitation, loaded, this.#ownRoster, name);
     this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${use}.`);
     if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
-    let decision: ConsentDecision = 'yes';
+    let decision: ShareConsentDecision = 'yes';
     if (keys.needsPassphrase()) {
       this.#say('Enter your passphrase to agree, or press Ctrl-C to refuse.');
       await keys.unlock();
@@ -55,7 +59,7 @@ export class ShareConsentPrompt {
   }
 
   /** The share store decides whether the wanted share is the new one: the invitation's own words are not trusted. */
-  async #nameShare({ roster, ceremony, step }: SignedInvitation): Promise<string> {
+  async #nameShare({ roster, ceremony, step }: SignedCeremonyInvitation): Promise<string> {
     const { home, name } = this.#setting.participant;
     if (roster === undefined) return 'share';
     if ((await findCustodianShare(home, roster, name))?.ceremony === ceremony) return 'new share';
@@ -63,7 +67,7 @@ export class ShareConsentPrompt {
   }
 
   /** The question is withdrawn when other custodians have given enough shares. */
-  async #confirm(question: string, invitation: SignedInvitation): Promise<ConsentDecision> {
+  async #confirm(question: string, invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
     const { prompts, signal } = this.#setting.context;
     const [withdrawn, answered] = [new AbortController(), new AbortController()];
     const watching = (async () => {

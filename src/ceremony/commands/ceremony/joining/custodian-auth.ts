@@ -1,13 +1,13 @@
 import type { ConnectedCluster } from '../../../../cli/connect-cluster.ts';
-import type { CeremonyLogin, CommandContext } from '../../../../cli/context.ts';
+import type { CeremonyAdminSession, CommandContext } from '../../../../cli/context.ts';
 import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
 import type { Secret } from '../../../../core/secret.ts';
 import type { LoginResult } from '../../../../vault/auth/login-request.ts';
 import type { Peer } from '../../../../vault/cluster/peer.ts';
 import { allowsUnauthenticatedAccess } from '../../../../vault/auth/unauthenticated-access.ts';
-import type { Invitation } from '../../../remote/invitation.ts';
-import { unwrapTicketFile, parseUnwrappedTicket } from '../../../remote/joining/ticket.ts';
-import { getTaskPurpose } from '../../../remote/custodian-task.ts';
+import type { CeremonyInvitation } from '../../../remote/invitation.ts';
+import { unwrapCustodianTokenFile, parseUnwrappedCustodianToken } from '../../../remote/joining/ticket.ts';
+import { getCustodianTaskPurpose } from '../../../remote/custodian-task.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
 
 /** The reviewed quorate.yaml usually names the administrator's credential, which custodians do not have. */
@@ -21,7 +21,7 @@ export class CustodianAuthenticator {
   readonly #context: CommandContext;
   readonly #participant: JoiningCustodian;
   readonly #ticketFile: string | undefined;
-  readonly #own: CeremonyLogin;
+  readonly #own: CeremonyAdminSession;
   /** By ticket file or ciphertext. */
   readonly #tokens = new Map<string, Promise<Secret>>();
 
@@ -32,20 +32,20 @@ export class CustodianAuthenticator {
     this.#own = context.heldLogin(cluster);
   }
 
-  async login(peer: Peer, invitation: Invitation): Promise<LoginResult> {
+  async login(peer: Peer, invitation: CeremonyInvitation): Promise<LoginResult> {
     const withToken = (token?: Secret): LoginResult => ({
       accessor: undefined,
       policies: [],
       own: false,
       session: peer.session(token),
     });
-    const purpose = getTaskPurpose(invitation.task);
+    const purpose = getCustodianTaskPurpose(invitation.task);
     if (purpose !== undefined && (await allowsUnauthenticatedAccess(peer, purpose, this.#context.signal)))
       return withToken();
     const file = this.#ticketFile;
     if (file !== undefined) {
       const whose = { ceremony: invitation.ceremony, custodian: this.#participant.name };
-      return withToken(await this.#openOnce(file, () => unwrapTicketFile(peer, file, whose)));
+      return withToken(await this.#openOnce(file, () => unwrapCustodianTokenFile(peer, file, whose)));
     }
     let ticketError: QuorateError | undefined;
     try {
@@ -59,17 +59,17 @@ export class CustodianAuthenticator {
     return this.#ownLogin(peer, ticketError);
   }
 
-  hasEnclosedTicket(invitation: Invitation): boolean {
+  hasEnclosedTicket(invitation: CeremonyInvitation): boolean {
     return this.#findCiphertext(invitation) !== undefined;
   }
 
   /** Returns the token of the custodian's ticket in the invitation, if it has one. `end` wipes it. */
-  async openEnclosedTicket(invitation: Invitation): Promise<Secret | undefined> {
+  async openEnclosedTicket(invitation: CeremonyInvitation): Promise<Secret | undefined> {
     const { name, keys } = this.#participant;
     const ciphertext = this.#findCiphertext(invitation);
     if (ciphertext === undefined) return undefined;
     return this.#openOnce(ciphertext, async () =>
-      parseUnwrappedTicket(await keys.decrypt(Buffer.from(ciphertext)), invitation.ceremony, name),
+      parseUnwrappedCustodianToken(await keys.decrypt(Buffer.from(ciphertext)), invitation.ceremony, name),
     );
   }
 
@@ -81,7 +81,7 @@ export class CustodianAuthenticator {
     return this.#own.end();
   }
 
-  #findCiphertext({ tickets }: Invitation): string | undefined {
+  #findCiphertext({ tickets }: CeremonyInvitation): string | undefined {
     return tickets?.find(({ holder }) => holder === this.#participant.name)?.ciphertext;
   }
 

@@ -6,14 +6,18 @@ import { QuorateError } from '../../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import type { GpgCli } from '../../../../core/programs/gpg.ts';
 import { resolveCustodianHome } from '../../../custodian/home.ts';
-import { listScriptCustodians, type LoadedScript } from '../../../engine/load-script.ts';
-import type { Invitation } from '../../../remote/invitation.ts';
-import { type ReceiptJournal, createReceiptJournal, buildReceiptFileName } from '../../../remote/joining/journal.ts';
+import { listScriptCustodians, type LoadedCeremonyScript } from '../../../engine/load-script.ts';
+import type { CeremonyInvitation } from '../../../remote/invitation.ts';
+import {
+  type CustodianReceiptJournal,
+  createCustodianReceiptJournal,
+  buildCustodianReceiptFileName,
+} from '../../../remote/joining/journal.ts';
 import { RECEIPT_SIGNATURE_NAMESPACE } from '../../../remote/receipt.ts';
 import type { CustodianKeys } from '../../../cli/custodian-keys.ts';
 
 /** An SSH key that signs receipts. */
-export interface ReceiptSigningKey {
+export interface CustodianReceiptSigningKey {
   /** For messages. */
   readonly label: string;
   readonly fingerprint: string;
@@ -29,7 +33,7 @@ export interface JoiningCustodian {
   /** Decrypts with the key from `custodian init`, or else with gpg. */
   readonly gpg: GpgCli;
   /** Two if a rotation moves the custodian from an SSH key of their own to the key from `custodian init`. */
-  readonly signingKeys: readonly ReceiptSigningKey[];
+  readonly signingKeys: readonly CustodianReceiptSigningKey[];
 }
 
 interface Identification {
@@ -42,11 +46,11 @@ export async function identifyCustodian(
   context: CommandContext,
   keys: CustodianKeys,
   { as, key }: Identification,
-  { invitation, loaded }: { readonly invitation: Invitation; readonly loaded: LoadedScript },
+  { invitation, loaded }: { readonly invitation: CeremonyInvitation; readonly loaded: LoadedCeremonyScript },
 ): Promise<JoiningCustodian> {
   const { gpg } = await context.programs();
   const { identity } = keys;
-  const signingKeys: ReceiptSigningKey[] = key === undefined ? [] : [await loadSshSigningKey(context, key)];
+  const signingKeys: CustodianReceiptSigningKey[] = key === undefined ? [] : [await loadSshSigningKey(context, key)];
   if (identity !== undefined) {
     const sign = (bytes: Uint8Array): Promise<Uint8Array> => keys.sign(RECEIPT_SIGNATURE_NAMESPACE, bytes);
     signingKeys.push({ label: 'your custodian key', fingerprint: identity.ssh, sign });
@@ -64,7 +68,7 @@ export async function identifyCustodian(
   return { name, home, keys, signingKeys, gpg: { ...gpg, decrypt: (message) => keys.decrypt(message) } };
 }
 
-async function loadSshSigningKey(context: CommandContext, key: string): Promise<ReceiptSigningKey> {
+async function loadSshSigningKey(context: CommandContext, key: string): Promise<CustodianReceiptSigningKey> {
   const sshKeygen = withSigningPrompts(context, (await context.programs()).sshKeygen, { object: 'your receipt' });
   const { signal, prompts } = context;
   return {
@@ -80,8 +84,8 @@ async function loadSshSigningKey(context: CommandContext, key: string): Promise<
 
 /** Lists the holders of the wanted shares, and then the script's custodians, with their SSH fingerprints. */
 export function listInvitedCustodians(
-  { roster }: Invitation,
-  { script }: LoadedScript,
+  { roster }: CeremonyInvitation,
+  { script }: LoadedCeremonyScript,
 ): readonly { readonly name: string; readonly ssh: string | undefined }[] {
   return [
     ...(roster?.shares ?? []).map(({ holder, ssh }) => ({ name: holder, ssh })),
@@ -93,7 +97,7 @@ export function listInvitedCustodians(
 export function chooseReceiptSigningKey(
   { name, signingKeys }: JoiningCustodian,
   listed: string | undefined,
-): ReceiptSigningKey {
+): CustodianReceiptSigningKey {
   const match = signingKeys.find(({ fingerprint }) => fingerprint === listed);
   if (match !== undefined) return match;
   const [own] = signingKeys;
@@ -106,23 +110,23 @@ export function chooseReceiptSigningKey(
 }
 
 /** Returns the folder in which an open `join` keeps the receipts of one ceremony. */
-export const resolveReceiptFolder = ({ home }: JoiningCustodian, { ceremony }: Invitation): string =>
+export const resolveCustodianReceiptFolder = ({ home }: JoiningCustodian, { ceremony }: CeremonyInvitation): string =>
   join(home, 'ceremonies', ceremony);
 
 /**
  * Opens the journal of one invitation. A journal that either form of `join` has begun is continued by the other,
  * because a server counts a new share twice if it is given twice.
  */
-export async function openReceiptJournal(
+export async function openCustodianReceiptJournal(
   { cwd }: Pick<CommandContext, 'cwd'>,
   participant: JoiningCustodian,
-  invitation: Invitation,
+  invitation: CeremonyInvitation,
   preferred: 'here' | 'home',
-): Promise<ReceiptJournal> {
-  const name = buildReceiptFileName(invitation, participant.name);
-  const files = { here: join(cwd, name), home: join(resolveReceiptFolder(participant, invitation), name) };
+): Promise<CustodianReceiptJournal> {
+  const name = buildCustodianReceiptFileName(invitation, participant.name);
+  const files = { here: join(cwd, name), home: join(resolveCustodianReceiptFolder(participant, invitation), name) };
   const begun = Object.values(files).find((file) => existsSync(file) || existsSync(`${file}.pending`));
   if (begun === undefined && preferred === 'home')
-    await ensurePrivateFolder(resolveReceiptFolder(participant, invitation));
-  return createReceiptJournal(begun ?? files[preferred], invitation);
+    await ensurePrivateFolder(resolveCustodianReceiptFolder(participant, invitation));
+  return createCustodianReceiptJournal(begun ?? files[preferred], invitation);
 }

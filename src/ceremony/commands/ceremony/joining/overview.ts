@@ -5,13 +5,17 @@ import { ignoreMissingFile, readTextFile, replaceFile } from '../../../../core/f
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
 import { listScriptCustodians } from '../../../engine/load-script.ts';
-import { type Invitation, deriveVerificationWords, hashInvitationSession } from '../../../remote/invitation.ts';
-import { findRosterEntryByHolder, formatNameList } from '../../../remote/joining/consent.ts';
-import { listSharedFiles, readSharedFile } from '../../../remote/exchange-folder.ts';
+import {
+  type CeremonyInvitation,
+  deriveVerificationWords,
+  hashInvitationSessionFields,
+} from '../../../remote/invitation.ts';
+import { findRosterEntryByCustodian, formatNameList } from '../../../remote/joining/consent.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile } from '../../../remote/exchange-folder.ts';
 import type { Roster } from '../../../roster/schema.ts';
-import { resolveReceiptFolder } from './identify-custodian.ts';
-import { showScript } from './show-invitation.ts';
-import type { JoinContext } from './answer-invitation.ts';
+import { resolveCustodianReceiptFolder } from './identify-custodian.ts';
+import { showCeremonyScript } from './show-invitation.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
 
 const ANSWERS = ['yes', 'no', 'script'];
 
@@ -20,19 +24,19 @@ const ANSWERS = ['yes', 'no', 'script'];
  * @throws QuorateError `cancelled`.
  */
 export async function confirmCeremonySession(
-  setting: JoinContext,
-  invitation: Invitation,
+  setting: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
   ownRoster: Roster | undefined,
 ): Promise<void> {
   const { context, participant, loaded } = setting;
   const { output, prompts } = context;
-  const folder = resolveReceiptFolder(participant, invitation);
+  const folder = resolveCustodianReceiptFolder(participant, invitation);
   const file = join(folder, 'confirmed');
-  const digest = `${hashInvitationSession(invitation)}\n`;
+  const digest = `${hashInvitationSessionFields(invitation)}\n`;
   const reviewed = await findReviewedScript(context, invitation.script);
   const isConfirmed = (await ignoreMissingFile(readTextFile(file))) === digest;
   // A plan cannot be summarised: any line of it may be the one that matters.
-  if (!isConfirmed && reviewed === undefined && 'plan' in loaded.script) showScript(output, invitation.script);
+  if (!isConfirmed && reviewed === undefined && 'plan' in loaded.script) showCeremonyScript(output, invitation.script);
   showOverview(setting, invitation, ownRoster, reviewed);
   if (isConfirmed) {
     output.say('You have compared these verification words before.');
@@ -47,7 +51,7 @@ export async function confirmCeremonySession(
     if (!/^s/i.test(typed)) {
       throw new QuorateError('cancelled', 'the verification words were not confirmed; no share was sent');
     }
-    showScript(output, invitation.script);
+    showCeremonyScript(output, invitation.script);
     showWords(output, invitation);
   }
   await ensurePrivateFolder(folder);
@@ -55,8 +59,8 @@ export async function confirmCeremonySession(
 }
 
 function showOverview(
-  { context, participant, loaded, cluster }: JoinContext,
-  invitation: Invitation,
+  { context, participant, loaded, cluster }: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
   ownRoster: Roster | undefined,
   reviewed: string | undefined,
 ): void {
@@ -91,7 +95,7 @@ function showOverview(
   showWords(output, invitation);
 }
 
-function showWords(output: CommandContext['output'], invitation: Invitation): void {
+function showWords(output: CommandContext['output'], invitation: CeremonyInvitation): void {
   output.say();
   const words = deriveVerificationWords(invitation).join(' ');
   for (const line of wrapWithHangingIndent(`  ${'words'.padEnd(10)}`, words)) output.say(output.paint.strong(line));
@@ -103,9 +107,9 @@ export function describeRosterChanges(script: object, roster: Roster | undefined
   if (roster === undefined) return [];
   const custodians = listScriptCustodians(script);
   const { threshold } = script as { readonly threshold?: number };
-  const added = custodians.filter(({ name }) => findRosterEntryByHolder(roster, name) === undefined);
+  const added = custodians.filter(({ name }) => findRosterEntryByCustodian(roster, name) === undefined);
   const rekeyed = custodians.filter(({ name, pgp }) => {
-    const entry = findRosterEntryByHolder(roster, name);
+    const entry = findRosterEntryByCustodian(roster, name);
     return entry !== undefined && entry.pgp !== pgp?.fingerprint;
   });
   const removed = roster.shares.filter(({ holder }) => !custodians.some(({ name }) => name === holder));
@@ -135,8 +139,8 @@ async function findReviewedScript(context: CommandContext, script: string): Prom
   // Git on Windows changes the line ends.
   const normalise = (text: string): string => text.replaceAll('\r\n', '\n');
   for (const folder of [home, join(home, 'ceremonies')]) {
-    for (const file of await listSharedFiles(folder, '.yaml', '.yml')) {
-      if (normalise((await readSharedFile(file)) ?? '') === normalise(script)) return file;
+    for (const file of await listExchangeFolderFiles(folder, '.yaml', '.yml')) {
+      if (normalise((await readExchangeFolderFile(file)) ?? '') === normalise(script)) return file;
     }
   }
   return undefined;

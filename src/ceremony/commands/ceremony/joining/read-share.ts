@@ -4,11 +4,11 @@ import { rethrowUnexpected } from '../../../../core/errors.ts';
 import { readFileWithLimit } from '../../../../core/files/files.ts';
 import type { Secret } from '../../../../core/secret.ts';
 import { findCustodianShare } from '../../../custodian/share-store.ts';
-import { findRosterEntryByHolder } from '../../../remote/joining/consent.ts';
+import { findRosterEntryByCustodian } from '../../../remote/joining/consent.ts';
 import { validateShareAgainstRoster } from '../../../roster/validate-share.ts';
 import { type Roster, countShares } from '../../../roster/schema.ts';
 import { parseShare, type Share } from '../../../shares/share.ts';
-import { readShareFromTypedPath, readShareSource, type ShareSource } from '../../../cli/share-sources.ts';
+import { readShareFromPromptedPath, readShareSource, type ShareSource } from '../../../cli/share-sources.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
 
 /** The errors that asking again does not fix. */
@@ -85,7 +85,7 @@ export class CustodianShareReader {
     });
     if (text.length === 0) {
       const file = await prompts.text('File with the share, or your PGP file', { expects: { path: cwd } });
-      text = await readShareFromTypedPath(this.#context, gpg, file, { signal });
+      text = await readShareFromPromptedPath(this.#context, gpg, file, { signal });
     }
     const copy = text.clone();
     try {
@@ -113,6 +113,6 @@ export class CustodianShareReader {
   }
 
   #fingerprint({ roster }: RequestedShare): string {
-    return findRosterEntryByHolder(roster, this.#participant.name)?.fingerprint.sha256 ?? '';
+    return findRosterEntryByCustodian(roster, this.#participant.name)?.fingerprint.sha256 ?? '';
   }
 }

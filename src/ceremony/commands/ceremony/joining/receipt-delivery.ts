@@ -2,19 +2,23 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { printIndented } from '../../../../cli/terminal/print-indented.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
-import type { CustodianChannels } from '../../../remote/joining/channels.ts';
-import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
-import { hashReceiptLine } from '../../../remote/receipt.ts';
+import type { CustodianMessageChannels } from '../../../remote/joining/channels.ts';
+import type { SignedCeremonyInvitation } from '../../../remote/joining/inbox.ts';
+import { hashCustodianReceiptLine } from '../../../remote/receipt.ts';
 import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
-import { MAX_TURN_WAIT_MS, TURN_REQUEST_FILE_SUFFIX, buildTurnRequest } from '../../../remote/submission-queue.ts';
-import type { JoinContext } from './answer-invitation.ts';
+import {
+  MAX_SUBMISSION_TURN_WAIT_MS,
+  SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
+  buildShareSubmissionTurnRequest,
+} from '../../../remote/submission-queue.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
 
 const POLL_INTERVAL_MS = 400;
 /** After this long without a confirmation the custodian is asked to hand over the receipt. */
 const CONFIRMATION_TIMEOUT_MS = 20_000;
 
 interface OutgoingReceipt {
-  readonly invitation: SignedInvitation;
+  readonly invitation: SignedCeremonyInvitation;
   readonly file: string;
   readonly line: string;
   readonly since: number;
@@ -24,23 +28,24 @@ interface OutgoingReceipt {
 }
 
 /** Sends the custodian's messages, and reports whether a receipt has arrived. A sent receipt is not a received one. */
-export class ReceiptDelivery {
-  readonly #setting: JoinContext;
-  readonly #channels: CustodianChannels;
+export class CustodianReceiptDelivery {
+  readonly #setting: CeremonyJoinContext;
+  readonly #channels: CustodianMessageChannels;
   #outgoing: OutgoingReceipt | undefined;
 
-  constructor(setting: JoinContext, channels: CustodianChannels) {
+  constructor(setting: CeremonyJoinContext, channels: CustodianMessageChannels) {
     this.#setting = setting;
     this.#channels = channels;
   }
 
   /** Returns at once if no channel reaches the administrator. @throws StaleInvitationError if others have given enough shares. */
-  async waitForTurn(invitation: SignedInvitation): Promise<void> {
+  async waitForTurn(invitation: SignedCeremonyInvitation): Promise<void> {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
-    const line = buildTurnRequest(invitation, participant.name);
-    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${TURN_REQUEST_FILE_SUFFIX}`, line))) return;
-    const deadline = Date.now() + MAX_TURN_WAIT_MS;
+    const line = buildShareSubmissionTurnRequest(invitation, participant.name);
+    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${SUBMISSION_TURN_REQUEST_FILE_SUFFIX}`, line)))
+      return;
+    const deadline = Date.now() + MAX_SUBMISSION_TURN_WAIT_MS;
     await context.output.progress('  waiting for your turn', async () => {
       while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {
         await sleep(POLL_INTERVAL_MS, undefined, { signal: context.signal }).catch(() => {
@@ -52,7 +57,7 @@ export class ReceiptDelivery {
     if (!inbox.isOpen(invitation)) throw new StaleInvitationError('other custodians have submitted enough shares');
   }
 
-  async start(invitation: SignedInvitation, file: string, line: string): Promise<void> {
+  async start(invitation: SignedCeremonyInvitation, file: string, line: string): Promise<void> {
     this.#outgoing = {
       invitation,
       file,
@@ -71,7 +76,7 @@ export class ReceiptDelivery {
     if (outgoing === undefined || outgoing.isSettled) return;
     const { invitation, file, line } = outgoing;
     const { inbox } = this.#channels;
-    const refusal = inbox.status(invitation)?.refused.find(({ digest }) => digest === hashReceiptLine(line));
+    const refusal = inbox.status(invitation)?.refused.find(({ digest }) => digest === hashCustodianReceiptLine(line));
     outgoing.isSettled = true;
     if (inbox.hasReceived(invitation, this.#setting.participant.name)) {
       this.#say('The administrator has your receipt. Leave this window open.');

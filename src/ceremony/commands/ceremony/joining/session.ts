@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import { printIndented } from '../../../../cli/terminal/print-indented.ts';
-import { findTypedPath } from '../../../../cli/terminal/shell-path.ts';
+import { resolveUserEnteredPath } from '../../../../cli/terminal/shell-path.ts';
 import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
 import { readTextFile, replaceFile } from '../../../../core/files/files.ts';
 import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
@@ -9,22 +9,22 @@ import {
   saveLastCeremonyRoster,
   type StoredCustodianShare,
 } from '../../../custodian/share-store.ts';
-import type { CustodianChannels } from '../../../remote/joining/channels.ts';
+import type { CustodianMessageChannels } from '../../../remote/joining/channels.ts';
 import { isCustodianInvited } from '../../../remote/joining/consent.ts';
-import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
+import type { SignedCeremonyInvitation } from '../../../remote/joining/inbox.ts';
 import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
-import { buildFarewellMessage, KvMailbox } from '../../../remote/mailbox.ts';
-import { formatReceiptResponses } from '../../../remote/receipt.ts';
+import { buildFinalStatusAcknowledgement, CeremonyKvMailbox } from '../../../remote/mailbox.ts';
+import { formatReceiptPeerResponses } from '../../../remote/receipt.ts';
 import { isFinalStatusMessage, type CeremonyStatusMessage } from '../../../remote/status-message.ts';
 import { ROSTER_FILE } from '../../../roster/save.ts';
 import { renderRoster } from '../../../roster/roster.ts';
 import type { Roster } from '../../../roster/schema.ts';
 import type { ShareSource } from '../../../cli/share-sources.ts';
 import { ShareConsentPrompt } from './consent.ts';
-import { ReceiptDelivery } from './receipt-delivery.ts';
+import { CustodianReceiptDelivery } from './receipt-delivery.ts';
 import { CustodianShareReader } from './read-share.ts';
-import { openReceiptJournal } from './identify-custodian.ts';
-import { answerInvitation, type JoinContext } from './answer-invitation.ts';
+import { openCustodianReceiptJournal } from './identify-custodian.ts';
+import { answerCeremonyInvitation, type CeremonyJoinContext } from './answer-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;
@@ -48,47 +48,51 @@ type AnswerState = 'new' | 'agreed' | 'declined' | 'done';
 
 /** The invitation that is being answered. */
 interface Answer {
-  readonly invitation: SignedInvitation;
+  readonly invitation: SignedCeremonyInvitation;
   state: AnswerState;
   retryAt?: number;
   lastError?: string;
 }
 
 /** `resumed`: the administrator has started another session, whose words must be compared. */
-export type JoinSessionResult =
+export type CeremonyJoinSessionResult =
   | { readonly kind: 'ended' }
-  | { readonly kind: 'resumed'; readonly next: SignedInvitation };
+  | { readonly kind: 'resumed'; readonly next: SignedCeremonyInvitation };
 
 interface SessionOptions {
-  readonly channels: CustodianChannels;
+  readonly channels: CustodianMessageChannels;
   readonly ownRoster: Roster | undefined;
   readonly source: ShareSource | undefined;
 }
 
 /** Answers the invitations of one confirmed session, one after the other, until the ceremony ends. */
-export class JoinSession {
-  readonly #setting: JoinContext;
-  readonly #channels: CustodianChannels;
-  readonly #first: SignedInvitation;
+export class CeremonyJoinSession {
+  readonly #setting: CeremonyJoinContext;
+  readonly #channels: CustodianMessageChannels;
+  readonly #first: SignedCeremonyInvitation;
   readonly #consent: ShareConsentPrompt;
   readonly #shares: CustodianShareReader;
-  readonly #delivery: ReceiptDelivery;
+  readonly #delivery: CustodianReceiptDelivery;
   #current: Answer | undefined;
   /** The invitation whose ticket opens the mailbox. */
-  #ticketOf: SignedInvitation | undefined;
+  #ticketOf: SignedCeremonyInvitation | undefined;
   #failingSince: number | undefined;
 
-  constructor(setting: JoinContext, first: SignedInvitation, { channels, ownRoster, source }: SessionOptions) {
+  constructor(
+    setting: CeremonyJoinContext,
+    first: SignedCeremonyInvitation,
+    { channels, ownRoster, source }: SessionOptions,
+  ) {
     this.#setting = setting;
     this.#channels = channels;
     this.#first = first;
     this.#consent = new ShareConsentPrompt(setting, channels, ownRoster);
     this.#shares = new CustodianShareReader(setting.context, setting.participant, source);
-    this.#delivery = new ReceiptDelivery(setting, channels);
+    this.#delivery = new CustodianReceiptDelivery(setting, channels);
   }
 
   /** @throws QuorateError `ceremony-interrupted` if the administrator stops; any error that must stop a custodian. */
-  async run(): Promise<JoinSessionResult> {
+  async run(): Promise<CeremonyJoinSessionResult> {
     const { inbox } = this.#channels;
     try {
       for (;;) {
@@ -110,7 +114,7 @@ export class JoinSession {
     }
   }
 
-  async #advance(invitation: SignedInvitation): Promise<void> {
+  async #advance(invitation: SignedCeremonyInvitation): Promise<void> {
     const { context } = this.#setting;
     if (this.#current?.invitation !== invitation) {
       this.#current = { invitation, state: 'new' };
@@ -124,12 +128,12 @@ export class JoinSession {
     if (answer.state === 'agreed' && Date.now() >= (answer.retryAt ?? 0)) answer.state = await this.#respond(answer);
   }
 
-  async #seekConsent(invitation: SignedInvitation): Promise<AnswerState> {
+  async #seekConsent(invitation: SignedCeremonyInvitation): Promise<AnswerState> {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
     if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
     if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
-    const { kind } = await (await openReceiptJournal(context, participant, invitation, 'home')).read();
+    const { kind } = await (await openCustodianReceiptJournal(context, participant, invitation, 'home')).read();
     // With an answer in the journal only the receipt is sent again, and no share.
     const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
     if (decision === 'no') {
@@ -146,16 +150,16 @@ export class JoinSession {
   async #respond(answer: Answer): Promise<AnswerState> {
     const { context, participant } = this.#setting;
     const { invitation } = answer;
-    const journal = await openReceiptJournal(context, participant, invitation, 'home');
+    const journal = await openCustodianReceiptJournal(context, participant, invitation, 'home');
     try {
-      const receipt = await answerInvitation(this.#setting, invitation, {
+      const receipt = await answerCeremonyInvitation(this.#setting, invitation, {
         journal,
         readShare: (request) => this.#shares.read(request),
         waitForTurn: () => this.#delivery.waitForTurn(invitation),
       });
       if (receipt.body.give === 'proof')
         this.#say('Your new share was decrypted successfully. It is stored, encrypted to you.');
-      else for (const line of formatReceiptResponses(receipt.body)) this.#say(line);
+      else for (const line of formatReceiptPeerResponses(receipt.body)) this.#say(line);
       await this.#delivery.start(invitation, journal.file, receipt.line);
       return 'done';
     } catch (error) {
@@ -175,7 +179,7 @@ export class JoinSession {
   }
 
   /** Decrypting the ticket may cost a passphrase, so with a shared folder it waits until a share is given anyway. */
-  async #openMailbox(invitation: SignedInvitation, when: 'now' | 'if needed'): Promise<void> {
+  async #openMailbox(invitation: SignedCeremonyInvitation, when: 'now' | 'if needed'): Promise<void> {
     const { login, cluster, participant } = this.#setting;
     if (this.#ticketOf === invitation || !login.hasEnclosedTicket(invitation)) return;
     if (when === 'if needed' && this.#ticketOf === undefined && this.#channels.sharesFolder(invitation)) return;
@@ -187,7 +191,7 @@ export class JoinSession {
     }
     try {
       const token = await login.openEnclosedTicket(invitation);
-      this.#channels.mailbox = new KvMailbox(invitation.ceremony, cluster.peers, (peer) =>
+      this.#channels.mailbox = new CeremonyKvMailbox(invitation.ceremony, cluster.peers, (peer) =>
         Promise.resolve(peer.session(token)),
       );
     } catch (error) {
@@ -232,12 +236,12 @@ export class JoinSession {
   /** Takes a pasted invitation, or the name of its file. */
   async #addTyped(line: string): Promise<boolean> {
     const { cwd, env } = this.#setting.context;
-    const file = findTypedPath(line, cwd, env);
+    const file = resolveUserEnteredPath(line, cwd, env);
     const text = file === undefined ? line : await readTextFile(resolve(cwd, file)).catch(() => '');
     return this.#channels.inbox.add(text);
   }
 
-  #leave(): JoinSessionResult {
+  #leave(): CeremonyJoinSessionResult {
     const { ceremony } = this.#first;
     this.#setting.context.output.result({ ceremony, state: 'left' }, () => [
       '',
@@ -246,11 +250,11 @@ export class JoinSession {
     return { kind: 'ended' };
   }
 
-  async #finish({ state, roster, ceremony, session }: CeremonyStatusMessage): Promise<JoinSessionResult> {
+  async #finish({ state, roster, ceremony, session }: CeremonyStatusMessage): Promise<CeremonyJoinSessionResult> {
     const { context, participant } = this.#setting;
     const { home, name } = participant;
     if (state === 'complete' && roster !== undefined) await saveLastCeremonyRoster(home, roster);
-    await this.#channels.mailbox?.submit(buildFarewellMessage(session.key, name));
+    await this.#channels.mailbox?.submit(buildFinalStatusAcknowledgement(session.key, name));
     if (state === 'stopped') {
       throw new QuorateError('ceremony-interrupted', 'the administrator stopped the ceremony before it was complete', {
         hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',

@@ -1,18 +1,18 @@
 import {
-  type Invitation,
+  type CeremonyInvitation,
   deriveVerificationWords,
   matchesVerificationWords,
   hashInvitationScript,
 } from '../../../remote/invitation.ts';
-import type { InvitationContext } from '../../../remote/joining/verify-cluster.ts';
+import type { InvitationWithLocalCluster } from '../../../remote/joining/verify-cluster.ts';
 import type { CommandContext } from '../../../../cli/context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { wrapLines } from '../../../../core/text-layout.ts';
 
 /** What the custodian compares before they are asked for anything. */
-export function showInvitation(
+export function showCeremonyInvitation(
   output: CommandContext['output'],
-  { invitation, loaded, cluster, custodian }: InvitationContext,
+  { invitation, loaded, cluster, custodian }: InvitationWithLocalCluster,
   seen: readonly string[],
 ): void {
   const { paint } = output;
@@ -32,7 +32,7 @@ export function showInvitation(
   row('invited', `${custodian}${invitation.administrator === undefined ? '' : `, by ${invitation.administrator}`}`);
   row('cluster', `${invitation.clusterId ?? 'ID unknown while sealed'}, ${cluster.peers.length} peers`);
   row('script', hashInvitationScript(invitation));
-  showScript(output, invitation.script);
+  showCeremonyScript(output, invitation.script);
   for (const [index, { id, title }] of kind.steps(script, new Map()).entries()) {
     row(id === step.id ? 'now      ->' : index === 0 ? 'steps' : '', `${index + 1} ${id}: ${title}`);
   }
@@ -45,7 +45,7 @@ export function showInvitation(
 }
 
 /** Shows the comments too: a line that looks like a comment can be part of what a plan writes. */
-export function showScript(output: CommandContext['output'], script: string): void {
+export function showCeremonyScript(output: CommandContext['output'], script: string): void {
   for (const line of script.split(/\r?\n/).filter((one) => one.trim() !== '')) {
     // A control character could hide the line that matters.
     output.say(output.paint.dim(`  | ${line.replaceAll(/(?!\t)\p{Cc}/gu, '?')}`));
@@ -58,7 +58,7 @@ export function showScript(output: CommandContext['output'], script: string): vo
  */
 export async function confirmVerificationWords(
   { prompts }: CommandContext,
-  invitation: Invitation,
+  invitation: CeremonyInvitation,
   words: string | undefined,
 ): Promise<void> {
   if (words !== undefined) {

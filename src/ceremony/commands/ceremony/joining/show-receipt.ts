@@ -1,15 +1,20 @@
 import type { CommandContext } from '../../../../cli/context.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
-import type { ReceiptJournal } from '../../../remote/joining/journal.ts';
-import { formatReceiptResponses, type ReceiptBody } from '../../../remote/receipt.ts';
+import type { CustodianReceiptJournal } from '../../../remote/joining/journal.ts';
+import { formatReceiptPeerResponses, type CustodianReceiptBody } from '../../../remote/receipt.ts';
 
 /** Prints a receipt for the custodian to hand over. */
-export function showReceipt(context: CommandContext, journal: ReceiptJournal, body: ReceiptBody, line: string): void {
+export function showCustodianReceipt(
+  context: CommandContext,
+  journal: CustodianReceiptJournal,
+  body: CustodianReceiptBody,
+  line: string,
+): void {
   const { ceremony, step, custodian, said } = body;
   const file = formatRelativePath(context.cwd, journal.file);
   context.output.result({ ceremony, step, custodian, said, receipt: file, line }, () => [
     '',
-    ...formatReceiptResponses(body).map((text) => `  ${text}`),
+    ...formatReceiptPeerResponses(body).map((text) => `  ${text}`),
     '',
     `Send this receipt to the administrator, as the file ${file}`,
     `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the restoring MPC node can decrypt your backup piece.'}`,

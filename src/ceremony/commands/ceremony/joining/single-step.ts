@@ -1,15 +1,15 @@
 import { replaceFile } from '../../../../core/files/files.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
-import type { Invitation } from '../../../remote/invitation.ts';
-import { createReceiptJournal } from '../../../remote/joining/journal.ts';
+import type { CeremonyInvitation } from '../../../remote/invitation.ts';
+import { createCustodianReceiptJournal } from '../../../remote/joining/journal.ts';
 import type { ShareSource } from '../../../cli/share-sources.ts';
 import { CustodianShareReader } from './read-share.ts';
-import { openReceiptJournal } from './identify-custodian.ts';
-import { showReceipt } from './show-receipt.ts';
-import { confirmVerificationWords, showInvitation } from './show-invitation.ts';
-import { answerInvitation, type JoinContext } from './answer-invitation.ts';
+import { openCustodianReceiptJournal } from './identify-custodian.ts';
+import { showCustodianReceipt } from './show-receipt.ts';
+import { confirmVerificationWords, showCeremonyInvitation } from './show-invitation.ts';
+import { answerCeremonyInvitation, type CeremonyJoinContext } from './answer-invitation.ts';
 
-export interface SingleStepJoinOptions {
+export interface SingleCeremonyStepOptions {
   readonly source?: ShareSource | undefined;
   readonly words?: string | undefined;
   readonly receipt?: string | undefined;
@@ -17,23 +17,23 @@ export interface SingleStepJoinOptions {
 }
 
 /** Answers one invitation and prints the receipt, which the custodian hands over. */
-export async function answerSingleInvitation(
-  setting: JoinContext,
-  invitation: Invitation,
-  options: SingleStepJoinOptions,
+export async function joinSingleCeremonyStep(
+  setting: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
+  options: SingleCeremonyStepOptions,
 ): Promise<void> {
   const { context, participant } = setting;
   const { source, receipt: file } = options;
   const journal =
     file === undefined
-      ? await openReceiptJournal(context, participant, invitation, 'here')
-      : createReceiptJournal(file, invitation);
+      ? await openCustodianReceiptJournal(context, participant, invitation, 'here')
+      : createCustodianReceiptJournal(file, invitation);
   const shares = new CustodianShareReader(context, participant);
   try {
-    const receipt = await answerInvitation(setting, invitation, {
+    const receipt = await answerCeremonyInvitation(setting, invitation, {
       journal,
       async review(joining, serverState) {
-        showInvitation(context.output, joining, serverState);
+        showCeremonyInvitation(context.output, joining, serverState);
         await confirmVerificationWords(context, invitation, options.words);
       },
       readShare: (request) => (source === undefined ? shares.read(request) : shares.readNamed(source, request)),
@@ -45,7 +45,7 @@ export async function answerSingleInvitation(
         );
       },
     });
-    showReceipt(context, journal, receipt.body, receipt.line);
+    showCustodianReceipt(context, journal, receipt.body, receipt.line);
   } finally {
     shares.wipe();
   }

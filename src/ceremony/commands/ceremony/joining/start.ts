@@ -5,22 +5,22 @@ import { QuorateError } from '../../../../core/errors.ts';
 import { readTextFile } from '../../../../core/files/files.ts';
 import { formatRelativePath } from '../../../../core/text-layout.ts';
 import { loadCeremonyScript } from '../../../engine/load-script.ts';
-import { type Invitation, parseInvitation } from '../../../remote/invitation.ts';
-import { CustodianChannels } from '../../../remote/joining/channels.ts';
-import { isSignedInvitation, type SignedInvitation } from '../../../remote/joining/inbox.ts';
+import { type CeremonyInvitation, parseCeremonyInvitation } from '../../../remote/invitation.ts';
+import { CustodianMessageChannels } from '../../../remote/joining/channels.ts';
+import { isSignedCeremonyInvitation, type SignedCeremonyInvitation } from '../../../remote/joining/inbox.ts';
 import { type CustodianKeys, openCustodianKeys } from '../../../cli/custodian-keys.ts';
 import { revokeCeremonyToken } from '../runner.ts';
-import { loadRosters, formatTargetName } from '../target.ts';
+import { loadRosters, formatClusterOrNamespaceName } from '../target.ts';
 import { CustodianAuthenticator } from './custodian-auth.ts';
-import { answerSingleInvitation, type SingleStepJoinOptions } from './single-step.ts';
+import { joinSingleCeremonyStep, type SingleCeremonyStepOptions } from './single-step.ts';
 import { confirmCeremonySession } from './overview.ts';
 import { identifyCustodian, listInvitedCustodians } from './identify-custodian.ts';
-import { JoinSession } from './session.ts';
-import type { JoinContext } from './answer-invitation.ts';
+import { CeremonyJoinSession } from './session.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
 
 const POLL_INTERVAL_MS = 1000;
 
-export interface CeremonyJoinOptions extends SingleStepJoinOptions {
+export interface CeremonyJoinOptions extends SingleCeremonyStepOptions {
   /** The invitation's file, or the shared folder. */
   readonly path: string | undefined;
   /** Whether to answer one invitation and exit. */
@@ -41,15 +41,15 @@ export async function joinCeremony(context: CommandContext, options: CeremonyJoi
     }
     const { path } = options;
     const isFolder = path !== undefined && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
-    const channels = new CustodianChannels(path === undefined ? context.cwd : isFolder ? path : dirname(path));
+    const channels = new CustodianMessageChannels(path === undefined ? context.cwd : isFolder ? path : dirname(path));
     const first = isFolder ? await waitInFolder(context, channels, path, options) : await readInvitation(context, path);
-    if (options.once || !isSignedInvitation(first) || first.task.give === 'backup-piece') {
+    if (options.once || !isSignedCeremonyInvitation(first) || first.task.give === 'backup-piece') {
       await joinOneStep(context, keys, first, options);
       return;
     }
     channels.inbox.addInvitation(first);
     await channels.poll();
-    let current: SignedInvitation | undefined = channels.inbox.successor(first) ?? channels.inbox.latest(first);
+    let current: SignedCeremonyInvitation | undefined = channels.inbox.successor(first) ?? channels.inbox.latest(first);
     while (current !== undefined) current = await joinSession(context, keys, current, channels, options);
   } finally {
     keys.close();
@@ -59,18 +59,18 @@ export async function joinCeremony(context: CommandContext, options: CeremonyJoi
 async function joinOneStep(
   context: CommandContext,
   keys: CustodianKeys,
-  invitation: Invitation,
+  invitation: CeremonyInvitation,
   options: CeremonyJoinOptions,
 ): Promise<void> {
   const { task } = invitation;
   if (task.give !== 'backup-piece') {
     return withJoinContext(context, keys, invitation, options, (setting) =>
-      answerSingleInvitation(setting, invitation, options),
+      joinSingleCeremonyStep(setting, invitation, options),
     );
   }
   const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
   const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
-  return (await import('./backup-piece.ts')).joinShareRestore(
+  return (await import('./backup-piece.ts')).joinShareRestoreCeremony(
     context,
     { ...options, invitation, participant },
     loaded,
@@ -82,18 +82,22 @@ async function joinOneStep(
 async function joinSession(
   context: CommandContext,
   keys: CustodianKeys,
-  invitation: SignedInvitation,
-  channels: CustodianChannels,
+  invitation: SignedCeremonyInvitation,
+  channels: CustodianMessageChannels,
   options: CeremonyJoinOptions,
-): Promise<SignedInvitation | undefined> {
+): Promise<SignedCeremonyInvitation | undefined> {
   return withJoinContext(context, keys, invitation, options, async (setting) => {
     const { cluster, namespace } = setting.loaded.script;
-    const { roster: ownRoster } = await loadRosters(context, formatTargetName(cluster, namespace));
+    const { roster: ownRoster } = await loadRosters(context, formatClusterOrNamespaceName(cluster, namespace));
     assertTakesPart(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
     context.prompts.quiet(true);
     await confirmCeremonySession(setting, invitation, ownRoster);
     channels.mailbox = undefined;
-    const end = await new JoinSession(setting, invitation, { channels, ownRoster, source: options.source }).run();
+    const end = await new CeremonyJoinSession(setting, invitation, {
+      channels,
+      ownRoster,
+      source: options.source,
+    }).run();
     if (end.kind === 'ended') return undefined;
     context.output.say();
     context.output.say('The ceremony was resumed, with new verification words.');
@@ -104,9 +108,9 @@ async function joinSession(
 async function withJoinContext<T>(
   context: CommandContext,
   keys: CustodianKeys,
-  invitation: Invitation,
+  invitation: CeremonyInvitation,
   options: CeremonyJoinOptions,
-  work: (setting: JoinContext) => Promise<T>,
+  work: (setting: CeremonyJoinContext) => Promise<T>,
 ): Promise<T> {
   const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
   const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
@@ -121,8 +125,8 @@ async function withJoinContext<T>(
 
 /** Without this check a mistyped name would wait through the whole ceremony. @throws QuorateError `share-owner`. */
 function assertTakesPart(
-  { participant, loaded }: JoinContext,
-  invitation: Invitation,
+  { participant, loaded }: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
   holders: readonly string[],
 ): void {
   const names = new Set([...listInvitedCustodians(invitation, loaded).map(({ name }) => name), ...holders]);
@@ -134,10 +138,10 @@ function assertTakesPart(
 
 async function waitInFolder(
   { output, prompts, cwd }: CommandContext,
-  channels: CustodianChannels,
+  channels: CustodianMessageChannels,
   folder: string,
   { once }: CeremonyJoinOptions,
-): Promise<Invitation> {
+): Promise<CeremonyInvitation> {
   if (once) {
     throw new QuorateError('usage', 'taking part in a single ceremony step requires an invitation file, not a folder', {
       hint: 'To wait in a folder, run at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
@@ -154,8 +158,11 @@ async function waitInFolder(
   }
 }
 
-async function readInvitation({ prompts, output }: CommandContext, file: string | undefined): Promise<Invitation> {
-  if (file !== undefined) return parseInvitation(await readTextFile(file));
+async function readInvitation(
+  { prompts, output }: CommandContext,
+  file: string | undefined,
+): Promise<CeremonyInvitation> {
+  if (file !== undefined) return parseCeremonyInvitation(await readTextFile(file));
   if (!prompts.interactive) {
     throw new QuorateError('terminal-needed', 'cannot prompt for a ceremony invitation without a terminal', {
       hint: 'Pass the invitation file: quorate ceremony join INVITATION.',
@@ -165,6 +172,6 @@ async function readInvitation({ prompts, output }: CommandContext, file: string 
   for (;;) {
     const line = await prompts.pasted(60_000);
     if (line === null) throw new QuorateError('cancelled', 'no ceremony invitation was pasted');
-    if (line !== undefined) return parseInvitation(line);
+    if (line !== undefined) return parseCeremonyInvitation(line);
   }
 }
