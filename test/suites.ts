@@ -45,7 +45,7 @@ export const MAIN = [
   'ceremony/kinds/rotate-root-key',
   'ceremony/kinds/recover',
   'ceremony/kinds/migrate-seal/transit',
-  'ceremony/root-generation/tokens',
+  'ceremony/root-generation/root-token-inventory',
   'ceremony/cluster/ceremony-lock',
   'ceremony/record/sign',
   'ceremony/record/audit/servers',
@@ -59,7 +59,7 @@ export const MAIN = [
   'wallet/commands/shares/setup',
   'wallet/commands/node/boot',
   'separation/commands/separation',
-  'watch/commands/once',
+  'watch/commands/scan-logs-once',
   'watch/commands/ceremonies',
   'vault/auth/login',
 ].map((name) => `test/${name}.real.test.ts`);

@@ -1,8 +1,8 @@
 import { type JsonSchema, toJsonSchema } from '@valibot/to-json-schema';
 import type * as v from 'valibot';
-import { accessSchema } from '../../src/access/schema.ts';
+import { accessSchema } from '../../src/access/setup-file-schema.ts';
 import { listCeremonyKinds, loadCeremonyKind } from '../../src/ceremony/engine/kind-registry.ts';
-import { rootTokenPlanSchema } from '../../src/ceremony/plan/schema.ts';
+import { rootTokenPlanSchema } from '../../src/ceremony/plan/root-token-plan-schema.ts';
 import { configSchema } from '../../src/config/config.ts';
 import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
 

@@ -5,8 +5,12 @@ import { applyResourceChanges } from '../vault/setup/apply.ts';
 import { type ResourceChange, diffResource, diffResources } from '../vault/setup/diff.ts';
 import type { VaultResource } from '../vault/setup/resource.ts';
 import { readDefaultIssuer } from './engines/issuers.ts';
-import { buildCertAuthResources, type PkiBackedCertAuthRole, listPkiBackedCertAuthRoles } from './resources.ts';
-import type { AccessSetup } from './schema.ts';
+import {
+  buildCertAuthResources,
+  type PkiBackedCertAuthRole,
+  listPkiBackedCertAuthRoles,
+} from './auth-role-resources.ts';
+import type { AccessSetup } from './setup-file-schema.ts';
 
 interface Options {
   readonly flavour: ServerProduct;

@@ -1,7 +1,7 @@
 import { isQuorateError } from '../core/errors.ts';
 import { type KvMount, listKvMounts } from '../vault/kv/mounts.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
-import type { AccessRole, AccessSetup } from './schema.ts';
+import type { AccessRole, AccessSetup } from './setup-file-schema.ts';
 
 /** What the API of a KV store of version 2 has below its mount. */
 const KV2_PATH_SEGMENTS = [

@@ -4,7 +4,7 @@ import { type Command, COMMON_OPTIONS, type CommandTableEntry, type ParsedArgume
 import { buildCommanderProgram } from './command-line/commander-program.ts';
 import { waitForSecretPipes } from './command-line/secret-pipes.ts';
 import { assertNoSecretArguments, buildSecretArgumentWarning } from './command-line/secret-arguments.ts';
-import { createContext, type ProcessIo } from './context.ts';
+import { createContext, type ProcessIo } from './command-context.ts';
 import { version } from '../core/build.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
 import type { OutputFormat } from './terminal/terminal.ts';

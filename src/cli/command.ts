@@ -1,4 +1,4 @@
-import type { CommandContext } from './context.ts';
+import type { CommandContext } from './command-context.ts';
 
 export interface OptionSpec {
   /** The placeholder in help, such as `FILE`; without one the option is a switch. */

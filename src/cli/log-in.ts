@@ -1,6 +1,6 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
 import type { AuthSettings } from '../config/auth-methods.ts';
-import type { CommandContext } from './context.ts';
+import type { CommandContext } from './command-context.ts';
 import type { ClusterLoginResult } from '../vault/auth/login-request.ts';
 import type { ClusterSelection } from './connect-cluster.ts';
 

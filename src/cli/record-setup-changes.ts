@@ -1,6 +1,6 @@
 import { rethrowUnexpected } from '../core/errors.ts';
-import { writeSetupChangeRecord } from '../vault/setup/setup-record.ts';
-import type { CommandContext } from './context.ts';
+import { writeSetupChangeRecord } from '../vault/setup/setup-change-records.ts';
+import type { CommandContext } from './command-context.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 
 /**

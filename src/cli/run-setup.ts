@@ -4,8 +4,8 @@ import { applyResourceChanges, type ApplyChangesOptions } from '../vault/setup/a
 import type { ResourceChange } from '../vault/setup/diff.ts';
 import { type StaleResource, deleteStaleResources } from '../vault/setup/stale-resources.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
-import { requireConfirmation, renderChange, summariseChanges } from './setup-changes.ts';
-import type { CommandContext } from './context.ts';
+import { requireConfirmation, renderChange, summariseChanges } from './confirm-setup-changes.ts';
+import type { CommandContext } from './command-context.ts';
 
 /** One server or namespace of a setup, and how it differs from the file. */
 export interface ServerSetupPlan {

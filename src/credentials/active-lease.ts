@@ -13,7 +13,7 @@ import type { IdempotencyKey } from './idempotency.ts';
 import { type RenewalErrorMapper, type Lease, lookUpLease, renewLease } from './lease.ts';
 import type { LeasedSecretSource } from './leased-secret.ts';
 import type { AutoRenewedToken } from './login.ts';
-import type { CredentialProviderContext } from './provider-context.ts';
+import type { CredentialProviderContext } from './credential-provider-context.ts';
 import { AutoRenewer } from './renewer.ts';
 import {
   awaitLeaseRevoked,

@@ -1,5 +1,5 @@
 import { fstatSync } from 'node:fs';
-import { isStdoutCapturedByShell } from '../core/platform/descriptors.ts';
+import { isStdoutCapturedByShell } from '../core/platform/inspect-file-descriptors.ts';
 
 /** Masking these would blank out ordinary log text, such as port numbers, and so reveal them anyway. */
 const TRIVIAL = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;

@@ -4,7 +4,7 @@ import { computeBackoffMs, systemClock } from '../core/retry.ts';
 import type { ResponseFields } from '../vault/responses/parse.ts';
 import type { VaultRequester } from '../vault/kv/check-and-set.ts';
 import { type IdempotencyEntry, IdempotencyStore, type VersionedIdempotencyEntry } from './idempotency-store.ts';
-import type { SecretsEngineRoleRequest } from './role-request.ts';
+import type { SecretsEngineRoleRequest } from './parse-role-option.ts';
 
 type Store = Pick<IdempotencyStore, 'read' | 'replace' | 'seal' | 'unseal'>;
 

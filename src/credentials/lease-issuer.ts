@@ -14,7 +14,7 @@ import { type CredentialIssueOptions, OrphanedLeaseError } from './credential.ts
 import { type Lease, renewLease } from './lease.ts';
 import { issueLeasedSecret } from './leased-secret.ts';
 import type { JobAuthenticator, AutoRenewedToken } from './login.ts';
-import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from './provider-context.ts';
+import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from './credential-provider-context.ts';
 
 /** Returns a function that issues the engine's next secret. It throws QuorateError as `issueLeasedSecret`. */
 export function createLeaseIssuer<T extends { readonly lease: Lease }>(

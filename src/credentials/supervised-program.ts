@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import type { ChildJob, ChildJobExit } from '../core/programs/child-job.ts';
-import type { OrphanGuard } from '../core/programs/orphan-guard.ts';
+import type { OrphanGuard } from '../core/programs/kill-orphaned-child.ts';
 import { isForegroundProcess } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
 

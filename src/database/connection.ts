@@ -5,8 +5,8 @@ import { isDatabaseAuthFailure } from './classify-errors.ts';
 import { type VaultSession, databaseEngineError } from './vault-session.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
 import { getVaultCliName } from '../vault/cluster/cli-name.ts';
-import { isEngineNotMounted, engineNotMountedError } from './diagnose-issue-failure.ts';
-import { readConnectionCa, type DiscoveredDatabaseAddress, parseConnectionSettings } from './target.ts';
+import { isEngineNotMounted, engineNotMountedError } from './diagnose-credential-failure.ts';
+import { readConnectionCa, type DiscoveredDatabaseAddress, parseConnectionSettings } from './database-address.ts';
 
 /** A connection of the database engine, `MOUNT/config/NAME`, as far as the server tells. */
 export interface DatabaseConnectionConfig {

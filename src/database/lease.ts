@@ -45,7 +45,7 @@ export async function issueDatabaseCredential(
   const path = `${mount}/creds/${role}`;
   const { reply, lease } = await requestLease(caller, { method: 'GET', path, role, lostHint: LOST_HINT }, options);
   if (reply.status !== 200) {
-    const { diagnoseCredentialRequestFailure } = await import('./diagnose-issue-failure.ts');
+    const { diagnoseCredentialRequestFailure } = await import('./diagnose-credential-failure.ts');
     throw (
       (await diagnoseCredentialRequestFailure(caller, { mount, role }, reply, options)) ?? issueError(role, path, reply)
     );

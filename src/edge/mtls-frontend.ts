@@ -1,4 +1,4 @@
-import { EDGE_ERROR_TEXTS } from '../vault/responses/edge-errors.ts';
+import { EDGE_ERROR_TEXTS } from '../vault/responses/haproxy-edge-errors.ts';
 import { addNamespaceRelativePaths, buildAllowlist, trimTrailingWildcard } from './allowlist.ts';
 import { type EdgeTopology, formatHostPort, HAPROXY_INIT_STATE_DOWN_LINES } from './topology.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, REQUESTS_PER_NODE_MINUTE } from './quotas.ts';

@@ -10,7 +10,7 @@ import { readFilePermissions, hasFilePermission, type ServerUser } from './file-
 import { PLUGIN_FILE_NAME } from './kms/install.ts';
 import type { ConfiguredHsmSeal } from './check-config.ts';
 import { type SealHealth, parseProcessTitle } from './kms/process-title.ts';
-import type { StoredSealData } from './stored-seal.ts';
+import type { StoredSealData } from './read-stored-seal-data.ts';
 
 const ROUND_TRIP_CHECK = { code: 'round-trip', subject: 'round trip' };
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };

@@ -3,7 +3,7 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
-import { type RunningRehearsalPeer, writeRehearsalStateFile } from './keep-running.ts';
+import { type RunningRehearsalPeer, writeRehearsalStateFile } from './stop-running-rehearsal.ts';
 import {
   formatPeerAddress,
   CA_FILE,
@@ -16,7 +16,7 @@ import {
   type PeerPorts,
 } from './cluster-files.ts';
 import { type ServerLaunchOptions, ServerProcess } from './server-process.ts';
-import { CleanupWatchdog } from './watchdog.ts';
+import { CleanupWatchdog } from './cleanup-watchdog.ts';
 
 const MAX_PORT_ATTEMPTS = 3;
 

@@ -1,6 +1,6 @@
 import type { CommandTableEntry } from '../cli/command.ts';
 import { EXIT } from '../core/errors.ts';
-import type { ProcessIo } from '../cli/context.ts';
+import type { ProcessIo } from '../cli/command-context.ts';
 
 /** All commands, in the order and groups of `quorate help`. */
 export const COMMANDS: Readonly<Record<string, CommandTableEntry>> = {

@@ -1,5 +1,5 @@
 import { main, reportOutputFailure } from './command-table.ts';
-import { hardenProcess } from '../cli/process-guard.ts';
+import { hardenProcess } from '../cli/process-hardening.ts';
 
 const { signal, refusal, takeSignals } = hardenProcess(process);
 

@@ -10,16 +10,16 @@ import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
-import type { SimulatedCustodian } from '../local-cluster/custodians.ts';
-import type { TransitSealServer } from './key-service.ts';
+import type { SimulatedCustodian } from '../local-cluster/simulated-custodians.ts';
+import type { TransitSealServer } from './transit-seal-server.ts';
 import type { SealMigrationStanzas } from './simulated-operator.ts';
 import {
   renderRehearsalExtraCeremonyScript,
   renderRehearsalCeremonyScript,
   REHEARSAL_CLUSTER,
   isInPlaceRestoreScript,
-} from './script.ts';
-import { restartAllPeers } from './seal.ts';
+} from './render-ceremony-scripts.ts';
+import { restartAllPeers } from './rehearse-auto-unseal.ts';
 import type { RehearsalRunner } from './ceremony-runner.ts';
 
 const VOTERS_TIMEOUT_MS = 120_000;

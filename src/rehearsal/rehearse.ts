@@ -21,14 +21,14 @@ import {
   type SimulatedCustodian,
   type SimulatedCustodians,
   getSimulatedCustodian,
-} from '../local-cluster/custodians.ts';
-import { type TransitSealServer, startTransitSealServer } from './key-service.ts';
+} from '../local-cluster/simulated-custodians.ts';
+import { type TransitSealServer, startTransitSealServer } from './transit-seal-server.ts';
 import { CLUSTER_CONFIG_FILE } from '../local-cluster/cluster-files.ts';
 import { rehearseCeremony } from './rehearse-user-script.ts';
-import { renderRehearsalExtraCeremonyScript, renderRehearsalInitScript } from './script.ts';
-import { type SoftHsmSeal, rehearseAutoUnseal, restartAllPeers } from './seal.ts';
+import { renderRehearsalExtraCeremonyScript, renderRehearsalInitScript } from './render-ceremony-scripts.ts';
+import { type SoftHsmSeal, rehearseAutoUnseal, restartAllPeers } from './rehearse-auto-unseal.ts';
 import type { ServerBinary } from './server-binary.ts';
-import { signAndVerifyRecords } from './signing.ts';
+import { signAndVerifyRecords } from './sign-records.ts';
 import { SECRET_ID_FILE, RehearsalRunner, type RehearsalRunnerOptions } from './ceremony-runner.ts';
 
 interface RehearsalOptions extends RehearsalRunnerOptions {

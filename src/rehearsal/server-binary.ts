@@ -1,5 +1,5 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import type { ExternalPrograms } from '../core/programs/programs.ts';
+import type { ExternalPrograms } from '../core/programs/external-programs.ts';
 import type { Environment } from '../core/programs/run.ts';
 import type { ServerProduct } from '../vault/cluster/server-product.ts';
 import { type RehearsalPlan, isAuditDevice } from './plan.ts';

@@ -1,4 +1,4 @@
-import type { ParticipantInteraction, OperatorTask } from '../ceremony/people/interaction.ts';
+import type { ParticipantInteraction, OperatorTask } from '../ceremony/people/participant-prompts.ts';
 import { QuorateError } from '../core/errors.ts';
 import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
 import { replaceSealStanzas } from '../local-cluster/cluster-files.ts';

@@ -8,9 +8,9 @@ import type {
   ParticipantInteraction,
   ShareDecryptionConfirmation,
   SharePromptDetails,
-} from '../ceremony/people/interaction.ts';
+} from '../ceremony/people/participant-prompts.ts';
 import { fingerprintShare, parseShare } from '../ceremony/shares/share.ts';
-import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/custodians.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/simulated-custodians.ts';
 
 /** A custodian, and the file with their encrypted share. */
 export interface CustodianWithShareFile {

@@ -4,7 +4,7 @@ import { QuorateError } from '../core/errors.ts';
 import { writePath } from '../vault/api/commands.ts';
 import type { PeerSession } from '../vault/cluster/peer.ts';
 import { getResponseData, parseAuthResponse } from '../vault/responses/parse.ts';
-import { getStringListField } from './read/reader.ts';
+import { getStringListField } from './cluster-export/vault-api-reader.ts';
 import { Acl, listCapabilityNames } from './policy/acl.ts';
 import { CAPABILITY_BITS } from './policy/parse.ts';
 import { isTemplatedPath } from './policy/template.ts';
@@ -13,15 +13,15 @@ import {
   renderCredentialRules,
   type CapabilityProbe,
   renderPolicyRules,
-} from './prove/policy-evaluator.ts';
+} from './access-analysis/policy-evaluator.ts';
 import {
   type SimulatedVaultToken,
   getPolicyName,
   getPolicyNamespace,
   type NamespacedPolicyName,
   type ClusterAccessModel,
-} from './prove/cluster-model.ts';
-import type { WalletTopology } from './topology.ts';
+} from './access-analysis/cluster-model.ts';
+import type { WalletTopology } from './wallet-topology.ts';
 
 /** Questions that were put to one set of policies. */
 export interface CapabilityQuery {

@@ -1,18 +1,18 @@
 import type { WatchConfig } from '../config/watch.ts';
 import { SpikeRule } from './baseline/spikes.ts';
 import type { WatchRule } from './rule.ts';
-import { createConfigurationChangeRule } from './rules/configuration.ts';
-import { createNonOwnerShareAccessRule } from './rules/foreign-share.ts';
+import { createConfigurationChangeRule } from './rules/configuration-change.ts';
+import { createNonOwnerShareAccessRule } from './rules/share-access-by-non-owner.ts';
 import { createBruteForceRule } from './rules/brute-force.ts';
 import { createKeyMaterialRule } from './rules/key-material.ts';
-import { createNewNetworkRule } from './rules/new-network.ts';
-import { createBoundCidrViolationRule } from './rules/outside-network.ts';
+import { createNewNetworkRule } from './rules/login-from-new-network.ts';
+import { createBoundCidrViolationRule } from './rules/bound-cidr-violation.ts';
 import { createCustomRule } from './rules/custom.ts';
 import { createPrivilegedPathRule } from './rules/privileged-path.ts';
-import { createQuorumOperationRule } from './rules/quorum-operation.ts';
+import { createQuorumOperationRule } from './rules/unrecorded-key-operation.ts';
 import { rootTokenRule } from './rules/root-token.ts';
-import { createMultipleShareAccessRule } from './rules/several-shares.ts';
-import { WalletSharePathDetector } from './rules/share-paths.ts';
+import { createMultipleShareAccessRule } from './rules/multiple-share-access.ts';
+import { WalletSharePathDetector } from './rules/wallet-share-paths.ts';
 
 /** What the rules are told of the cluster, as far as it is known. */
 export interface WatchRuleContext {

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../core/omit-undefined.ts';
 import { describePeerState, isLeaderless, isPeerUnsealed, fetchPeerStatuses } from '../ceremony/cluster/peer-status.ts';
 import type { Peer } from '../vault/cluster/peer.ts';
-import type { CeremonyRecordMatcher } from './ceremony-matcher.ts';
+import type { CeremonyRecordMatcher } from './match-ceremony-records.ts';
 import type { WatchBackgroundTask } from './follow/follow.ts';
 import type { RekeyPoller } from './rekey-poller.ts';
 import type { WatchRuleAlertTemplate } from './rule.ts';

@@ -1,12 +1,12 @@
 import { parseAuditedRequest } from '../ceremony/record/audit/audited-requests.ts';
-import { AuditedKeyOperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
+import { AuditedKeyOperationTracker } from '../ceremony/record/audit/key-operation-tracker.ts';
 import { endpointPath } from '../vault/api/commands.ts';
 import { type AuditEntry, isForwardedToActiveNode } from '../vault/audit/entry.ts';
 import type { AuditEntryWithTimestamp } from '../vault/audit/parser.ts';
 import { AlertTracker } from './alerts.ts';
 import type { Alert, WatchFinding } from './finding.ts';
 import type { WatchRule, AuditLogSource } from './rule.ts';
-import { PendingRequestBuffer } from './pending-requests.ts';
+import { PendingRequestBuffer } from './requests-awaiting-response.ts';
 
 /**
  * Where `quorate watch` sends requests that have to appear in the logs: needs no login, tells nothing without one, and is

@@ -5,7 +5,11 @@ import {
   filterExpiringAccessKeys,
   filterRotatedKeysDueForRevocation,
 } from '../../src/access/secret-ids.ts';
-import { isAccessKeyAbsentFromAuditLogs, type AccessKeyUsage, readAccessKeyUsage } from '../../src/access/key-usage.ts';
+import {
+  isAccessKeyAbsentFromAuditLogs,
+  type AccessKeyUsage,
+  readAccessKeyUsage,
+} from '../../src/access/access-key-last-use.ts';
 
 const DAY = 86_400_000;
 const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({

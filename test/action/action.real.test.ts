@@ -4,7 +4,7 @@ import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseLeaseReport } from '../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../src/database/lease-report.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
 import { setupOf, sharedBroker } from '../support/broker.ts';

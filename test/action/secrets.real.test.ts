@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import type { ExecRunReport } from '../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../src/credentials/exec-run-report.ts';
 import { sharedBroker } from '../support/broker.ts';
 import { callPeer } from '../support/cluster.ts';
 import { waitUntil } from '../support/wait.ts';

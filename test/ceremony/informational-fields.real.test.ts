@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
-import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { AUTO_SEAL, autoSeal } from '../support/auto-seal.ts';
 import { autoUnsealed } from '../support/auto-unseal.ts';

@@ -6,7 +6,7 @@ import {
   parseSecretSelector,
   deriveVariableName,
 } from '../../src/credentials/secret-selector.ts';
-import { parseRoleOption } from '../../src/credentials/role-request.ts';
+import { parseRoleOption } from '../../src/credentials/parse-role-option.ts';
 import { codeOf } from '../support/errors.ts';
 import { isQuorateError } from '../../src/core/errors.ts';
 

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { DatabaseLeaseReport } from '../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../src/database/lease-report.ts';
 import { readTextFile } from '../../src/core/files/files.ts';
 import { sharedBroker } from '../support/broker.ts';
 import { callPeer } from '../support/cluster.ts';

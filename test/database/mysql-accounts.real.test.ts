@@ -3,7 +3,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { readMysqlGrants } from '../../src/database/mysql-accounts.ts';
 import { connectAsSecondAdmin } from '../../src/database/root/second-admin.ts';
 import type { DatabaseSession, DatabaseAddress } from '../../src/database/drivers/database.ts';
-import { databaseConnector } from '../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../src/database/drivers/connector.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { codeOf } from '../support/errors.ts';
 import { sharedMariadb } from '../support/mariadb.ts';

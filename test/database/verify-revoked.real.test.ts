@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { countOtherSessions, openUserLockoutSession } from '../../src/database/verify-revoked.ts';
 import type { DatabaseCredential } from '../../src/database/lease.ts';
 import type { DatabaseAddress } from '../../src/database/drivers/database.ts';
-import { databaseConnector } from '../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../src/database/drivers/connector.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { sharedMariadb } from '../support/mariadb.ts';
 import { sharedPostgres } from '../support/postgres.ts';

@@ -6,7 +6,7 @@ import { omitUndefined } from '../../src/core/omit-undefined.ts';
 import { slugifyPersonName } from '../../src/ceremony/engine/script-schema.ts';
 import { renderRoster } from '../../src/ceremony/roster/roster.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import { atThisEnd } from '../support/at-end.ts';
 import {

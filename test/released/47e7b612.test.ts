@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadAccessSetup } from '../../src/access/schema.ts';
+import { loadAccessSetup } from '../../src/access/setup-file-schema.ts';
 import { loadCeremonyScript } from '../../src/ceremony/engine/load-script.ts';
 import type { RecordVerification } from '../../src/ceremony/record/verify.ts';
 import { loadConfig } from '../../src/config/config.ts';

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { ROLE_ID_FILE } from '../../src/ceremony/kinds/init/auth-schema.ts';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
-import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import { unwrapResponseData } from '../../src/vault/responses/parse.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../support/ceremony.ts';
 import {

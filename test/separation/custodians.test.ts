@@ -3,9 +3,9 @@ import {
   type ShareAccessGroup,
   findSmallestColludingSet,
 } from '../../src/separation/custodians/smallest-colluding-set.ts';
-import type { SeparationProof } from '../../src/separation/prove/findings.ts';
-import { proveSeparation } from '../../src/separation/prove/prove.ts';
-import type { ConfiguredCustodianIdentity } from '../../src/separation/topology.ts';
+import type { SeparationProof } from '../../src/separation/access-analysis/findings.ts';
+import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import type { ConfiguredCustodianIdentity } from '../../src/separation/wallet-topology.ts';
 import { euAndUs, goldOn, random } from './synthetic-cluster.ts';
 
 type Entry = string | ConfiguredCustodianIdentity;

@@ -5,11 +5,11 @@ import { compareCapabilitiesWithServer } from '../../src/separation/compare-capa
 import type { SeparationExport } from '../../src/separation/export-schema.ts';
 import { Acl, listCapabilityNames } from '../../src/separation/policy/acl.ts';
 import { CAPABILITY_BITS } from '../../src/separation/policy/parse.ts';
-import { PolicyEvaluator, renderCredentialRules } from '../../src/separation/prove/policy-evaluator.ts';
-import { listRoleCredentials } from '../../src/separation/prove/role-credentials.ts';
-import { parseApiPathPattern } from '../../src/separation/prove/path-patterns.ts';
-import { ClusterAccessModel } from '../../src/separation/prove/cluster-model.ts';
-import { exportClusterAccess } from '../../src/separation/read/cluster.ts';
+import { PolicyEvaluator, renderCredentialRules } from '../../src/separation/access-analysis/policy-evaluator.ts';
+import { listRoleCredentials } from '../../src/separation/access-analysis/role-credentials.ts';
+import { parseApiPathPattern } from '../../src/separation/access-analysis/path-patterns.ts';
+import { ClusterAccessModel } from '../../src/separation/access-analysis/cluster-model.ts';
+import { exportClusterAccess } from '../../src/separation/cluster-export/export-cluster-access.ts';
 import type { HttpMethod, PeerSession } from '../../src/vault/cluster/peer.ts';
 import { sharedCluster } from '../support/cluster.ts';
 import { at } from '../support/http.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { proveSeparation } from '../../src/separation/prove/prove.ts';
+import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import { SEEDS } from './breaches.ts';
 import { type MadeUpWorld, madeUpWorld, random } from './synthetic-cluster.ts';
 import { addNoise } from './harmless-config.ts';

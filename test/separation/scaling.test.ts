@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { proveSeparation } from '../../src/separation/prove/prove.ts';
+import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
 import { euAndUs, goldOn, rule, SHARE } from './synthetic-cluster.ts';
 
 /** How often policies are asked, where so many people, jobs and roles have something to do with shares. */

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { formatSeparationProof } from '../../src/separation/commands/text-report.ts';
-import { proveSeparation } from '../../src/separation/prove/prove.ts';
-import type { WalletTopology, WalletShareLayout } from '../../src/separation/topology.ts';
+import { proveSeparation } from '../../src/separation/access-analysis/check-share-separation.ts';
+import type { WalletTopology, WalletShareLayout } from '../../src/separation/wallet-topology.ts';
 import { NO_PAINT } from '../support/paint.ts';
 import { euAndUs, goldOn } from './synthetic-cluster.ts';
 

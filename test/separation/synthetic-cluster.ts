@@ -5,7 +5,7 @@ import type {
   ExportedRole,
   SeparationExport,
 } from '../../src/separation/export-schema.ts';
-import type { WalletTopology, NodeShareLocation, WalletShareLayout } from '../../src/separation/topology.ts';
+import type { WalletTopology, NodeShareLocation, WalletShareLayout } from '../../src/separation/wallet-topology.ts';
 import { Chance } from '../watch/baseline/random.ts';
 
 /** The same numbers for the same seed. */

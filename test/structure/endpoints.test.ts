@@ -10,7 +10,7 @@ const BUILT_IN_PATH = /^(?:sys|auth\/token|identity)\/\S*$/;
 
 /** Code before a path that is compared, names a setup resource or an audit entry, is in a policy, or is in a message. */
 const NOT_A_CALL_BEFORE =
-  /(?:[=!]== |\.startsWith\(|(?<!method: \S+,\s+)\bpath: |\b(?:createPlainResource|find|rule|\w+Rules)\(|\.settle\(name, |\brequireSuccessStatus\(name, '\w+', )$/;
+  /(?:[=!]== |\.startsWith\(|(?<!method: \S+,\s+)\bpath: |\b(?:createVaultResource|find|rule|\w+Rules)\(|\.settle\(name, |\brequireSuccessStatus\(name, '\w+', )$/;
 
 /** Code after the path of a policy rule: its capabilities. */
 const NOT_A_CALL_AFTER = /^,\s+\[?'(?:create|read|update|delete|list)'/;
@@ -28,7 +28,8 @@ const EXEMPT_CONSTANTS: Readonly<Record<string, string>> = {
 };
 
 /** Files that describe requests and send none. */
-const EXEMPT_FILES = /\/(?:separation\/prove\/.*|allowlist\.ts|resources\.ts|setup\/auth-roles\.ts)$/;
+const EXEMPT_FILES =
+  /\/(?:separation\/access-analysis\/.*|allowlist\.ts|(?:auth-role-)?resources\.ts|setup\/auth-roles\.ts)$/;
 
 interface Literal {
   readonly start: number;

@@ -54,7 +54,7 @@ describe('imports', () => {
   it('are found at all', () => {
     expect(imports).toContainEqual({ from: 'src/core/secret.ts', to: 'src/core/errors.ts', own: true, kind: 'static' });
     expect(imports).toContainEqual({
-      from: 'src/cli/context.ts',
+      from: 'src/cli/command-context.ts',
       to: 'src/cli/terminal/terminal.ts',
       own: true,
       kind: 'type',

@@ -4,7 +4,7 @@ import { beforeAll } from 'vitest';
 import { connectCluster } from '../../src/cli/connect-cluster.ts';
 import { parseYamlDocument, renderYaml } from '../../src/core/documents/yaml.ts';
 import { databaseSetupSchema } from '../../src/database/setup/schema.ts';
-import { getDatabaseSetupEngine } from '../../src/database/setup/engines.ts';
+import { getDatabaseSetupEngine } from '../../src/database/setup/select-engine.ts';
 import { Secret } from '../../src/core/secret.ts';
 import { openClusterSession } from '../../src/vault/cluster/cluster-session.ts';
 import type { ClusterSession } from '../../src/vault/cluster/peer.ts';

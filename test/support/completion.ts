@@ -5,7 +5,7 @@ import type { RecordLine } from '../../src/ceremony/record/events.ts';
 import { locateRecord } from '../../src/ceremony/record/folder.ts';
 import { readValidRecord } from '../../src/ceremony/record/read.ts';
 import { verifyRecordFolder } from '../../src/ceremony/record/verify.ts';
-import { loadExternalPrograms } from '../../src/core/programs/programs.ts';
+import { loadExternalPrograms } from '../../src/core/programs/external-programs.ts';
 import type { ThrowawayCluster } from '../../src/local-cluster/cluster.ts';
 import type { Crew } from './ceremony.ts';
 import { callPeer, leaderIndex } from './cluster.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { createSubprocessRunner } from '../../src/core/programs/run.ts';
-import { createSimulatedCustodians, type SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import { createSimulatedCustodians, type SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import { atEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 

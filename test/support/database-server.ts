@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { once } from 'node:events';
 import { beforeAll } from 'vitest';
 import { generateClusterCertificates } from '../../src/local-cluster/certificates.ts';
-import { CleanupWatchdog } from '../../src/local-cluster/watchdog.ts';
+import { CleanupWatchdog } from '../../src/local-cluster/cleanup-watchdog.ts';
 import { atEnd } from './at-end.ts';
 import { waitUntil } from './wait.ts';
 

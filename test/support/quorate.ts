@@ -3,7 +3,7 @@ import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, type Writable } from 'node:stream';
-import type { ProcessIo } from '../../src/cli/context.ts';
+import type { ProcessIo } from '../../src/cli/command-context.ts';
 import { atEnd } from './at-end.ts';
 import { isolateCustodian } from './custodian-home.ts';
 import { routeCommand } from './edge-routes.ts';

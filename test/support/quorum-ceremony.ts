@@ -1,5 +1,9 @@
 import type { CeremonyOutcome, CeremonyEnvironment } from '../../src/ceremony/engine/engine.ts';
-import type { ShareInput, ParticipantInteraction, SharePromptDetails } from '../../src/ceremony/people/interaction.ts';
+import type {
+  ShareInput,
+  ParticipantInteraction,
+  SharePromptDetails,
+} from '../../src/ceremony/people/participant-prompts.ts';
 import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { fingerprintShare, parseShare } from '../../src/ceremony/shares/share.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';

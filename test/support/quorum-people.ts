@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { CeremonyDependencies } from '../../src/ceremony/engine/dependencies.ts';
+import type { CeremonyDependencies } from '../../src/ceremony/engine/ceremony-dependencies.ts';
 import type { PgpPublicKeyInfo } from '../../src/core/openpgp/openpgp.ts';
 import { Secret } from '../../src/core/secret.ts';
-import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 
 /* People with keys for the servers of unit tests, without gpg. */
 

@@ -6,9 +6,9 @@ import {
   deriveVerificationWords,
   parseCeremonyInvitation,
 } from '../../src/ceremony/remote/invitation.ts';
-import { buildCustodianReceiptFileName } from '../../src/ceremony/remote/joining/journal.ts';
+import { buildCustodianReceiptFileName } from '../../src/ceremony/remote/joining/custodian-receipt-journal.ts';
 import { renderYaml } from '../../src/core/documents/yaml.ts';
-import type { SimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { madeUpCustodians } from './custodians.ts';
 import { formsOf, layDesk, rosterOf } from './desk.ts';

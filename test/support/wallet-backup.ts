@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect } from 'vitest';
 import { deriveVerificationWords, parseCeremonyInvitation } from '../../src/ceremony/remote/invitation.ts';
-import { type SimulatedCustodian, getSimulatedCustodian } from '../../src/local-cluster/custodians.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../../src/local-cluster/simulated-custodians.ts';
 import { atThisEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
 import { madeUpCustodians } from './custodians.ts';

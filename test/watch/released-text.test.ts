@@ -4,11 +4,11 @@ import type { AuditEntry } from '../../src/vault/audit/entry.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { SpikeRule } from '../../src/watch/baseline/spikes.ts';
 import { AuditLogCanary } from '../../src/watch/audit-log-canary.ts';
-import { createAlertExceptionMatcher } from '../../src/watch/exceptions.ts';
+import { createAlertExceptionMatcher } from '../../src/watch/alert-exceptions.ts';
 import { ExpiringApiKeyRule } from '../../src/watch/expiring-api-keys.ts';
-import { createLostLinesFinding, createMissingLogFinding } from '../../src/watch/log-findings.ts';
+import { createLostLinesFinding, createMissingLogFinding } from '../../src/watch/missing-log-alerts.ts';
 import type { WatchRule } from '../../src/watch/rule.ts';
-import { createNewNetworkRule } from '../../src/watch/rules/new-network.ts';
+import { createNewNetworkRule } from '../../src/watch/rules/login-from-new-network.ts';
 import { createSealStatusMonitor } from '../../src/watch/seal-status-monitor.ts';
 import { AuditLogWatcher } from '../../src/watch/watcher.ts';
 

@@ -8,12 +8,12 @@ import { type Finding, hasErrorFinding, toFindingJson } from '../../core/finding
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { checkPkiRole } from '../doctor/certificate.ts';
 import { checkTransitKey } from '../doctor/encryption-key.ts';
-import { parseTestLoginOptions } from '../doctor/try-option.ts';
+import { parseTestLoginOptions } from '../doctor/test-login-option.ts';
 import { checkAuthRole } from '../doctor/auth-role.ts';
-import type { AccessDoctorRequest, RoleUnderTest } from '../doctor/check-helpers.ts';
+import type { AccessDoctorRequest, RoleUnderTest } from '../doctor/run-role-check.ts';
 import { checkSshRole } from '../doctor/ssh.ts';
 import { transitKeyPath } from '../engines/encryption-key.ts';
-import { type AccessSetup, loadAccessSetup } from '../schema.ts';
+import { type AccessSetup, loadAccessSetup } from '../setup-file-schema.ts';
 
 interface RoleFindings {
   readonly role: string;

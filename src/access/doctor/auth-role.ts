@@ -6,10 +6,10 @@ import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
 import { readRoleCaCertificate } from '../cert-auth-roles.ts';
-import { createClientCertificateManager } from '../certificate-keys.ts';
+import { createClientCertificateManager } from '../client-certificates.ts';
 import type { IssuedAccessKey } from '../secret-ids.ts';
-import { createSecretIdManager } from '../open-role-keys.ts';
-import type { AccessKeyManager } from '../role-keys.ts';
+import { createSecretIdManager } from '../load-access-key-manager.ts';
+import type { AccessKeyManager } from '../access-key-manager.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import { testRoleLogin, createAccessKeyLoginMethod } from './login.ts';
 import { findInvalidKvPolicyPaths } from '../invalid-kv-paths.ts';
@@ -18,16 +18,16 @@ import {
   listPkiBackedCertAuthRoles,
   rolePolicyName,
   buildAccessResources,
-} from '../resources.ts';
-import type { AccessRole } from '../schema.ts';
+} from '../auth-role-resources.ts';
+import type { AccessRole } from '../setup-file-schema.ts';
 import {
   runAccessCheck,
   compareWithSetupFile,
   type AccessDoctorRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
-} from './check-helpers.ts';
+} from './run-role-check.ts';
 import { compareCapabilities } from './capabilities.ts';
-import { TestTokenTracker } from './token-tracker.ts';
+import { TestTokenTracker } from './test-token-cleanup.ts';
 
 /** Who has the keys that a doctor makes. */
 const HOLDER = 'quorate access doctor';

@@ -4,7 +4,7 @@ import { apiCall } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { toResponseError } from '../../vault/responses/errors.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import type { AccessRole } from '../schema.ts';
+import type { AccessRole } from '../setup-file-schema.ts';
 
 type Rules = AccessRole['allow'];
 

@@ -6,7 +6,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
 import type { RevocationResult } from '../../credentials/credential.ts';
 import { issueCertificate, revokeCertificate } from '../../credentials/providers/pki-certificate.ts';
-import { buildPkiResources } from '../engines/resources.ts';
+import { buildPkiResources } from '../engines/mount-and-role-resources.ts';
 import type { PkiEngineConfig } from '../engines/schema.ts';
 import { readSignedCertificates } from '../engines/pki-ca.ts';
 import {
@@ -14,7 +14,7 @@ import {
   compareWithSetupFile,
   type AccessDoctorRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
-} from './check-helpers.ts';
+} from './run-role-check.ts';
 
 type CertificateRole = PkiEngineConfig['roles'][number];
 

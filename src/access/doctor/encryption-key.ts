@@ -13,13 +13,13 @@ import { type ResponseFields, getResponseData } from '../../vault/responses/pars
 import { planTransitKey } from '../engines/encryption-key.ts';
 import { isSigningKey } from '../engines/transit-token-role.ts';
 import type { TransitKeyConfig } from '../engines/schema.ts';
-import { buildAccessResources } from '../resources.ts';
+import { buildAccessResources } from '../auth-role-resources.ts';
 import {
   runAccessCheck,
   compareWithSetupFile,
   type AccessDoctorRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
-} from './check-helpers.ts';
+} from './run-role-check.ts';
 import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
 
 /**

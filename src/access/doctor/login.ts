@@ -8,8 +8,8 @@ import { type LoginResult, sendLoginRequest } from '../../vault/auth/login-reque
 import type { VaultRequestOptions, Peer } from '../../vault/cluster/peer.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import type { AuthRoleRef } from '../secret-ids.ts';
-import type { AccessKeyManager } from '../role-keys.ts';
-import type { TestTokenTracker } from './token-tracker.ts';
+import type { AccessKeyManager } from '../access-key-manager.ts';
+import type { TestTokenTracker } from './test-token-cleanup.ts';
 
 interface LoginTestResult {
   /** Undefined where there is no login. */

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { errorFinding, type Finding, okFinding } from '../../core/finding.ts';
 import { inspectSshCertificate, signNewSshKey } from '../../credentials/providers/ssh-certificate.ts';
-import { buildSshRoleResources } from '../engines/resources.ts';
+import { buildSshRoleResources } from '../engines/mount-and-role-resources.ts';
 import type { SshEngineConfig } from '../engines/schema.ts';
 import { readSshCaPublicKey } from '../engines/ssh-ca.ts';
 import {
@@ -9,7 +9,7 @@ import {
   compareWithSetupFile,
   type AccessDoctorRequest,
   TEST_CREDENTIAL_TTL_SECONDS,
-} from './check-helpers.ts';
+} from './run-role-check.ts';
 
 type SshRole = SshEngineConfig['roles'][number];
 

@@ -2,7 +2,11 @@ import { formatDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
-import { markResourceUnchanged, createResourceAndVerify, createCustomResourceChange } from './custom-change.ts';
+import {
+  markResourceUnchanged,
+  createResourceAndVerify,
+  createCustomResourceChange,
+} from './custom-resource-change.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 interface LiveKey {

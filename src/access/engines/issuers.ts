@@ -1,7 +1,7 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
-import { QUORATE_ISSUER_NAME } from './custom-change.ts';
+import { QUORATE_ISSUER_NAME } from './custom-resource-change.ts';
 
 /** A certificate of an authority, in a PKI engine. */
 export interface PkiIssuer {

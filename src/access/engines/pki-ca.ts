@@ -6,13 +6,13 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { createFileAtomically, readFileWithLimit } from '../../core/files/files.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResourceChange } from '../../vault/setup/diff.ts';
-import { waitUntilChangeVisible } from '../../vault/setup/read-back.ts';
+import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
 import {
   markResourceUnchanged,
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
   createCustomResourceChange,
-} from './custom-change.ts';
+} from './custom-resource-change.ts';
 import { readDefaultIssuer, findIssuerByCertificate, findQuoratePkiKey, type PkiIssuer } from './issuers.ts';
 import type { PkiEngineConfig } from './schema.ts';
 

@@ -8,7 +8,7 @@ import {
   createResourceAndVerify,
   QUORATE_ISSUER_NAME,
   createCustomResourceChange,
-} from './custom-change.ts';
+} from './custom-resource-change.ts';
 
 interface SshAuthority {
   readonly mount: string;

@@ -1,6 +1,6 @@
 import { transitTokenRoleName } from '../../credentials/providers/transit-token.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
-import type { AccessSetup } from '../schema.ts';
+import type { AccessSetup } from '../setup-file-schema.ts';
 import type { TransitKeyConfig } from './schema.ts';
 
 /** What a program does with a key that signs, and with one that encrypts. A hash that is chosen is in the path. */

@@ -1,5 +1,5 @@
 import { buildAppRoleSettings } from '../kinds/init/approle.ts';
-import type { ApiWrite } from '../plan/reviewed-writes.ts';
+import type { ApiWrite } from '../plan/script-api-writes.ts';
 import type { InitScript } from '../kinds/init/script.ts';
 import { loadCeremonyScript } from '../engine/load-script.ts';
 import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';

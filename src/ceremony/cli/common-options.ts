@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { CeremonyEnvironment } from '../engine/engine.ts';
-import type { CeremonyDependencies } from '../engine/dependencies.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CeremonyDependencies } from '../engine/ceremony-dependencies.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 

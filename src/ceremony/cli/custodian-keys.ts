@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { resolveCustodianHome } from '../custodian/home.ts';
+import { resolveCustodianHome } from '../custodian/home-folder.ts';
 import { type CustodianIdentity, loadCustodianIdentity } from '../custodian/identity.ts';
-import { announceGpgPrompt } from '../../cli/terminal/key-prompts.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import { announceGpgPrompt } from '../../cli/terminal/passphrase-prompts.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import type { UnlockedCustodianKey } from '../../core/openpgp/custodian-key.ts';

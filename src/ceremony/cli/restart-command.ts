@@ -1,7 +1,7 @@
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { toShellExitStatus } from '../../core/programs/child-job.ts';
-import type { RestartCommand } from '../people/interaction.ts';
+import type { RestartCommand } from '../people/participant-prompts.ts';
 
 const RESTART_COMMAND_TIMEOUT_MS = 30 * 60_000;
 /** Standard input may hold shares, and standard output belongs to the result. ssh and sudo ask at /dev/tty. */

@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { selectShareByNumber } from '../shares/share.ts';
-import type { CommandContext } from '../../cli/context.ts';
-import { announceGpgPrompt, type PassphrasePromptDetails } from '../../cli/terminal/key-prompts.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
+import { announceGpgPrompt, type PassphrasePromptDetails } from '../../cli/terminal/passphrase-prompts.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
 import type { GpgOptions } from '../../core/programs/gpg.ts';
-import type { ExternalPrograms } from '../../core/programs/programs.ts';
+import type { ExternalPrograms } from '../../core/programs/external-programs.ts';
 import { Secret } from '../../core/secret.ts';
 import { mayContainSecret } from '../../core/secret-detection.ts';
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isNoResponseError, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { performManualStep, recordAndShowNote } from '../engine/manual-steps.ts';
-import type { OperatorTask } from '../people/interaction.ts';
+import type { OperatorTask } from '../people/participant-prompts.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
 
 const MAX_PROMPTS = 5;

@@ -1,6 +1,6 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { PeerStatus } from './peer-status.ts';
-import type { ClusterDiagnosis } from './diagnosis.ts';
+import type { ClusterDiagnosis } from './diagnose-cluster.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 const REPLICATION_TIMEOUT_MS = 3000;

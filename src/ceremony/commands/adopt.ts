@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { addClusterToConfig, type ClusterConfigEntry } from '../adopt/config-entry.ts';
+import { addClusterToConfig, type ClusterConfigEntry } from '../adopt/cluster-config-entry.ts';
 import { loadCeremonyPrerequisites } from '../adopt/prerequisites.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { diffLines } from '../../core/documents/diff.ts';
 import { hasYamlEntry } from '../../core/documents/edit-yaml.ts';
 import { EXIT } from '../../core/errors.ts';
@@ -22,11 +22,11 @@ import {
 } from './adopt/cluster-setup.ts';
 import { kubernetesOptions } from './adopt/kubernetes.ts';
 import { discoverPeers } from './adopt/discover-peers.ts';
-import { findRejectedAppRole } from './adopt/rejected-approle.ts';
-import { addCustodianTokenPrerequisites } from './adopt/ticket-setup.ts';
-import { resolveClusterToAdopt, suggestClusterName, logInAsAdministrator } from './adopt/target-cluster.ts';
+import { findRejectedAppRole } from './adopt/detect-rejected-approle.ts';
+import { addCustodianTokenPrerequisites } from './adopt/custodian-token-setup.ts';
+import { resolveClusterToAdopt, suggestClusterName, logInAsAdministrator } from './adopt/select-cluster.ts';
 import { remoteCustodiansOption } from './remote-custodians-option.ts';
-import { requireConfirmation, renderChange } from '../../cli/setup-changes.ts';
+import { requireConfirmation, renderChange } from '../../cli/confirm-setup-changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
@@ -272,7 +272,7 @@ async function offerDrill(context: CommandContext, cluster: ConnectedCluster, si
   const { prompts, output } = context;
   if (silent || !prompts.interactive || output.format !== 'table') return;
   const [{ loadRosters }, { runCeremonyCommand }] = await Promise.all([
-    import('./ceremony/target.ts'),
+    import('./ceremony/resolve-cluster-or-namespace.ts'),
     import('./ceremony-command.ts'),
   ]);
   const { roster } = await loadRosters(context, cluster.name);

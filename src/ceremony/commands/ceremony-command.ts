@@ -1,11 +1,11 @@
 import { dirname, resolve } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
 import { pickClusterOptions, clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { loadRosters, formatClusterOrNamespaceName } from './ceremony/target.ts';
+import { loadRosters, formatClusterOrNamespaceName } from './ceremony/resolve-cluster-or-namespace.ts';
 import { shareInputOptions } from '../cli/share-sources.ts';
 
 /** The options of short commands that run a ceremony on the whole cluster, without and with custodians. */

@@ -1,6 +1,6 @@
 import { dirname, resolve } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import {

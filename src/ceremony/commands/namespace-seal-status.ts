@@ -1,5 +1,5 @@
 import { type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 
 /** What every peer says of one namespace's seal. */

@@ -1,4 +1,4 @@
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 
 /** The option of `init` and `adopt` that sets up tickets. */
 export const remoteCustodiansOption = {

@@ -51,7 +51,7 @@ export const command = defineCommand({
 async function readPlan(path: string): Promise<unknown> {
   const [{ parseYamlDocument }, { rootTokenPlanSchema }] = await Promise.all([
     import('../../core/documents/yaml.ts'),
-    import('../plan/schema.ts'),
+    import('../plan/root-token-plan-schema.ts'),
   ]);
   return parseYamlDocument(await readTextFile(path), rootTokenPlanSchema, { file: path });
 }

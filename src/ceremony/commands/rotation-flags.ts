@@ -1,4 +1,4 @@
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { parseNameAndKeyFileOption } from '../cli/common-options.ts';
 import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-command.ts';

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { ERROR_CODES, EXIT, QuorateError } from '../../core/errors.ts';
-import { diagnoseCluster } from '../cluster/diagnosis.ts';
+import { diagnoseCluster } from '../cluster/diagnose-cluster.ts';
 import { warnOfPlaintextPods } from '../preflight/common-checks.ts';
 import { diagnoseReplication } from '../cluster/replication.ts';
 import {
@@ -10,7 +10,7 @@ import {
   type PeerStatus,
   fetchPeerStatuses,
 } from '../cluster/peer-status.ts';
-import { prefixWithPeerName } from '../unseal/target-state.ts';
+import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { formatTableToWidth, wrapLines } from '../../core/text-layout.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';

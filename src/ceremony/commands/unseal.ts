@@ -1,16 +1,19 @@
 import { relative } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
-import { diagnoseCluster } from '../cluster/diagnosis.ts';
+import { diagnoseCluster } from '../cluster/diagnose-cluster.ts';
 import { waitForActivePeer, hasUnsealedStandby } from '../cluster/active-node.ts';
 import { isPeerUnsealed, type PeerStatus } from '../cluster/peer-status.ts';
 import { rethrowUnexpected, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/text-layout.ts';
 import { acceptFailedCheckOptions, remoteExchangeFolderOption } from '../cli/common-options.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
-import { findConfiguredClusterNameByAddress, formatClusterOrNamespaceName } from './ceremony/target.ts';
+import {
+  findConfiguredClusterNameByAddress,
+  formatClusterOrNamespaceName,
+} from './ceremony/resolve-cluster-or-namespace.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { fetchNamespaceSealStatuses } from './namespace-seal-status.ts';
-import { formatShareProgressTable } from '../cli/progress-table.ts';
+import { formatShareProgressTable } from '../cli/share-progress-table.ts';
 import { shareInputOptions } from '../cli/share-sources.ts';
 
 interface PeerStateRow {

@@ -7,7 +7,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { ignoreMissingFile, readFileWithLimit, readTextFile, replaceFile, syncFolder } from '../../core/files/files.ts';
 import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
-import { parseJsonOrUndefined } from '../remote/line-encoding.ts';
+import { parseJsonOrUndefined } from '../remote/pasteable-message-encoding.ts';
 import { getLastShareVerificationTime } from '../roster/roster.ts';
 import { CLUSTER_NAME_PATTERN, type Roster, type RosterEntry, rosterSchema } from '../roster/schema.ts';
 import { slugifyPersonName } from '../engine/script-schema.ts';

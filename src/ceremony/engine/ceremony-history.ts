@@ -2,13 +2,13 @@ import { type Dirent, existsSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isQuorateError } from '../../core/errors.ts';
-import { isRestorePending, isSnapshotRestored } from '../kinds/restore/plan.ts';
+import { isRestorePending, isSnapshotRestored } from '../kinds/restore/snapshot-restore-plan.ts';
 import { type CeremonyLockHolder, isLockRecordedAsHeld } from '../cluster/ceremony-lock.ts';
 import type { RecordLineByEventName, RecordLine } from '../record/events.ts';
 import { RECORD_FILE, SCRIPT_FILE } from '../record/folder.ts';
 import { readRecord } from '../record/read.ts';
 import { upgradeLegacyLine } from '../record/legacy-events.ts';
-import { readRecordLockState } from './record-lock.ts';
+import { readRecordLockState } from './record-folder-lock.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
 

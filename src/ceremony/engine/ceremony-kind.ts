@@ -5,9 +5,9 @@ import type { ProductSpecificEndpointName } from '../../vault/cluster/server-pro
 import type { Peer, SealStatus, PeerSession } from '../../vault/cluster/peer.ts';
 import type { Wallet } from '../../wallet/shares/epochs.ts';
 import type { MpcNode } from '../../wallet/shares/node-interfaces.ts';
-import type { RemoteCustodians } from '../remote/custodians.ts';
-import type { CeremonyDependencies } from './dependencies.ts';
-import type { ParticipantInteraction } from '../people/interaction.ts';
+import type { RemoteCustodians } from '../remote/remote-custodians-interface.ts';
+import type { CeremonyDependencies } from './ceremony-dependencies.ts';
+import type { ParticipantInteraction } from '../people/participant-prompts.ts';
 import type { RecordEvent, RecordLine } from '../record/events.ts';
 import type { BaseCeremonyScript } from './script-schema.ts';
 import type { PgpKeysByOwner } from '../shares/pgp-keys.ts';

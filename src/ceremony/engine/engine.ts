@@ -26,12 +26,12 @@ import { filterRecordLines, getOpeningEvent, type RecordEvent } from '../record/
 import { RECORD_FILE, SCRIPT_FILE } from '../record/folder.ts';
 import { type IssuedShareSet, summariseIssuedShares } from '../record/issued-shares.ts';
 import { sha256 } from '../record/line-format.ts';
-import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from '../record/outputs.ts';
+import { finaliseRecordFolder, hashCeremonyOutputs, isRecordFolderFinalised } from '../record/output-checksums.ts';
 import { listParticipants } from '../record/participants.ts';
 import { createRecord, type CeremonyRecorder, reopenRecord } from '../record/recorder.ts';
-import { assertNoSecretsInRecordedSettings } from '../preflight/record-safety.ts';
+import { assertNoSecretsInRecordedSettings } from '../preflight/no-secrets-in-record.ts';
 import { isUnauthenticatedCeremony } from '../root-generation/unauthenticated.ts';
-import { withRecordLock } from './record-lock.ts';
+import { withRecordLock } from './record-folder-lock.ts';
 import { findUnrecordedParticipants, buildParticipantEvents, findUnlistedCustodians } from '../people/participants.ts';
 
 /*

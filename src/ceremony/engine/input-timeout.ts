@@ -2,7 +2,7 @@ import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from './ceremony-kind.ts';
 import { filterRecordLines } from '../record/events.ts';
 import { getCurrentRotationAttempt } from '../rotation/attempt-state.ts';
-import { cancelStaleKeyOperations } from '../rotation/cancel-stale.ts';
+import { cancelStaleKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
 
 /**
  * People who were waited for have gone. What this ceremony has under way on the servers is cancelled on every peer, so

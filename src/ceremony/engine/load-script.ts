@@ -6,7 +6,7 @@ import { loadPgpKeys, type PgpKeyReference, type PgpKeysByOwner } from '../share
 import { loadCeremonyKind } from './kind-registry.ts';
 import type { Roster } from '../roster/schema.ts';
 import type { BaseCeremonyScript, Custodian } from './script-schema.ts';
-import type { CeremonyDependencies } from './dependencies.ts';
+import type { CeremonyDependencies } from './ceremony-dependencies.ts';
 import { failedCheck, type PreflightFinding } from '../preflight/findings.ts';
 
 /** A script that was read and checked, with the kind that runs it. */

@@ -1,6 +1,6 @@
 import type { CeremonyKind, PreflightContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import type { PgpKeysByOwner } from '../shares/pgp-keys.ts';
-import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import {
   checkClockSkew,
   checkPeersReachable,

@@ -1,13 +1,13 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { findHclBlocks, parseHcl } from '../../core/documents/hcl.ts';
 import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLockReleaseOnError, holdsCeremonyLock, releaseLockStep } from '../cluster/lock-steps.ts';
+import { withLockReleaseOnError, holdsCeremonyLock, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { withActivePeerSession } from '../cluster/active-node.ts';
 import { saveRosterWithRecord } from '../roster/save.ts';
 import { waitForRaftReplication } from '../rotation/wait-for-replication.ts';
 import { runRotationPreflight } from '../rotation/preflight.ts';
-import { createRotationLockStep } from '../rotation/steps.ts';
-import { cancelStaleKeyOperations } from '../rotation/cancel-stale.ts';
+import { createRotationLockStep } from '../rotation/rotation-step-list.ts';
+import { cancelStaleKeyOperations } from '../rotation/cancel-stale-key-operations.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import {

@@ -1,7 +1,7 @@
 import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { validateSnapshotScript } from '../engine/script-schema.ts';
 import { describePeerState, isPeerUnsealed, fetchPeerStatuses } from '../cluster/peer-status.ts';
-import { prefixWithPeerName } from '../unseal/target-state.ts';
+import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 import { cleanUpFailedRotationStep } from './recover/cleanup.ts';
 import { type RecoverScript, recoverScriptSchema } from './recover/script.ts';
 import {
@@ -9,7 +9,7 @@ import {
   readFailedRotation,
   createFailedRotationRestorePlan,
 } from './recover/failed-rotation.ts';
-import { restoreToEmptyPeerSteps } from './restore/steps.ts';
+import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /**

@@ -1,15 +1,15 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { waitForReplication } from '../cluster/quorum-safety.ts';
+import { waitForReplication } from '../cluster/raft-quorum-checks.ts';
 import { isFindingAccepted } from '../preflight/findings.ts';
 import type { CeremonyKind, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
-import { takeCeremonySnapshot } from '../rotation/snapshot.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
+import { takeCeremonySnapshot } from '../rotation/pre-rotation-snapshot.ts';
 import { VOTERS_CHECK_CODE } from '../rotation/raft-voters.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { runRestartPreflight } from './restart/preflight.ts';
-import { hasRestartBegun, isPeerRestarted } from './restart/progress.ts';
+import { hasRestartBegun, isPeerRestarted } from './restart/restart-progress.ts';
 import { RollingRestart } from './restart/rolling-restart.ts';
 import { type RestartScript, restartScriptSchema } from './restart/script.ts';
 

@@ -9,7 +9,7 @@ import {
   type BackupRestoreState,
   stageShareFromBackup,
 } from '../../wallet/backup/restore.ts';
-import { verifyShareCommitment } from '../../wallet/shares/commitment.ts';
+import { verifyShareCommitment } from '../../wallet/shares/feldman-commitment.ts';
 import { stripShareSalt } from '../../wallet/shares/envelope.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';
 import type {
@@ -21,7 +21,7 @@ import type {
 } from '../engine/ceremony-kind.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
-import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-pieces.ts';
+import { collectBackupPassphrasePieces, type ShareBackupSource } from './restore-share/collect-passphrase-pieces.ts';
 import { type RestoreShareScript, restoreShareScriptSchema } from './restore-share/script.ts';
 
 /** Restores one node's share from its backup, on that node. No other node's share is involved. */

@@ -14,19 +14,23 @@ import {
   getRecordedSnapshotFacts,
   reloadChosenSnapshot,
 } from '../snapshot/choose-snapshot.ts';
-import { rostersHaveCommonShare } from '../snapshot/share-generation.ts';
-import { checkOldClusterStopped } from '../snapshot/old-cluster-check.ts';
-import { areSnapshotSharesVerified, collectSnapshotShares, getSnapshotShareSet } from '../snapshot/shares.ts';
+import { rostersHaveCommonShare } from '../snapshot/find-matching-roster.ts';
+import { checkOldClusterStopped } from '../snapshot/old-cluster-stopped-check.ts';
+import {
+  areSnapshotSharesVerified,
+  collectSnapshotShares,
+  getSnapshotShareSet,
+} from '../snapshot/collect-snapshot-shares.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { inPlaceRestoreSteps } from './restore-snapshot/in-place.ts';
 import { rejoinRaftPeersStep } from './restore-snapshot/rejoin-peers.ts';
 import { runRestorePreflight } from './restore-snapshot/preflight.ts';
 import { type RestoreSnapshotScript, restoreSnapshotScriptSchema } from './restore-snapshot/script.ts';
 import { needsStandbyRestart, restartStandbysStep } from './restore-snapshot/restart-standbys.ts';
-import { readCeremonyLockTimestamp } from './restore/lock-timestamp.ts';
-import type { SnapshotRestorePlan } from './restore/plan.ts';
+import { readCeremonyLockTimestamp } from './restore/ceremony-lock-timestamp.ts';
+import type { SnapshotRestorePlan } from './restore/snapshot-restore-plan.ts';
 import { postRestoreCleanupStep } from './restore/cleanup.ts';
-import { restoreToEmptyPeerSteps } from './restore/steps.ts';
+import { restoreToEmptyPeerSteps } from './restore/snapshot-restore-steps.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;

@@ -4,16 +4,16 @@ import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 import type { SharePromptOptions } from '../shares/share-prompt.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
-import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import {
   requireActivePeer,
   waitForActivePeer,
   hasUnsealedStandby,
   withActivePeerSession,
 } from '../cluster/active-node.ts';
-import { applyRootTokenPlan, isRootTokenPlanApplied } from '../plan/apply.ts';
-import { diffPlanAgainstServer } from '../plan/diff.ts';
-import { type RootTokenPlan, rootTokenPlanSchema, validateRootTokenPlan } from '../plan/schema.ts';
+import { applyRootTokenPlan, isRootTokenPlanApplied } from '../plan/apply-root-token-plan.ts';
+import { diffPlanAgainstServer } from '../plan/diff-against-server.ts';
+import { type RootTokenPlan, rootTokenPlanSchema, validateRootTokenPlan } from '../plan/root-token-plan-schema.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import {
   checkClockSkew,
@@ -34,7 +34,7 @@ import {
   ROOT_TOKENS_CHECK_CODE,
   listRootTokens,
   wasFinalGenerateRootShareSubmitted,
-} from '../root-generation/tokens.ts';
+} from '../root-generation/root-token-inventory.ts';
 import {
   explainDisablingUnauthenticatedAccess,
   isUnauthenticatedCeremony,
@@ -43,7 +43,7 @@ import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-sch
 import { failedCheck, type PreflightFinding, isFindingAccepted, passedCheck } from '../preflight/findings.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import { runUnauthenticatedPreflight } from './root-token/auth-preflight.ts';
-import { comparePlanWithServer, planMismatchError } from './root-token/plan-check.ts';
+import { comparePlanWithServer, planMismatchError } from './root-token/compare-plan-with-server.ts';
 import {
   generateRootAndApplyPlan,
   isUnauthenticatedCeremonyComplete,

@@ -4,7 +4,7 @@ import { apiCall, writePath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';
-import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/lock-steps.ts';
+import { withLockReleaseOnError, acquireLockStep, releaseLockStep } from '../cluster/ceremony-lock-steps.ts';
 import {
   checkClockSkew,
   runAuthenticatedChecks,

@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import type { CeremonyKind } from '../engine/ceremony-kind.ts';
 import { createRotationPlan, ROTATION_SCRIPT_FIELDS, validateRotationScript } from '../rotation/plan.ts';
 import { runShareRotationPreflight } from '../rotation/preflight.ts';
-import { createRotationSteps } from '../rotation/steps.ts';
+import { createRotationSteps } from '../rotation/rotation-step-list.ts';
 
 const rotateRecoveryKeyScript = v.strictObject({
   ceremony: v.literal('rotate-recovery-key'),

@@ -10,7 +10,7 @@ import {
   validateRotationScript,
   type RotationScript,
 } from '../rotation/plan.ts';
-import { createRotationSteps } from '../rotation/steps.ts';
+import { createRotationSteps } from '../rotation/rotation-step-list.ts';
 import { validateParticipants } from '../engine/script-schema.ts';
 
 const rotateRootKeyScript = v.strictObject({

@@ -5,9 +5,9 @@ import { type PreflightFinding, preflightNotice } from '../preflight/findings.ts
 import { verifySharesRemotely } from '../remote/verify-shares.ts';
 import type { CeremonyKind, PreflightContext, CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { runAuthenticatedChecks } from '../preflight/common-checks.ts';
-import { withLockReleaseOnError, releaseAndRecordLock, acquireLockStep } from '../cluster/lock-steps.ts';
+import { withLockReleaseOnError, releaseAndRecordLock, acquireLockStep } from '../cluster/ceremony-lock-steps.ts';
 import { withActivePeerSession } from '../cluster/active-node.ts';
-import { collectSharesLocally } from '../quorum/collect-locally.ts';
+import { collectSharesLocally } from '../quorum/collect-shares-locally.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
 import { findRecordedChecks } from '../record/events.ts';
 import { COMMON_SCRIPT_FIELDS, validateParticipants } from '../engine/script-schema.ts';

@@ -5,19 +5,19 @@ import type { CeremonyKind, CeremonyContext, CeremonyStep } from '../engine/cere
 import { selectUnreachableHint, checkClockSkew, checkSameVersion } from '../preflight/common-checks.ts';
 import { countShares } from '../roster/schema.ts';
 import { COMMON_SCRIPT_FIELDS, scriptNamespaceSchema, validateParticipants } from '../engine/script-schema.ts';
-import { formatEmptyPeerHint, formatRemovedPeerHint } from '../cluster/diagnosis.ts';
+import { formatEmptyPeerHint, formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchPeerStatuses } from '../cluster/peer-status.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
-import { selectPeersToUnseal, waitForNamespaceStandbys } from '../unseal/select-targets.ts';
+import { selectPeersToUnseal, waitForNamespaceStandbys } from '../unseal/select-peers.ts';
 import {
   type UnsealFailure,
   prefixWithPeerName,
   type SealedPeer,
   type ShareCountCheck,
-} from '../unseal/target-state.ts';
+} from '../unseal/peer-unseal-state.ts';
 import { unsealPeers } from '../unseal/unseal-peers.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../unseal/wait-for-peers.ts';
-import { joinEmptyPodsToRaft } from './init/join-pods.ts';
+import { joinEmptyPodsToRaft } from './init/raft-join-pods.ts';
 import { announceAutoUnseal, autoUnsealFailedError } from './unseal/auto-unseal.ts';
 import { areNamespacesUnsealed, unsealNamespaces } from './unseal/namespaces.ts';
 import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';

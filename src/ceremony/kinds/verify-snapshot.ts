@@ -19,7 +19,7 @@ import {
 import type { SnapshotFile } from '../snapshot/load.ts';
 import { type SnapshotDecryptionResult, decryptEverySnapshotEntry } from '../snapshot/decrypt-entries.ts';
 import { checkTemporaryServer, withOpenSnapshot } from '../snapshot/recovery-mode.ts';
-import { getSnapshotShareSet } from '../snapshot/shares.ts';
+import { getSnapshotShareSet } from '../snapshot/collect-snapshot-shares.ts';
 
 const verifySnapshotScript = v.strictObject({
   'ceremony': v.literal('verify-snapshot'),

@@ -8,7 +8,7 @@ import {
   createOutdatedRosterError,
 } from '../roster/validate-share.ts';
 import { countShares } from '../roster/schema.ts';
-import { collectSharesRemotely } from './collect-remotely.ts';
+import { collectSharesRemotely } from './collect-shares-remotely.ts';
 import {
   type ShareCollectionResult,
   type ShareCollectionOptions,
@@ -16,10 +16,10 @@ import {
   throwKeyOperationNotInProgress,
   throwTooFewShares,
   createWrongSharesError,
-} from './collection-options.ts';
-import { listAcceptedShares } from './operation-ownership.ts';
+} from './share-collection-options.ts';
+import { listAcceptedShares } from './started-key-operations.ts';
 import { submitShare, recordUnknownRequestOutcome } from './submit-share.ts';
-import type { QuorumOperation, QuorumStatus } from './operation.ts';
+import type { QuorumOperation, QuorumStatus } from './quorum-operation-types.ts';
 import { withShareSetPrompts, isSingleShareSet, type ShareSet } from './share-set.ts';
 
 /**

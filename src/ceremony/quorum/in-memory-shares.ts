@@ -1,8 +1,8 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../engine/ceremony-kind.ts';
 import { encodeShareAsHex } from '../shares/share.ts';
-import { collectSharesLocally } from './collect-locally.ts';
-import { throwTooFewShares } from './collection-options.ts';
+import { collectSharesLocally } from './collect-shares-locally.ts';
+import { throwTooFewShares } from './share-collection-options.ts';
 import type { ShareSet } from './share-set.ts';
 
 /** Shares that are entered once and sent to several servers in turn. They live in memory only. */

@@ -1,6 +1,6 @@
 import type { SubmittedShare } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from './operation.ts';
+import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from './quorum-operation-types.ts';
 
 /**
  * Gives one share, finds out what became of it, and records that. After a lost reply the operation's progress tells, and

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
-import { createRecordFinding, type RecordVerificationFinding } from './finding.ts';
+import { createRecordFinding, type RecordVerificationFinding } from './verification-finding.ts';
 import { type Participant, type ParticipantRole, toSignatureFileStem } from './participants.ts';
 import type { ParsedRecord } from './read.ts';
 import { DISSENT_SIGNATURE_NAMESPACE, RECORD_SIGNATURE_NAMESPACE, parseParticipantDissent } from './signatures.ts';
@@ -44,9 +44,7 @@ const DISSENT = '.dissent';
  * Checks every signature of the folder: it must name a participant, be good by a key that the checker's file has for
  * them (under their name, or `toSignatureFileStem` of it), and be made with the key that the record has for them, where it does.
  */
-export async function verifyRecordSignatures(
-  request: SignersRequest,
-): Promise<{
+export async function verifyRecordSignatures(request: SignersRequest): Promise<{
   readonly findings: readonly RecordVerificationFinding[];
   readonly signers: readonly ParticipantSignatureResult[];
 }> {

@@ -5,7 +5,7 @@ import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { QuorateError, isQuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readTextFile } from '../../core/files/files.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import type { AuditCorrelation } from './audit/correlate.ts';
+import type { AuditCorrelation } from './audit/match-record-to-logs.ts';
 import {
   VERIFY_INSTRUCTIONS_FILE,
   RECORD_FILE,
@@ -16,9 +16,9 @@ import {
   hashRecordFile,
   listRecordFiles,
 } from './folder.ts';
-import { createRecordFinding, type RecordVerificationFinding, type RecordFindingJson } from './finding.ts';
+import { createRecordFinding, type RecordVerificationFinding, type RecordFindingJson } from './verification-finding.ts';
 import { sha256 } from './line-format.ts';
-import { renderVerifyInstructions, parseChecksums } from './outputs.ts';
+import { renderVerifyInstructions, parseChecksums } from './output-checksums.ts';
 import { type Participant, type ParticipantRole, listParticipants, toSignatureFileStem } from './participants.ts';
 import { type ParsedRecord, readRecord } from './read.ts';
 import { renderCeremonyReport } from './report.ts';

@@ -1,20 +1,28 @@
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { CeremonyInvitationProgress, RemoteCustodians } from './custodians.ts';
-import { verifyCustodianReceipt, isLateCustodianReceipt, type AuthorisedReceiptSigner } from './verify-receipt.ts';
+import type { CeremonyInvitationProgress, RemoteCustodians } from './remote-custodians-interface.ts';
+import {
+  verifyCustodianReceipt,
+  isLateCustodianReceipt,
+  type AuthorisedReceiptSigner,
+} from './verify-custodian-receipt.ts';
 import type { CeremonyInvitation } from './invitation.ts';
 import { createCeremonyInvitation, recordLateCustodianTokens } from './create-invitation.ts';
-import { saveLateCustodianReceipt, saveCustodianReceipt, loadCustodianReceiptsFromRecord } from './receipt-store.ts';
+import {
+  saveLateCustodianReceipt,
+  saveCustodianReceipt,
+  loadCustodianReceiptsFromRecord,
+} from './custodian-receipt-store.ts';
 import {
   formatReceiptPeerResponses,
   mayCountTowardThreshold,
   parseCustodianReceipt,
   type CustodianReceiptBody,
   hashCustodianReceiptLine,
-} from './receipt.ts';
+} from './custodian-receipt.ts';
 import type { CustodianTask } from './custodian-task.ts';
-import { isShareSubmissionTurnRequest, ShareSubmissionQueue } from './submission-queue.ts';
+import { isShareSubmissionTurnRequest, ShareSubmissionQueue } from './share-submission-queue.ts';
 
 const POLL_INTERVAL_MS = 1000;
 /** A receipt travels slower than a share: only after this is it called missing. */

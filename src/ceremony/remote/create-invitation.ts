@@ -9,17 +9,17 @@ import { type RecordLineByEventName, filterRecordLines, getOpeningEvent } from '
 import { findAdministrator } from '../record/participants.ts';
 import { SCRIPT_FILE } from '../record/folder.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { RemoteCustodians } from './custodians.ts';
-import type { AuthorisedReceiptSigner } from './verify-receipt.ts';
+import type { RemoteCustodians } from './remote-custodians-interface.ts';
+import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
 import {
   type SentCeremonyInvitation,
   listSentCeremonyInvitations,
   INVITATION_SENT_RECORD_CODE,
 } from './sent-invitations.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, normaliseCeremonyInvitation } from './invitation.ts';
-import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './session-tickets.ts';
+import { issueTokensToAllCustodians, shouldReissueCustodianTokens } from './automatic-custodian-tokens.ts';
 import { getCustodianTaskPurpose, type CustodianTask } from './custodian-task.ts';
-import { restrictCustodianTokensToInvitation, createCustodianTokenIssuer } from './tickets.ts';
+import { restrictCustodianTokensToInvitation, createCustodianTokenIssuer } from './custodian-tokens.ts';
 import { allowsUnauthenticatedAccess } from '../../vault/auth/unauthenticated-access.ts';
 
 /** What is true of every ticket, and what the report says. */

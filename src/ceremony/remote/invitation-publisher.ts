@@ -3,10 +3,10 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { Roster } from '../roster/schema.ts';
-import type { CeremonyInvitationProgress } from './custodians.ts';
+import type { CeremonyInvitationProgress } from './remote-custodians-interface.ts';
 import { type CeremonyInvitation, hashCeremonyInvitation, renderCeremonyInvitation } from './invitation.ts';
-import { buildFinalStatusAcknowledgement, isFinalStatusAcknowledgement, CeremonyKvMailbox } from './mailbox.ts';
-import type { CeremonySessionSigningKey } from './session-key.ts';
+import { buildFinalStatusAcknowledgement, isFinalStatusAcknowledgement, CeremonyKvMailbox } from './kv-mailbox.ts';
+import type { CeremonySessionSigningKey } from './session-signing-key.ts';
 import { writeExchangeFolderFile } from './exchange-folder.ts';
 import { renderStatusMessage, buildCeremonyStatusFileName } from './status-message.ts';
 

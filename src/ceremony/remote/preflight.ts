@@ -6,16 +6,16 @@ import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from
 import type { CeremonyKind, PreflightContext } from '../engine/ceremony-kind.ts';
 import { withPeerSession } from '../cluster/active-node.ts';
 import { listScriptCustodians } from '../engine/load-script.ts';
-import type { ParticipantInteraction } from '../people/interaction.ts';
+import type { ParticipantInteraction } from '../people/participant-prompts.ts';
 import { checkNewCustodiansHaveSshKeys, checkQuorumHasSshKeys } from '../rotation/preflight.ts';
 import type { BaseCeremonyScript, Custodian } from '../engine/script-schema.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
-import { findCustodianTokenEncryptionKeys } from './ticket-keys.ts';
+import { findCustodianTokenEncryptionKeys } from './custodian-token-encryption-keys.ts';
 import {
   CUSTODIAN_TOKEN_SETUP_HINT,
   findCustodianTokenRoleProblem,
   type CustodianTokenSetupProblem,
-} from './ticket-role-check.ts';
+} from './custodian-token-role-check.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */

@@ -2,8 +2,8 @@ import * as v from 'valibot';
 import { canonicalJson } from '../record/line-format.ts';
 import { rosterSchema } from '../roster/schema.ts';
 import { personNameSchema } from '../engine/script-schema.ts';
-import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './line-encoding.ts';
-import { hasValidSessionSignature, ceremonySessionSignatureSchema } from './session-key.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from './pasteable-message-encoding.ts';
+import { hasValidSessionSignature, ceremonySessionSignatureSchema } from './session-signing-key.ts';
 
 /** The administrator's signed message that tells an open `ceremony join` how the latest invitation stands. */
 

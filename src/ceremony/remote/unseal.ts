@@ -15,13 +15,13 @@ import {
   type SealedPeer,
   type UnsealOptions,
   type ShareCountCheck,
-} from '../unseal/target-state.ts';
+} from '../unseal/peer-unseal-state.ts';
 import { RAFT_JOIN_STALLED_MESSAGE, RAFT_JOIN_TIMEOUT_MS } from '../unseal/wait-for-peers.ts';
-import type { RemoteCustodians } from './custodians.ts';
+import type { RemoteCustodians } from './remote-custodians-interface.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
 import { findResumableOperationNonce } from './create-invitation.ts';
-import { loadCustodianReceiptsFromRecord } from './receipt-store.ts';
-import { mayCountTowardThreshold, type CustodianReceiptBody } from './receipt.ts';
+import { loadCustodianReceiptsFromRecord } from './custodian-receipt-store.ts';
+import { mayCountTowardThreshold, type CustodianReceiptBody } from './custodian-receipt.ts';
 
 const POLL_INTERVAL_MS = 500;
 

@@ -2,11 +2,11 @@ import { randomBytes } from 'node:crypto';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { sha256 } from '../record/line-format.ts';
-import type { RemoteCustodians } from './custodians.ts';
-import type { AuthorisedReceiptSigner } from './verify-receipt.ts';
+import type { RemoteCustodians } from './remote-custodians-interface.ts';
+import type { AuthorisedReceiptSigner } from './verify-custodian-receipt.ts';
 import { collectRemoteShares, type ShareCollectionStatus } from './collect-shares.ts';
 import { findResumableOperationNonce } from './create-invitation.ts';
-import type { CustodianReceiptBody } from './receipt.ts';
+import type { CustodianReceiptBody } from './custodian-receipt.ts';
 
 /** Shares that no server sees: each is looked at on its holder's machine, and the receipt says what was found. */
 

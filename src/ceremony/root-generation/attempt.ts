@@ -10,9 +10,9 @@ import {
   type KeyOperationStatus,
   parseKeyOperationStatus,
   requestKeyOperationStart,
-} from '../quorum/server-responses.ts';
-import { cancelKeyOperation } from '../quorum/server-operation.ts';
-import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/operation-ownership.ts';
+} from '../quorum/key-operation-responses.ts';
+import { cancelKeyOperation } from '../quorum/server-key-operation.ts';
+import { wasKeyOperationStartedByCeremony, recordKeyOperationStart } from '../quorum/started-key-operations.ts';
 import { recordResponseAuditHmacs } from '../record/audit/audit-hmacs.ts';
 
 /** `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */

@@ -7,12 +7,12 @@ import { readPath } from '../../vault/api/commands.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { parseTokenLookup } from '../../vault/responses/parse.ts';
 import { type ActiveNodeSession, withActiveNodeChangeDetection, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
-import { storeNonceInCeremonyLock, createUninterruptibleContext } from '../cluster/lock-steps.ts';
+import { storeNonceInCeremonyLock, createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts';
 import { recordAuditHmacs } from '../record/audit/audit-hmacs.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
-import { ServerKeyOperation } from '../quorum/server-operation.ts';
+import { ServerKeyOperation } from '../quorum/server-key-operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import { wasKeyOperationStartedByCeremony } from '../quorum/operation-ownership.ts';
+import { wasKeyOperationStartedByCeremony } from '../quorum/started-key-operations.ts';
 import {
   type RootGenerationStatus,
   cancelRootGeneration,
@@ -21,14 +21,14 @@ import {
   startRootGeneration,
 } from './attempt.ts';
 import { type ActiveRootToken, revokeRootToken, revokeOrphanedRootTokens } from './revoke.ts';
-import { confirmCancelOperation } from '../rotation/cancel-stale.ts';
+import { confirmCancelOperation } from '../rotation/cancel-stale-key-operations.ts';
 import { decodeRootToken, generateOtp } from './otp.ts';
 import {
   getBaselineRootAccessors,
   mayHaveUnrevokedRootToken,
   recordFinalGenerateRootShare,
   recordNoRootTokenLeft,
-} from './tokens.ts';
+} from './root-token-inventory.ts';
 import { isUnauthenticatedCeremony } from './unauthenticated.ts';
 
 /** A cluster whose leadership changes more often than this is not fit for a ceremony. */

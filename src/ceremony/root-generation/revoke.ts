@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { createUninterruptibleContext } from '../cluster/lock-steps.ts';
+import { createUninterruptibleContext } from '../cluster/ceremony-lock-steps.ts';
 import { withActivePeerSession } from '../cluster/active-node.ts';
 import { revokeTokenAndVerify } from '../kinds/init/break-glass.ts';
 import {
@@ -13,7 +13,7 @@ import {
   revokeByAccessor,
   type RootTokenInfo,
   listRootTokens,
-} from './tokens.ts';
+} from './root-token-inventory.ts';
 import { isUnauthenticatedCeremony } from './unauthenticated.ts';
 
 const MAX_REVOKE_ATTEMPTS = 3;

@@ -1,7 +1,7 @@
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { fetchClusterStatus } from '../cluster/peer-status.ts';
 import type { RecordLine } from '../record/events.ts';
-import { getStartedKeyOperationNonce } from '../quorum/operation-ownership.ts';
+import { getStartedKeyOperationNonce } from '../quorum/started-key-operations.ts';
 
 /** An attempt of this ceremony whose end its peer was not seen to know. */
 interface StaleAttempt {

@@ -2,7 +2,7 @@ import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { findRecordedChecks, type RecordLine } from '../record/events.ts';
 import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
-import { getStartedKeyOperationNonce } from '../quorum/operation-ownership.ts';
+import { getStartedKeyOperationNonce } from '../quorum/started-key-operations.ts';
 
 /**
  * How far a rotation got, from its record. The servers say what is; the record says which of it is ours, and which

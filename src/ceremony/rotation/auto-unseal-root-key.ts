@@ -1,16 +1,16 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import { mayCountTowardThreshold } from '../remote/receipt.ts';
-import { loadCustodianReceiptsForRotation } from '../remote/receipt-store.ts';
+import { mayCountTowardThreshold } from '../remote/custodian-receipt.ts';
+import { loadCustodianReceiptsForRotation } from '../remote/custodian-receipt-store.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { type ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
 import { assertSameClusterId } from '../unseal/verify-cluster-id.ts';
 import { waitForRaftReplication } from './wait-for-replication.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest, wasLastShareEnteredLocally } from './attempt-state.ts';
-import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './restart-check.ts';
+import { choosePeerToRestart, isNewKeyVerified, recordNewKeyVerified } from './verify-by-restart.ts';
 import { collectCurrentShares } from './collect-shares.ts';
 import { type RunOnActiveNode, rotateRootKeyWithoutShares } from './find-valid-shares.ts';
-import { RotationOperation } from './operation.ts';
+import { RotationOperation } from './rotation-api.ts';
 import { awaitAutoUnsealAfterCrash, restartAndAwaitAutoUnseal } from './wait-for-auto-unseal.ts';
 import { requireRotationAttempt, type RotationPlan } from './plan.ts';
 import {
@@ -18,13 +18,13 @@ import {
   retryUntilRotationOutcomeKnown,
   warnRotationOutcomeUnknown,
   runWhenLeaderElected,
-} from './resolve-outcome.ts';
+} from './resolve-unknown-outcome.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { ensureRecentSnapshot } from './snapshot.ts';
-import { withLockReleaseOnFailure, createRotationLockStep } from './steps.ts';
-import { cancelStaleKeyOperations } from './cancel-stale.ts';
-import { assertReadyToCompleteRotation } from './verify-step.ts';
-import { cancelOwnRotation, withRotationOperation } from './run-operation.ts';
+import { ensureRecentSnapshot } from './pre-rotation-snapshot.ts';
+import { withLockReleaseOnFailure, createRotationLockStep } from './rotation-step-list.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { assertReadyToCompleteRotation } from './verify-new-shares.ts';
+import { cancelOwnRotation, withRotationOperation } from './start-and-cancel-rotation.ts';
 import { recordAndShowNote } from '../engine/manual-steps.ts';
 
 /**

@@ -2,12 +2,12 @@ import { isQuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import type { ActiveNodeSession } from '../cluster/active-node.ts';
 import { collectShares } from '../quorum/collect-shares.ts';
-import type { ShareCollectionResult, ShareCollectionOptions } from '../quorum/collection-options.ts';
-import { ServerKeyOperation } from '../quorum/server-operation.ts';
+import type { ShareCollectionResult, ShareCollectionOptions } from '../quorum/share-collection-options.ts';
+import { ServerKeyOperation } from '../quorum/server-key-operation.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { KeyOperationPurpose } from '../quorum/operation-ownership.ts';
+import type { KeyOperationPurpose } from '../quorum/started-key-operations.ts';
 import { getCurrentRotationAttempt, recordFinalRotationRequest } from './attempt-state.ts';
-import type { RotationOperation, KeyRotationKind } from './operation.ts';
+import type { RotationOperation, KeyRotationKind } from './rotation-api.ts';
 
 /** A rotation that this ceremony has started, for whatever use. */
 export interface StartedRotation {

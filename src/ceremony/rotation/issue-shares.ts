@@ -2,11 +2,11 @@ import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
 import { withActiveNodeChangeDetection } from '../cluster/active-node.ts';
-import { collectShareDecryptionProofs } from '../shares/collect-proofs.ts';
+import { collectShareDecryptionProofs } from '../shares/confirm-share-decryption.ts';
 import { slugifyPersonName } from '../engine/script-schema.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
 import { collectCurrentShares } from './collect-shares.ts';
-import { RotationOperation } from './operation.ts';
+import { RotationOperation } from './rotation-api.ts';
 import {
   listCustodianKeys,
   requireRotationAttempt,
@@ -15,8 +15,8 @@ import {
   getNewShareVerifications,
 } from './plan.ts';
 import { getCurrentShareSet } from '../quorum/share-set.ts';
-import { withRotationOperation } from './run-operation.ts';
-import { decodeEncryptedShare, writeIssuedShareFiles } from '../shares/save-issued.ts';
+import { withRotationOperation } from './start-and-cancel-rotation.ts';
+import { decodeEncryptedShare, writeIssuedShareFiles } from '../shares/save-issued-shares.ts';
 
 const SHARES_KNOWN =
   'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';

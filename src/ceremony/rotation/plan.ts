@@ -5,7 +5,7 @@ import {
   buildRosterEntries,
   type RecordedShareDecryption,
   readRecordedShareDecryptions,
-} from '../shares/collect-proofs.ts';
+} from '../shares/confirm-share-decryption.ts';
 import { createRosterForNewShares } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
 import {
@@ -18,7 +18,7 @@ import {
   validateShareCounts,
 } from '../engine/script-schema.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from './attempt-state.ts';
-import type { KeyRotationKind } from './operation.ts';
+import type { KeyRotationKind } from './rotation-api.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';

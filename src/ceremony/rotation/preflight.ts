@@ -12,11 +12,11 @@ import {
   checkThresholdPolicy,
 } from '../preflight/common-checks.ts';
 import { countShares } from '../roster/schema.ts';
-import { formatRemovedPeerHint } from '../cluster/diagnosis.ts';
+import { formatRemovedPeerHint } from '../cluster/diagnose-cluster.ts';
 import { describePeerState, isRemovedFromRaft, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
-import { RotationOperation, type KeyRotationKind } from './operation.ts';
+import { RotationOperation, type KeyRotationKind } from './rotation-api.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
-import type { KeyOperationStatus } from '../quorum/server-responses.ts';
+import type { KeyOperationStatus } from '../quorum/key-operation-responses.ts';
 import { checkSealCanEncrypt } from './seal-encryption-check.ts';
 import { checkRaftVoters } from './raft-voters.ts';
 import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from '../preflight/findings.ts';

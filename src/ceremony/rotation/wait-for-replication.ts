@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { describePeerState, isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
-import { prefixWithPeerName } from '../unseal/target-state.ts';
+import { prefixWithPeerName } from '../unseal/peer-unseal-state.ts';
 
 const APPLY_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 250;

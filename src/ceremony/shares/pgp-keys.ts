@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
 import type { PgpPublicKeyInfo } from '../../core/openpgp/openpgp.ts';
-import type { CeremonyDependencies } from '../engine/dependencies.ts';
+import type { CeremonyDependencies } from '../engine/ceremony-dependencies.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 
 /** A key as a script names it. */

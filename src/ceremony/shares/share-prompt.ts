@@ -1,6 +1,6 @@
 import { isQuorateError, type QuorateError } from '../../core/errors.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import type { ShareInput, SharePromptDetails } from '../people/interaction.ts';
+import type { ShareInput, SharePromptDetails } from '../people/participant-prompts.ts';
 import {
   validateShareAgainstRoster,
   type ShareRosterMatch,

@@ -7,7 +7,7 @@ import { findRecordedChecks } from '../record/events.ts';
 import { loadRoster } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
 import { scriptFilePathSchema } from '../engine/script-schema.ts';
-import { findSnapshotRoster } from './share-generation.ts';
+import { findSnapshotRoster } from './find-matching-roster.ts';
 import { describeQuorum, type SnapshotMetadata } from './inspect.ts';
 import { loadSnapshot, type SnapshotFile } from './load.ts';
 

@@ -8,7 +8,7 @@ import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts'
 import { requireSuccessStatus } from '../../vault/cluster/peer-session.ts';
 import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
 import type { PreflightContext, CeremonyContext } from '../engine/ceremony-kind.ts';
-import { parseShareResponse, parseKeyOperationStatus } from '../quorum/server-responses.ts';
+import { parseShareResponse, parseKeyOperationStatus } from '../quorum/key-operation-responses.ts';
 import type { InMemoryShares } from '../quorum/in-memory-shares.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { decodeRootToken, generateOtp } from '../root-generation/otp.ts';
@@ -16,9 +16,13 @@ import { encodeShareAsHex } from '../shares/share.ts';
 import { buildCustodianEvents } from '../people/participants.ts';
 import { waitForSnapshotApplied } from './wait-for-restore.ts';
 import type { SnapshotFile } from './load.ts';
-import { collectSnapshotShares, WRONG_SNAPSHOT_SHARES_HINT, recordSnapshotDecrypted } from './shares.ts';
+import {
+  collectSnapshotShares,
+  WRONG_SNAPSHOT_SHARES_HINT,
+  recordSnapshotDecrypted,
+} from './collect-snapshot-shares.ts';
 import type { TemporaryServerSealConfig, TemporaryServer } from './temporary-server.ts';
-import { PreRestoreInitialisation, choosePreRestoreShareCount } from './throwaway-keys.ts';
+import { PreRestoreInitialisation, choosePreRestoreShareCount } from './init-before-restore.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
 
 /*

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import type { TemporaryServerSealConfig, TemporaryServer, TemporaryServers } from './temporary-server.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
-import type { ExternalPrograms } from '../../core/programs/programs.ts';
+import type { ExternalPrograms } from '../../core/programs/external-programs.ts';
 import type { Environment } from '../../core/programs/run.ts';
 import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import { startThrowawayCluster } from '../../local-cluster/cluster.ts';
 import { describeServerFailure } from '../../local-cluster/server-process.ts';
-import { CleanupWatchdog } from '../../local-cluster/watchdog.ts';
+import { CleanupWatchdog } from '../../local-cluster/cleanup-watchdog.ts';
 
 const NAME = 'the temporary server';
 /** A run of autopilot can deadlock Vault's restore of a snapshot (docs/server-behaviour.md, L13). */

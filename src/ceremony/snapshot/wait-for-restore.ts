@@ -3,7 +3,7 @@ import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { tryFetchSealStatus } from '../cluster/peer-status.ts';
-import type { PreRestoreInitKeys } from './throwaway-keys.ts';
+import type { PreRestoreInitKeys } from './init-before-restore.ts';
 
 const STATUS_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;

@@ -1,7 +1,7 @@
 import { rethrowUnexpected } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import { AutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
-import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from '../quorum/operation.ts';
+import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from '../quorum/quorum-operation-types.ts';
 import { type Share, encodeShareAsHex } from '../shares/share.ts';
 
 /** What counts of a peer's status. */

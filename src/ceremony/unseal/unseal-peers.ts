@@ -1,8 +1,8 @@
 import { rethrowUnexpected, isQuorateError } from '../../core/errors.ts';
 import { promptForShare, type SubmittedShare, type SharePrompt } from '../shares/share-prompt.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
-import { formatShareProgress, createWrongSharesError } from '../quorum/collection-options.ts';
-import { listAcceptedShares } from '../quorum/operation-ownership.ts';
+import { formatShareProgress, createWrongSharesError } from '../quorum/share-collection-options.ts';
+import { listAcceptedShares } from '../quorum/started-key-operations.ts';
 import { withShareSetPrompts } from '../quorum/share-set.ts';
 import { unsealRemotely } from '../remote/unseal.ts';
 import { findRejectedShareFingerprints, createOutdatedRosterError } from '../roster/validate-share.ts';
@@ -19,7 +19,7 @@ import {
   type SealedPeer,
   type PeerUnsealState,
   type UnsealOptions,
-} from './target-state.ts';
+} from './peer-unseal-state.ts';
 import { recheckUnreachablePeer, waitUntilPeersJoinedRaft, waitUntilPeersUnsealed } from './wait-for-peers.ts';
 
 /** What one run of `unsealPeers` keeps while it goes on. */

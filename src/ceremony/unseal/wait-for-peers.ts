@@ -1,7 +1,7 @@
 import type { Peer, SealStatus } from '../../vault/cluster/peer.ts';
 import type { CeremonyContext } from '../engine/ceremony-kind.ts';
 import { REMOVED_FROM_RAFT_MESSAGE, tryFetchSealStatus } from '../cluster/peer-status.ts';
-import { joinPeerNames, type PeerUnsealState, type ShareCountCheck } from './target-state.ts';
+import { joinPeerNames, type PeerUnsealState, type ShareCountCheck } from './peer-unseal-state.ts';
 import { pollUntil } from '../../core/retry.ts';
 
 /** Milliseconds that a Raft peer may take to join once the first is unsealed; a slow disk may need them. */

@@ -6,7 +6,7 @@ import {
   type ParsedArguments,
   type OptionSpec,
 } from '../command.ts';
-import type { ProcessIo } from '../context.ts';
+import type { ProcessIo } from '../command-context.ts';
 
 /** What becomes of a command line while commander reads it. */
 interface ParserHooks {

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { waitForInput, waitForPipe } from '../../core/files/descriptor.ts';
+import { waitForInput, waitForPipe } from '../../core/files/read-file-descriptor.ts';
 
 const PIPE_OPTION = /^--(?:share|pin)-(fd|file)(?:=(.*))?$/;
 

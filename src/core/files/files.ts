@@ -12,7 +12,7 @@ import {
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, extname, relative, sep } from 'node:path';
 import { isQuorateError, QuorateError } from '../errors.ts';
-import { openPipeHandlesByPath, readDescriptor } from './descriptor.ts';
+import { openPipeHandlesByPath, readDescriptor } from './read-file-descriptor.ts';
 import { toFileError, isFileSystemError } from './file-errors.ts';
 import { Secret } from '../secret.ts';
 import { decodeStrictUtf8, decodeText, toUtf8, trimTrailingNewlines, trimWhitespaceBytes } from '../text-encoding.ts';

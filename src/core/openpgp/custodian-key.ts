@@ -12,7 +12,7 @@ import {
 } from 'openpgp';
 import { QuorateError } from '../errors.ts';
 import { Secret } from '../secret.ts';
-import { createSshSignature, describeSshKey, type SshPublicKey } from '../ssh-wire.ts';
+import { createSshSignature, describeSshKey, type SshPublicKey } from '../ssh-wire-format.ts';
 import { readPublicKey } from './keys.ts';
 import { decryptPgpMessage, parsePgpMessage, readSecretKey } from './secret-keys.ts';
 

@@ -5,7 +5,7 @@ import { omitUndefined } from '../omit-undefined.ts';
 import { QuorateError } from '../errors.ts';
 import type { Secret } from '../secret.ts';
 import { OutputCapture } from './output-capture.ts';
-import type { OrphanGuard } from './orphan-guard.ts';
+import type { OrphanGuard } from './kill-orphaned-child.ts';
 import { hasControllingTerminal, ProcessGroup } from './process-group.ts';
 
 export interface ChildJobOptions {

@@ -1,6 +1,6 @@
 import { QuorateError } from '../errors.ts';
 import { isPgpMessage, decodePgpMessage } from '../openpgp/message.ts';
-import { findTerminalDevicePath } from '../platform/descriptors.ts';
+import { findTerminalDevicePath } from '../platform/inspect-file-descriptors.ts';
 import { Secret } from '../secret.ts';
 import type { Environment, SubprocessRunner, SubprocessResult } from './run.ts';
 

@@ -1,6 +1,6 @@
 import { Secret } from '../../core/secret.ts';
 import { chooseGithubMaskFileDescriptor, renderGithubMaskCommands } from '../github-mask.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 
 /** Returns a function that masks values in GitHub's log, and throws QuorateError `file-invalid` if it cannot write. */
 export function createGithubSecretMasker(context: CommandContext): (secrets: readonly string[]) => Promise<void> {

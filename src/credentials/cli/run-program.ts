@@ -2,19 +2,19 @@ import { resolve } from 'node:path';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { parseDurationOption } from '../../core/duration.ts';
 import { QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
-import { createFileSink } from '../../core/files/secret-sink.ts';
+import { createFileSink } from '../../core/files/secret-file-writer.ts';
 import { toShellExitStatus } from '../../core/programs/child-job.ts';
 import { listInheritedDescriptors } from '../../core/programs/program-environment.ts';
 import { Secret } from '../../core/secret.ts';
 import type { CredentialProvider } from '../credential.ts';
 import { buildEnvironment } from '../environment.ts';
 import { JobAuthenticator } from '../login.ts';
-import { PrivateFolder } from '../private-folder.ts';
-import type { CredentialProviderContext } from '../provider-context.ts';
-import { type CredentialRunRequest, type CredentialRunResult, runWithCredentials } from '../runner.ts';
-import { listFailedRevocations, type CredentialReplacementPolicy } from '../credential-slot.ts';
+import { PrivateFolder } from '../private-temp-folder.ts';
+import type { CredentialProviderContext } from '../credential-provider-context.ts';
+import { type CredentialRunRequest, type CredentialRunResult, runWithCredentials } from '../run-with-credentials.ts';
+import { listFailedRevocations, type CredentialReplacementPolicy } from '../replaceable-credential.ts';
 import type { ClusterSelection } from '../../cli/connect-cluster.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 
 /** The options that the commands which run a program have in common. */
 export interface ExecCommandOptions extends ClusterSelection {

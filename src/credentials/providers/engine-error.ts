@@ -1,7 +1,7 @@
 import type { QuorateError } from '../../core/errors.ts';
 import type { VaultResponse } from '../../vault/cluster/peer.ts';
 import { isNoRouteResponse, toResponseError } from '../../vault/responses/errors.ts';
-import type { SecretsEngineRoleRequest } from '../role-request.ts';
+import type { SecretsEngineRoleRequest } from '../parse-role-option.ts';
 
 /**
  * Describes a request that a secrets engine refused, or that found no engine.

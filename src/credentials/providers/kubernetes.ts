@@ -9,8 +9,8 @@ import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
 import { createLeaseIssuer } from '../lease-issuer.ts';
-import type { CredentialProviderContext } from '../provider-context.ts';
-import { readRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
+import type { CredentialProviderContext } from '../credential-provider-context.ts';
+import { readRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 
 interface ServiceAccount {

@@ -9,7 +9,7 @@ import { getResponseData } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import { NO_EXPIRY, NOTHING_TO_REVOKE, type CredentialProvider } from '../credential.ts';
-import type { CredentialProviderContext } from '../provider-context.ts';
+import type { CredentialProviderContext } from '../credential-provider-context.ts';
 import type { SecretSelector, VariableTemplate } from '../secret-selector.ts';
 import { missingCapabilityHint } from './engine-error.ts';
 import {

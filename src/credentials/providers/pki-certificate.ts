@@ -8,7 +8,7 @@ import { isTokenRejected } from '../../vault/auth/token-lifecycle.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { RevocationResult } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type ReportedRevocationStatus } from '../revoke.ts';
-import { readRoleSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
+import { readRoleSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 
 /** PEM texts, in the form that an idempotency key stores. */

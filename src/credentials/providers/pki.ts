@@ -4,8 +4,8 @@ import { QuorateError } from '../../core/errors.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { computeLifetimeFromExpiry, type CredentialProvider, type RevocationResult } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
-import type { CredentialProviderContext } from '../provider-context.ts';
-import { readRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
+import type { CredentialProviderContext } from '../credential-provider-context.ts';
+import { readRoleSetting, readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { assertCertificateNotExpired, isInFirstHalfOfValidity } from './certificate-validity.ts';
 import {
   commonNameHint,

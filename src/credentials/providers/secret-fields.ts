@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import type { JobCredential } from '../credential.ts';
-import type { PrivateFolder } from '../private-folder.ts';
+import type { PrivateFolder } from '../private-temp-folder.ts';
 import {
   deriveVariableName,
   type SecretReference,

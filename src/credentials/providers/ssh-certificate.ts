@@ -4,7 +4,7 @@ import type { Secret } from '../../core/secret.ts';
 import type { VaultRequestOptions } from '../../vault/cluster/peer.ts';
 import { getResponseData } from '../../vault/responses/parse.ts';
 import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
-import { readRoleSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
+import { readRoleSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import { missingCapabilityHint, secretsEngineError } from './engine-error.ts';
 import { generateSshKey, SSH_KEY_TYPES } from './ssh-key.ts';
 import type { CertificateValidity } from './certificate-validity.ts';

@@ -1,6 +1,6 @@
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { Secret } from '../../core/secret.ts';
-import { encodeSshStrings, encodeUint32 } from '../../core/ssh-wire.ts';
+import { encodeSshStrings, encodeUint32 } from '../../core/ssh-wire-format.ts';
 
 export const SSH_KEY_TYPES = ['ecdsa', 'ed25519'] as const;
 

@@ -2,8 +2,8 @@ import type { SubprocessRunner } from '../../core/programs/run.ts';
 import { Secret } from '../../core/secret.ts';
 import { type CredentialIssueOptions, computeLifetimeFromExpiry, type CredentialProvider } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
-import type { CredentialProviderContext } from '../provider-context.ts';
-import type { SecretsEngineRoleRequest } from '../role-request.ts';
+import type { CredentialProviderContext } from '../credential-provider-context.ts';
+import type { SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import type { PrivateSshAgent } from './ssh-agent.ts';
 import {
   inspectSshCertificate,

@@ -3,9 +3,9 @@ import { formatProxyUrlWithCredentials } from '../../vault/http/proxy.ts';
 import { isTokenRejected, renewOwnToken, requestTokenLookupSelf } from '../../vault/auth/token-lifecycle.ts';
 import type { CredentialProvider } from '../credential.ts';
 import { IdempotencyKey, issueIdempotently } from '../idempotency.ts';
-import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from '../provider-context.ts';
+import { DEFAULT_TOKEN_TTL_MS, type CredentialProviderContext } from '../credential-provider-context.ts';
 import { AutoRenewer } from '../renewer.ts';
-import { readVariableNameSetting, type SecretsEngineRoleRequest } from '../role-request.ts';
+import { readVariableNameSetting, type SecretsEngineRoleRequest } from '../parse-role-option.ts';
 import {
   wipeTransitToken,
   createTransitToken,

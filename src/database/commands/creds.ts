@@ -3,16 +3,16 @@ import { resolve } from 'node:path';
 import type { VaultSession } from '../vault-session.ts';
 import { type DatabaseCredential, issueDatabaseCredential, revokeDatabaseLease } from '../lease.ts';
 import type { DatabaseAddress } from '../drivers/database.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';
 import type { VariableMapping } from '../output/fields.ts';
-import type { SecretSink } from '../../core/files/secret-sink.ts';
+import type { SecretSink } from '../../core/files/secret-file-writer.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import type { resolveDatabaseAddress } from '../cli/resolve-target.ts';
+import type { resolveDatabaseAddress } from '../cli/resolve-database-address.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -69,7 +69,7 @@ export const command = defineCommand({
     try {
       if (values.receipt !== undefined) {
         receipt = await (
-          await import('../../core/files/secret-sink.ts')
+          await import('../../core/files/secret-file-writer.ts')
         ).createFileSink(resolve(context.cwd, values.receipt));
       }
       const {
@@ -132,7 +132,7 @@ async function openSink(context: CommandContext, values: Values, format: Format)
   const { output, fd } = values;
   if (output !== undefined && fd !== undefined) throw new QuorateError('usage', '--output and --fd cannot be combined');
   if (output !== undefined) {
-    const { createFileSink } = await import('../../core/files/secret-sink.ts');
+    const { createFileSink } = await import('../../core/files/secret-file-writer.ts');
     return createFileSink(resolve(context.cwd, output));
   }
   if (format === 'github' && fd === undefined) {
@@ -143,7 +143,7 @@ async function openSink(context: CommandContext, values: Values, format: Format)
         hint: 'Run it in a step of a GitHub workflow, or name a file with --output.',
       });
     }
-    return (await import('../../core/files/secret-sink.ts')).createAppendSink(file);
+    return (await import('../../core/files/secret-file-writer.ts')).createAppendSink(file);
   }
   if (fd !== undefined && !/^[0-9]{1,4}$/.test(fd))
     throw new QuorateError('usage', '--fd takes the number of a file descriptor');
@@ -161,7 +161,7 @@ async function resolveTargetForFormat(
 ): Promise<DatabaseAddress | undefined> {
   const isData = format === 'json' || format === 'yaml';
   if (isData && values.target === undefined) return undefined;
-  const { resolveDatabaseAddress } = await import('../cli/resolve-target.ts');
+  const { resolveDatabaseAddress } = await import('../cli/resolve-database-address.ts');
   try {
     return await resolveDatabaseAddress(context, values, search, {
       kind: `--format ${format}`,

@@ -4,7 +4,7 @@ import type { TokenLifetime } from '../doctor/ttl-checks.ts';
 import { dropDatabaseUser, type DynamicDatabaseUser } from '../doctor/orphaned-users.ts';
 import { type DatabaseSession, type DatabaseAddress, createIdentifierQuoter } from '../drivers/database.ts';
 import type { RoleTemplateName } from '../doctor/privileges.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { hasErrorFinding, toFindingJson } from '../../core/finding.ts';
 import type { Secret } from '../../core/secret.ts';
@@ -12,7 +12,7 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
-import { readPassword, resolveConnectionAddress, databaseAddressOptions } from '../cli/database-target.ts';
+import { readPassword, resolveConnectionAddress, databaseAddressOptions } from '../cli/connection-options.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,

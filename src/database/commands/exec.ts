@@ -4,8 +4,8 @@ import { childProgramOptions } from '../../cli/exec-options.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
 import { QuorateError } from '../../core/errors.ts';
-import type { CredentialReplacementPolicy } from '../../credentials/credential-slot.ts';
-import { addEarlierLeasesToReport, type DatabaseLeaseReport } from '../receipt.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
+import { addEarlierLeasesToReport, type DatabaseLeaseReport } from '../lease-report.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -13,7 +13,7 @@ import {
   databaseMountOption,
   databaseVariableOptions,
 } from '../cli/options.ts';
-import { prepareDatabaseCredentialProvider } from '../cli/provider.ts';
+import { prepareDatabaseCredentialProvider } from '../cli/prepare-credential-provider.ts';
 
 const options = {
   ...databaseMountOption,

@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
-import { requireConfirmation } from '../../cli/setup-changes.ts';
+import { requireConfirmation } from '../../cli/confirm-setup-changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
@@ -18,9 +18,9 @@ import {
   type SameAccountConnection,
   assertAccountNotShared,
 } from '../root/shared-account.ts';
-import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate.ts';
+import { type RootRotationResult, rotateDatabaseRootPassword } from '../root/rotate-root-password.ts';
 import { connectAsSecondAdmin } from '../root/second-admin.ts';
-import { readPassword, resolveConnectionAddress, databaseAddressOptions } from '../cli/database-target.ts';
+import { readPassword, resolveConnectionAddress, databaseAddressOptions } from '../cli/connection-options.ts';
 import {
   parseDatabaseMount,
   parseDatabaseRoleName,
@@ -182,7 +182,7 @@ async function readSetups(
   if (files.length === 0) return { described: [], ca: undefined };
   const [{ loadDatabaseSetup }, { buildDatabaseAddressFromSetup }] = await Promise.all([
     import('../setup/schema.ts'),
-    import('../setup/engines.ts'),
+    import('../setup/select-engine.ts'),
   ]);
   const described: SameAccountConnection[] = [];
   let own: string | undefined;

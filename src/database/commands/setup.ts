@@ -3,12 +3,12 @@ import {
   assertDatabasePluginInstalled,
   getDatabaseSetupEngine,
   buildDatabaseAddressFromSetup,
-} from '../setup/engines.ts';
+} from '../setup/select-engine.ts';
 import { type LoadedDatabaseSetup, loadDatabaseSetup } from '../setup/schema.ts';
 import { findObsoleteDatabaseResources } from '../setup/obsolete-resources.ts';
 import { assertNoPolicyNameConflict } from '../setup/policies.ts';
 import { buildDatabaseResources } from '../setup/resources.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import type { Secret } from '../../core/secret.ts';

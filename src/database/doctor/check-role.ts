@@ -1,7 +1,7 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
 import type { DatabaseSession, DatabaseAddress, DatabaseEngine } from '../drivers/database.ts';
-import { requiresClientCertificate, withMongodbAuthSource } from '../target.ts';
+import { requiresClientCertificate, withMongodbAuthSource } from '../database-address.ts';
 import { type DatabaseConnectionConfig, getEnableScramCommand, readDatabaseConnection } from '../connection.ts';
 import { openSessionMonitor } from '../verify-revoked.ts';
 import { revocationKeepsDefiners } from '../mysql-accounts.ts';
@@ -23,7 +23,7 @@ import {
   type LoggedInTestUser,
   readDatabaseRole,
   TEST_REVOKE_TIMEOUT_MS,
-} from './check-helpers.ts';
+} from './shared-check-types.ts';
 import { evaluateSqlPrivileges, probeSqlPrivileges } from './privileges.ts';
 
 interface DatabaseRoleReport {

@@ -11,7 +11,7 @@ import {
   type DatabaseServerChecks,
   type LoggedInTestUser,
   TEST_REVOKE_TIMEOUT_MS,
-} from './check-helpers.ts';
+} from './shared-check-types.ts';
 import { canExecuteSql, generateTestObjectName } from './privileges.ts';
 
 export function buildMysqlChecks({

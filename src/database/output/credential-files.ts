@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { join } from 'node:path';
 import { replaceFile, writeNewFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
-import { PrivateFolder } from '../../credentials/private-folder.ts';
+import { PrivateFolder } from '../../credentials/private-temp-folder.ts';
 import { type CredentialFields, VARIABLE_PRESETS, buildCredentialVariables } from './fields.ts';
 import { renderCredentialText } from './formats.ts';
 

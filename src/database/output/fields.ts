@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { extractCertificates } from '../../core/certificates.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { DatabaseAddress, DatabaseEngine } from '../drivers/database.ts';
-import { listDatabaseHosts, formatPortList } from '../target.ts';
+import { listDatabaseHosts, formatPortList } from '../database-address.ts';
 import type { DatabaseCredential } from '../lease.ts';
 
 /** A credential and where it is good for, as texts: exists only while something is written. */

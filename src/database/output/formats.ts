@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { listDatabaseHosts, formatPortList } from '../target.ts';
+import { listDatabaseHosts, formatPortList } from '../database-address.ts';
 import {
   unrepresentableValueError,
   type CredentialFields,

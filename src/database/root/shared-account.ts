@@ -8,7 +8,7 @@ import type { VaultRequester } from '../../vault/kv/check-and-set.ts';
 import type { DatabaseAddress } from '../drivers/database.ts';
 import { getListKeys, type ResponseFields, getResponseData } from '../../vault/responses/parse.ts';
 import type { DatabaseConnectionConfig } from '../connection.ts';
-import { parseConnectionUrl } from '../target.ts';
+import { parseConnectionUrl } from '../database-address.ts';
 
 /** Another connection that logs in with an account of the same name. */
 export interface SameAccountConnection {

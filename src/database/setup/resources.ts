@@ -5,7 +5,7 @@ import { idempotencyStoreResources } from '../../credentials/idempotency-store.t
 import { databaseTokenRoleName } from '../token-role.ts';
 import { leasePolicyName, loginPolicyName, buildDatabasePolicies } from './policies.ts';
 import type { LoadedDatabaseSetup, DatabaseSetup, DatabaseAuthRole } from './schema.ts';
-import { getDatabaseSetupEngine } from './engines.ts';
+import { getDatabaseSetupEngine } from './select-engine.ts';
 
 /** Everything, in the order in which it is written. */
 export function buildDatabaseResources({ setup, ca, files }: LoadedDatabaseSetup): readonly VaultResource[] {

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { isIP } from 'node:net';
 import type { WalletConfig } from '../../config/config.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readCertificates } from '../../core/certificates.ts';
 import { getPodHostName, type KubernetesOptions, type KubernetesManifest, buildNodeManifests } from '../kubernetes.ts';
@@ -9,7 +9,7 @@ import type { NodeDeployment } from '../node-environment.ts';
 import { resolveNodeAuth } from '../../config/wallets.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { parseIntegerOption } from '../../cli/integer-option.ts';
-import { nodeDeploymentOptions, loadNodeDeployments } from './deployment.ts';
+import { nodeDeploymentOptions, loadNodeDeployments } from './load-node-deployments.ts';
 
 type NodeConfig = WalletConfig['nodes'][string];
 

@@ -5,8 +5,8 @@ import { renderNodeUnit, renderTlsRenewalTimer, renderTlsRenewalUnit } from '../
 import { resolveAppRoleId, resolveNodeAuth } from '../../config/wallets.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { parseReloadSignal } from '../../cli/reload-signal.ts';
-import { renderWatchSystemdUnit } from './watch-unit.ts';
-import { nodeDeploymentOptions, loadNodeDeployments } from './deployment.ts';
+import { renderWatchSystemdUnit } from './watch-systemd-unit.ts';
+import { nodeDeploymentOptions, loadNodeDeployments } from './load-node-deployments.ts';
 
 /** `quorate deploy systemd WALLET -- COMMAND`: the hardened unit of one node, or with `--watch` that of the watch. */
 export const command = defineCommand({

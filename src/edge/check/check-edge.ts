@@ -1,13 +1,13 @@
 import { errorFinding, type Finding } from '../../core/finding.ts';
-import { checkBoundTokens } from './bound-tokens.ts';
+import { checkBoundTokens } from './cidr-bound-tokens.ts';
 import { checkMtlsFrontend } from './mtls-frontend.ts';
 import { FrontendClient } from './frontend-client.ts';
-import type { EdgeCheckContext, EdgeCheckInput } from './context.ts';
+import type { EdgeCheckContext, EdgeCheckInput } from './edge-check-inputs.ts';
 import { checkBlocklist, checkFirewall } from './network-access.ts';
 import { checkQuotas } from './quotas.ts';
 import type { EdgeCheckReport, UntestedEdgeBehaviour } from './report.ts';
 import { checkLeaderFrontend, checkPeerFrontends } from './tcp-frontends.ts';
-import { listUntestableEdgeBehaviours } from './untested-aspects.ts';
+import { listUntestableEdgeBehaviours } from './untestable-behaviours.ts';
 
 interface CheckResult {
   readonly findings: readonly Finding[];

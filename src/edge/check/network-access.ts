@@ -3,7 +3,7 @@ import { parseServerAddress } from '../../vault/http/address.ts';
 import { formatHostPort } from '../topology.ts';
 import { probeTlsHandshake, probeTcpPort } from '../connection-probes.ts';
 import { BLOCKLIST_TEST_ADDRESS } from '../blocklist.ts';
-import { type EdgeCheckInput, isRunningOnProxy } from './context.ts';
+import { type EdgeCheckInput, isRunningOnProxy } from './edge-check-inputs.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 import { findProxyHost } from './tcp-frontends.ts';
 

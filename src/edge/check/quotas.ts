@@ -5,8 +5,8 @@ import { getListKeys, type ResponseFields, getResponseData } from '../../vault/r
 import { sanitiseServerText } from '../../vault/responses/sanitise.ts';
 import { trimTrailingWildcard } from '../allowlist.ts';
 import { RATE_LIMIT_EXEMPT_PATHS, buildQuotaWrites } from '../quotas.ts';
-import { EDGE_CHECK_CAPABILITIES_HINT } from './bound-tokens.ts';
-import type { EdgeCheckContext } from './context.ts';
+import { EDGE_CHECK_CAPABILITIES_HINT } from './cidr-bound-tokens.ts';
+import type { EdgeCheckContext } from './edge-check-inputs.ts';
 import type { EdgeCheckReport } from './report.ts';
 
 const OTHER_QUOTAS_CHECK = { code: 'other-quotas', subject: 'other quotas' };

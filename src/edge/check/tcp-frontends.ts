@@ -4,7 +4,7 @@ import { parseServerAddress } from '../../vault/http/address.ts';
 import type { Peer, VaultResponse } from '../../vault/cluster/peer.ts';
 import { type EdgeTopology, formatHostPort } from '../topology.ts';
 import { describeFrontendResponse, type FrontendClient, type RespondingPeer } from './frontend-client.ts';
-import type { EdgeCheckContext, ReachableFrontend } from './context.ts';
+import type { EdgeCheckContext, ReachableFrontend } from './edge-check-inputs.ts';
 import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
 
 const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };

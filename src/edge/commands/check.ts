@@ -15,7 +15,7 @@ import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts
 import { type Environment, readVaultPathVariable } from '../../vault/cluster/environment-variables.ts';
 import type { PeerSettings } from '../../vault/cluster/peer-settings.ts';
 import { checkEdge } from '../check/check-edge.ts';
-import type { ClientCertificate } from '../check/context.ts';
+import type { ClientCertificate } from '../check/edge-check-inputs.ts';
 import type { UntestedEdgeBehaviour } from '../check/report.ts';
 import { resolveEdgeTopology } from '../topology.ts';
 import { probeTcpPort } from '../connection-probes.ts';

@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { clusterOptions } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';

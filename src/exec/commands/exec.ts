@@ -1,9 +1,9 @@
 import { defineCommand } from '../../cli/command.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
-import { buildExecRunReport } from '../../credentials/receipt.ts';
+import { buildExecRunReport } from '../../credentials/exec-run-report.ts';
 import { execOptions } from './options.ts';
-import { loadCredentialProviders } from './providers.ts';
-import { parseExecSpec } from './spec.ts';
+import { loadCredentialProviders } from './load-credential-providers.ts';
+import { parseExecSpec } from './parse-options.ts';
 
 /** `quorate exec --db ROLE --kv PATH -- CMD...`: credentials for a program, for as long as it runs. */
 export const command = defineCommand({

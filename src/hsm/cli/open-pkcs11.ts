@@ -1,4 +1,4 @@
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import type { OpenPkcs11 } from '../pkcs11/isolated-library.ts';
 
 /** Returns a function that opens PKCS#11 libraries, which are closed when the command exits. */

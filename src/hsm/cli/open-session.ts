@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { join, resolve } from 'node:path';
 import { stat } from 'node:fs/promises';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readFileWithLimit, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';

@@ -2,7 +2,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { createHash } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { readFileWithLimit, writeNewFile } from '../../core/files/files.ts';
@@ -20,7 +20,7 @@ import { PLUGIN_FILE_NAME, renderPluginStanza } from '../kms/install.ts';
 import type { HsmTokenSelector } from '../pkcs11/token.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import { UNKNOWN_SERVER_ENVIRONMENT, loadServerConfig } from './config-files.ts';
+import { UNKNOWN_SERVER_ENVIRONMENT, loadServerConfig } from './load-server-config.ts';
 import { pkcs11ModuleOptions, openPkcs11Module, readPinFromOptions } from '../cli/open-session.ts';
 import { OAEP_HASHES } from '../pkcs11/mechanisms.ts';
 

@@ -1,5 +1,5 @@
 import { join, resolve } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, type ExitStatus, QuorateError, rethrowUnlessQuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
 import { type ServerUser, findSystemUser } from '../file-permissions.ts';
@@ -11,15 +11,15 @@ import {
   readHsmSealSettings,
 } from '../check-config.ts';
 import { checkPluginFile, checkRunningPlugins, SEAL_MIGRATION_FINDING_CODE, testKmsPlugin } from '../check-plugin.ts';
-import { checkHsmTokenForSeal, type HsmTokenCheckOptions } from '../check-token.ts';
+import { checkHsmTokenForSeal, type HsmTokenCheckOptions } from '../check-hsm-token.ts';
 import { type Finding, hasErrorFinding, okFinding, warningFinding, toFindingJson } from '../../core/finding.ts';
 import { buildPluginEnvironment, type ServerConfig, readBuiltInSealFeatures } from '../server-config.ts';
 import { type ServerVariant, SERVER_VARIANTS } from '../seal-stanza.ts';
-import { readSealDataFromStorage, type StoredSealData } from '../stored-seal.ts';
+import { readSealDataFromStorage, type StoredSealData } from '../read-stored-seal-data.ts';
 import { readSealEnvironment, type SealSettings } from '../kms/configuration.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './config-files.ts';
+import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './load-server-config.ts';
 
 const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
 

@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import type { Secret } from '../../core/secret.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { IsolatedPkcs11Library } from '../pkcs11/isolated-library.ts';
@@ -12,7 +12,7 @@ import {
   hsmTokenOptions,
 } from '../cli/open-session.ts';
 import { replaceControlCharacters, formatSlotId } from './format.ts';
-import { quoteShellWord } from '../../core/shell-word.ts';
+import { quoteShellWord } from '../../core/shell-quote.ts';
 
 /** `quorate hsm init`: gives a token its label and its PINs; what was on it is lost. */
 export const command = defineCommand({

@@ -6,7 +6,7 @@ import { defineCommand } from '../../cli/command.ts';
 import { hsmTokenOptions, withHsmSession } from '../cli/open-session.ts';
 import { hsmLoginOptions } from '../cli/pin-options.ts';
 import { hsmKeyToJson } from './format.ts';
-import { quoteShellWord } from '../../core/shell-word.ts';
+import { quoteShellWord } from '../../core/shell-quote.ts';
 
 const DEFAULT_BITS = { aes: '256', rsa: '3072' } as const;
 const BITS = { aes: ['128', '192', '256'], rsa: ['2048', '3072', '4096'] } as const;

@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { toFileError } from '../../core/files/file-errors.ts';
 import { checkSealConfig, listKeyLabelOverrides, QUORATE_KMS_SEAL_TYPE, readHsmSealSettings } from '../check-config.ts';
@@ -21,8 +21,8 @@ import { readRaftSnapshotFiles } from '../../vault/raft/snapshot-archive.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { renderFindings } from '../../cli/render-findings.ts';
-import type { HsmTokenAccess } from '../seal-token.ts';
-import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './config-files.ts';
+import type { HsmTokenAccess } from '../configured-hsm-token.ts';
+import { loadServerConfig, createHsmTokenAccess, buildServerEnvironment } from './load-server-config.ts';
 import { replaceControlCharacters } from './format.ts';
 
 /** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */

@@ -16,7 +16,7 @@ import {
   readHandshake,
 } from './handshake.ts';
 import { GRPC_CONTENT_TYPE, readGrpcError, encodeGrpcFrame, type GrpcError, decodeGrpcFrame } from './grpc.ts';
-import { type BlobInfo, decodeBlobInfo, encodeBlobInfo, encodeSetConfigRequest } from './messages.ts';
+import { type BlobInfo, decodeBlobInfo, encodeBlobInfo, encodeSetConfigRequest } from './protobuf-messages.ts';
 import { readBytesField, decodeProtobuf, encodeProtobuf, readStringField } from '../../core/protobuf.ts';
 
 interface LogEntry {

@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { combineShares, splitSecret } from '../../core/shamir.ts';
 import { decryptData, type SealEnvelope, DATA_KEY_BYTES, buildShareAad, type WrappedShare } from './envelope.ts';
-import type { HsmTokenClient } from './token-client.ts';
+import type { HsmTokenClient } from './hsm-token-client.ts';
 
 /*
  * The data key over several tokens. With a threshold of 1 every token gets the whole of it, which Shamir's scheme does

@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { createCipheriv, createDecipheriv, createSecretKey } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { OAEP_HASHES, type OaepHash } from '../pkcs11/mechanisms.ts';
-import type { BlobInfo } from './messages.ts';
+import type { BlobInfo } from './protobuf-messages.ts';
 
 /*
  * What the server stores. docs/format-kms.md describes it for who has to read it without this program; change nothing here that

@@ -9,12 +9,12 @@ import { formatHandshakeLine, readLaunchEnvironment, generatePluginCertificate }
 import { forwardLibraryOutput, setLogDescriptor, logToServer } from './log.ts';
 import { type PluginBundle, createTempFolderError } from './plugin-bundle.ts';
 import { readPin } from './pin.ts';
-import { collectGarbageWhenIdle } from './idle-gc.ts';
+import { collectGarbageWhenIdle } from './idle-garbage-collection.ts';
 import { createGrpcServer } from './server.ts';
 import type { PinSource } from './configuration.ts';
 import { formatProcessTitle } from './process-title.ts';
-import { readWorkerThreadState } from './token-worker.ts';
-import { createKmsMethods } from './wrapper.ts';
+import { readWorkerThreadState } from './hsm-token-worker.ts';
+import { createKmsMethods } from './grpc-methods.ts';
 
 /** Where bin/build-kms.ts has sh put what standard error is at the start. */
 const SERVER_LOG_DESCRIPTOR = 3;

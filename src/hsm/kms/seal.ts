@@ -14,9 +14,9 @@ import {
   type HsmKeyInSlot,
 } from './envelope.ts';
 import { type HsmKeysByTokenName, detectStoredKeyType, SealHealthMonitor } from './seal-health.ts';
-import { resolveLibraryPath, type HsmTokenClient } from './token-client.ts';
+import { resolveLibraryPath, type HsmTokenClient } from './hsm-token-client.ts';
 import type { PluginLogger } from './log.ts';
-import type { BlobInfo } from './messages.ts';
+import type { BlobInfo } from './protobuf-messages.ts';
 import { describeSeal, computeSealKeyId, type SealSettings } from './configuration.ts';
 import type { SealHealth } from './process-title.ts';
 import {
@@ -24,7 +24,7 @@ import {
   type HsmTokenCallSuccess,
   describeHsmTokenFailures,
   HsmTokenGroup,
-} from './token-group.ts';
+} from './hsm-token-group.ts';
 
 /** A configured seal: what the server calls a wrapper. */
 export class HsmSeal {

@@ -2,9 +2,9 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { HsmKeyInSlot, WrappedShare } from './envelope.ts';
 import { type PinAttemptHistory, PinLockoutGuard } from './pin-lockout-guard.ts';
-import { collectGarbageWhenIdle } from './idle-gc.ts';
+import { collectGarbageWhenIdle } from './idle-garbage-collection.ts';
 import type { HsmTokenSettings } from './configuration.ts';
-import { HsmTokenSession } from './token.ts';
+import { HsmTokenSession } from './hsm-token-session.ts';
 
 /** What a token's thread is asked, and what each answer is. */
 export interface HsmWorkerMethods {

@@ -2,10 +2,10 @@ import type { Handle, KeyPair, Mechanism, PKCS11 } from 'pkcs11js';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { Pkcs11js } from './addon.ts';
-import { deriveP256, readP256Point, signP256 } from './elliptic.ts';
+import { deriveP256, readP256Point, signP256 } from './elliptic-curve.ts';
 import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
 import { Pkcs11GcmCipher, type GcmCiphertext } from './gcm.ts';
-import { RSA_PUBLIC_EXPONENT, generateAes, generateP256, generateRsa, type HsmKeySpec } from './generate.ts';
+import { RSA_PUBLIC_EXPONENT, generateAes, generateP256, generateRsa, type HsmKeySpec } from './generate-keys.ts';
 import {
   describeKey,
   findKeys,

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
 import { readTextFile } from '../../core/files/files.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import type { ServerProduct } from '../../vault/cluster/server-product.ts';
 import type { RehearsalResult } from '../rehearse.ts';
 import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
-import type { SoftHsmSeal } from '../seal.ts';
+import type { SoftHsmSeal } from '../rehearse-auto-unseal.ts';
 import { createCeremonyAdapters, readQuorateBuildInfo } from '../../ceremony/cli/common-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
@@ -117,7 +117,7 @@ export const command = defineCommand({
     const wanted = isHsm ? 'openbao' : (values.server as ServerProduct | undefined);
     const server = await chooseServerBinary(programs, context.env, wanted, agenda);
     const directory = await chooseDirectory(cwd, values.directory);
-    const { createTerminalParticipantPrompts } = await import('../../ceremony/cli/terminal-participants.ts');
+    const { createTerminalParticipantPrompts } = await import('../../ceremony/cli/terminal-participant-prompts.ts');
     const started = Date.now();
     const rehearsal = await rehearse({
       directory,
@@ -220,7 +220,7 @@ async function runAndReport<Result extends ScenarioResult>(
 async function stop(context: CommandContext, folder: string): Promise<void> {
   const { output, prompts } = context;
   const [{ stopRunningRehearsal, removeFilesAndEmptyFolders }, { run }] = await Promise.all([
-    import('../../local-cluster/keep-running.ts'),
+    import('../../local-cluster/stop-running-rehearsal.ts'),
     context.programs(),
   ]);
   const standing = await realpath(context.cwd);
@@ -254,7 +254,7 @@ function sealMaker(context: CommandContext, kind: string): (folder: string) => P
   return async (folder) => {
     const [{ createSoftHsmSeal }, { installPlugin, renderPluginStanza }, { findInstalledPkcs11Libraries }] =
       await Promise.all([
-        import('../seal.ts'),
+        import('../rehearse-auto-unseal.ts'),
         import('../../hsm/kms/install.ts'),
         import('../../hsm/library-paths.ts'),
       ]);

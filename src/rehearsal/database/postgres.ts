@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
-import { getFolderDescriptorPath } from '../../core/platform/descriptors.ts';
+import { getFolderDescriptorPath } from '../../core/platform/inspect-file-descriptors.ts';
 import type { SubprocessRunner } from '../../core/programs/run.ts';
-import { buildPostgresProcessTagArgument } from '../../local-cluster/keep-running.ts';
+import { buildPostgresProcessTagArgument } from '../../local-cluster/stop-running-rehearsal.ts';
 import { reserveFreePorts } from '../../local-cluster/ports.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import {
@@ -16,7 +16,7 @@ import {
   startProcessUnderWatchdog,
   DELAYED_START_SCRIPT,
 } from '../../local-cluster/server-process.ts';
-import { CleanupWatchdog } from '../../local-cluster/watchdog.ts';
+import { CleanupWatchdog } from '../../local-cluster/cleanup-watchdog.ts';
 
 const DATA_FOLDER = 'data';
 const LOG_FILE = 'server.log';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
-import { writeRehearsalStateFile } from '../../local-cluster/keep-running.ts';
+import { writeRehearsalStateFile } from '../../local-cluster/stop-running-rehearsal.ts';
 import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
 import { BIN_FOLDER } from '../scenario/shell.ts';
@@ -10,7 +10,7 @@ import {
   generatePassword,
   POSTGRES_SUPERUSER,
   writeDatabaseRehearsalFiles,
-} from './files.ts';
+} from './write-sample-files.ts';
 import { TemporaryPostgres } from './postgres.ts';
 import {
   checkLoginRefused,
@@ -21,7 +21,7 @@ import {
   SUGGESTED_DATABASE_COMMANDS,
   runDatabaseJob,
   configureDatabaseEngine,
-} from './steps.ts';
+} from './credential-job-steps.ts';
 
 interface DatabaseOptions extends ScenarioOptions {
   /** The folder of PostgreSQL's programs. */

@@ -7,7 +7,7 @@ import { connectPeer } from '../../vault/cluster/connect-peer.ts';
 import { getResponseSection } from '../../vault/responses/parse.ts';
 import { startThrowawayCluster, type ThrowawayCluster } from '../../local-cluster/cluster.ts';
 import type { ServerBinary } from '../server-binary.ts';
-import { initialiseAndUnsealPeer } from '../../local-cluster/single-peer.ts';
+import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.ts';
 
 /** In the folder of the cluster. */
 export const OPERATOR_TOKEN_FILE = 'operator.token';

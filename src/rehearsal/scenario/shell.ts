@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { CleanupWatchdog } from '../../local-cluster/watchdog.ts';
+import { CleanupWatchdog } from '../../local-cluster/cleanup-watchdog.ts';
 
 /** The folder with links to this quorate and this Node. It comes first on the commands' PATH. */
 export const BIN_FOLDER = 'bin';

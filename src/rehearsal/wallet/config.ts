@@ -1,9 +1,9 @@
 import { relative } from 'node:path';
 import { renderYaml } from '../../core/documents/yaml.ts';
-import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/custodians.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import { CA_FILE } from '../../local-cluster/cluster-files.ts';
 import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
-import { REHEARSAL_CLUSTER } from '../script.ts';
+import { REHEARSAL_CLUSTER } from '../render-ceremony-scripts.ts';
 import { BACKUP_THRESHOLD, WALLET_REHEARSAL_FOLDERS, type RehearsalNode, REHEARSAL_WALLET_NAME } from './constants.ts';
 
 export interface EnrolledNode extends RehearsalNode {

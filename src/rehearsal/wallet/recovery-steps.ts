@@ -5,7 +5,7 @@ import { toSignatureFileStem } from '../../ceremony/record/participants.ts';
 import { deriveVerificationWords, parseCeremonyInvitation } from '../../ceremony/remote/invitation.ts';
 import { EXIT } from '../../core/errors.ts';
 import { readTextFile, writeNewFile } from '../../core/files/files.ts';
-import { getSimulatedCustodian } from '../../local-cluster/custodians.ts';
+import { getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import {
   BACKUP_THRESHOLD,
   WALLET_REHEARSAL_FILES,
@@ -20,8 +20,8 @@ import {
   buildSignCommand,
   buildParticipantSigningFlags,
   buildGnupgHomeEnvPrefix,
-} from './commands.ts';
-import type { WalletScenarioContext } from './context.ts';
+} from './build-shell-commands.ts';
+import type { WalletScenarioContext } from './scenario-state.ts';
 import { createCancelledError } from '../scenario/shell.ts';
 import { enrollNode } from './wallet-steps.ts';
 

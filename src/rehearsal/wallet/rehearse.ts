@@ -2,8 +2,8 @@ import { basename, join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { SERVER_PRODUCT_NAMES } from '../../vault/cluster/server-product.ts';
 import type { ThrowawayCluster } from '../../local-cluster/cluster.ts';
-import { createSimulatedCustodians, type SimulatedCustodians } from '../../local-cluster/custodians.ts';
-import { writeRehearsalStateFile } from '../../local-cluster/keep-running.ts';
+import { createSimulatedCustodians, type SimulatedCustodians } from '../../local-cluster/simulated-custodians.ts';
+import { writeRehearsalStateFile } from '../../local-cluster/stop-running-rehearsal.ts';
 import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
 import { startUnsealedServer } from '../scenario/server.ts';
 import {
@@ -14,7 +14,7 @@ import {
 } from './constants.ts';
 import { suggestWalletCommands } from './suggested-commands.ts';
 import { destroyNode, replaceSigningKey, rehearseShareRestore, signAndVerifyRecord } from './recovery-steps.ts';
-import type { WalletScenarioContext } from './context.ts';
+import type { WalletScenarioContext } from './scenario-state.ts';
 import {
   backUpShares,
   runShareBackupDrillStep,

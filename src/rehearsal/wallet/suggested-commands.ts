@@ -1,5 +1,5 @@
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
-import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/custodians.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import type { SuggestedCommands } from '../scenario/scenario.ts';
 import { REHEARSAL_NODES, LOST_REHEARSAL_NODE, REHEARSAL_WALLET_NAME } from './constants.ts';
 import {
@@ -8,7 +8,7 @@ import {
   buildSignCommand,
   REFRESH_RELAY_COMMAND,
   buildGnupgHomeEnvPrefix,
-} from './commands.ts';
+} from './build-shell-commands.ts';
 
 /** Suggests commands for a kept rehearsal. `backup` is the folder of north's backup. */
 export function suggestWalletCommands(

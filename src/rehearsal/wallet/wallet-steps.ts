@@ -3,7 +3,7 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { writeNewFile } from '../../core/files/files.ts';
-import { getSimulatedCustodian } from '../../local-cluster/custodians.ts';
+import { getSimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
 import { CLUSTER_CONFIG_FILE } from '../../local-cluster/cluster-files.ts';
 import {
   BACKUP_THRESHOLD,
@@ -23,10 +23,10 @@ import {
   buildParticipantSigningFlags,
   REFRESH_RELAY_COMMAND,
   buildGnupgHomeEnvPrefix,
-} from './commands.ts';
+} from './build-shell-commands.ts';
 import { renderWalletConfig } from './config.ts';
-import type { WalletScenarioContext } from './context.ts';
-import { verifyEd25519Signature } from './signature.ts';
+import type { WalletScenarioContext } from './scenario-state.ts';
+import { verifyEd25519Signature } from './verify-ed25519.ts';
 
 /* The steps of a wallet's normal operation. */
 

@@ -1,6 +1,6 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { logInToCluster } from '../../cli/log-in.ts';
 import { parseDurationOption, formatDuration } from '../../core/duration.ts';
 import { EXIT } from '../../core/errors.ts';

@@ -1,6 +1,6 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { runProgram } from '../../credentials/cli/run-program.ts';
 import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
@@ -12,7 +12,7 @@ import { parseSecretSelector } from '../../credentials/secret-selector.ts';
 import { findKvMount } from '../../vault/kv/mounts.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
 import { type VaultRequester, readKvV2Entry, type KvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
-import { assertRotationChangesSecret, parseSecretFields, storeSecretFields } from '../store-fields.ts';
+import { assertRotationChangesSecret, parseSecretFields, storeSecretFields } from '../store-rotated-secret.ts';
 
 /** Servers take no larger value. */
 const MAX_SECRET_BYTES = 1 << 20;

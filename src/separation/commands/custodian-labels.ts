@@ -1,4 +1,4 @@
-import type { ShareAccessKind, SeparationProof, SmallestColludingSet } from '../prove/findings.ts';
+import type { ShareAccessKind, SeparationProof, SmallestColludingSet } from '../access-analysis/findings.ts';
 
 /** The wording about custodians that the table and the HTML page share. */
 

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { resolve } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { formatCount, formatRelativePath } from '../../core/text-layout.ts';
 import type { SeparationExport } from '../export-schema.ts';
@@ -41,7 +41,7 @@ export const command = defineCommand({
   async run(context, values) {
     const scopes = (values.namespace ?? []).map((path) => path.replace(/^\/+|\/+$/g, ''));
     if (values['print-policy'] === true) {
-      const { renderSeparationExportPolicy } = await import('../read/cluster.ts');
+      const { renderSeparationExportPolicy } = await import('../cluster-export/export-cluster-access.ts');
       const policy = renderSeparationExportPolicy(scopes);
       context.output.result({ policy }, () => policy.trimEnd().split('\n'));
       return undefined;
@@ -67,7 +67,7 @@ async function read(context: CommandContext, cluster: ConnectedCluster): Promise
   const held = context.heldLogin(cluster);
   try {
     const { session } = await context.atLeader(cluster.peers, held.login);
-    const { exportClusterAccess } = await import('../read/cluster.ts');
+    const { exportClusterAccess } = await import('../cluster-export/export-cluster-access.ts');
     try {
       return await context.output.progress(`reading ${cluster.name}`, (update) =>
         exportClusterAccess(session, {

@@ -13,8 +13,8 @@ import {
   type SeparationCoverageGap,
   type SeparationProof,
   type AccessMatrixRow,
-} from '../prove/findings.ts';
-import type { WalletTopology, WalletShareLayout } from '../topology.ts';
+} from '../access-analysis/findings.ts';
+import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
 import type { SeparationExport } from '../export-schema.ts';
 import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './custodian-labels.ts';
 

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import type { LoadedSeparationExport } from './html-report.ts';
 import type { ClusterConfig, Config } from '../../config/config.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { readFileWithLimit } from '../../core/files/files.ts';
@@ -19,8 +19,13 @@ import {
   parseSeparationExport,
   type SeparationExport,
 } from '../export-schema.ts';
-import type { SeparationCoverageGap, SeparationNote, SeparationProof } from '../prove/findings.ts';
-import type { SealCustodians, ConfiguredCustodianIdentity, WalletTopology, NodeShareLocation } from '../topology.ts';
+import type { SeparationCoverageGap, SeparationNote, SeparationProof } from '../access-analysis/findings.ts';
+import type {
+  SealCustodians,
+  ConfiguredCustodianIdentity,
+  WalletTopology,
+  NodeShareLocation,
+} from '../wallet-topology.ts';
 import { formatUtcMinute } from '../../core/text-layout.ts';
 
 /** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
@@ -74,7 +79,7 @@ export const command = defineCommand({
     const { exports, doubts } = await readExports(context, files, allowed);
     const server = values['check-with-server'] === true ? 'must' : values['without-server'] === true ? 'no' : 'may';
     const { proof, comparison } = await runProof(context, topology, exports, server);
-    const { checkExportAges } = await import('../prove/export-gaps.ts');
+    const { checkExportAges } = await import('../access-analysis/incomplete-export-checks.ts');
     const ages = checkExportAges(
       exports.map((one) => one.export),
       Date.now(),
@@ -115,8 +120,8 @@ async function runProof(
   server: 'must' | 'may' | 'no',
 ): Promise<{ readonly proof: SeparationProof; readonly comparison?: CapabilityComparison }> {
   const [{ proveSeparation }, { simulateBreachFixes }] = await Promise.all([
-    import('../prove/prove.ts'),
-    import('../prove/simulate-fixes.ts'),
+    import('../access-analysis/check-share-separation.ts'),
+    import('../access-analysis/simulate-fixes.ts'),
   ]);
   const read = exports.map((one) => one.export);
   if (server === 'no') return { proof: simulateBreachFixes(proveSeparation(topology, read), topology, read) };

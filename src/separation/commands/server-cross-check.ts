@@ -1,12 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CapabilityComparison, CapabilityQuery } from '../compare-capabilities.ts';
 import type { SeparationExport } from '../export-schema.ts';
 import type { Peer } from '../../vault/cluster/peer.ts';
-import { initialiseAndUnsealPeer } from '../../local-cluster/single-peer.ts';
+import { initialiseAndUnsealPeer } from '../../local-cluster/init-single-server.ts';
 
 /**
  * Starts a temporary server on this machine for each kind of server that the exports are of, one after the other, puts

@@ -5,8 +5,8 @@ import {
   type SeparationCoverageGap,
   type SeparationProof,
   type AccessMatrixRow,
-} from '../prove/findings.ts';
-import type { WalletTopology, WalletShareLayout } from '../topology.ts';
+} from '../access-analysis/findings.ts';
+import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
 import type { TextColours } from '../../cli/terminal/terminal.ts';
 import { describeCustodianQuorum, describeColludingSetMember, describeColludingSetSize } from './custodian-labels.ts';
 

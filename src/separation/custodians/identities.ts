@@ -1,7 +1,11 @@
 import { slugifyCustodianName } from '../../config/wallet-backup.ts';
-import { groupNamesOfSamePerson } from '../prove/principal-owners.ts';
-import { type SamePersonNameSets, type IdentityProfile, buildPersonProfile } from '../prove/identity-matching.ts';
-import type { ConfiguredCustodianIdentity, WalletTopology } from '../topology.ts';
+import { groupNamesOfSamePerson } from '../access-analysis/group-principals-by-person.ts';
+import {
+  type SamePersonNameSets,
+  type IdentityProfile,
+  buildPersonProfile,
+} from '../access-analysis/identity-matching.ts';
+import type { ConfiguredCustodianIdentity, WalletTopology } from '../wallet-topology.ts';
 
 /** Decides which custodians and logins are one person: by name, by `people` in quorate.yaml, by entity, or by key. */
 export class CustodianIdentityResolver {

@@ -1,11 +1,11 @@
-import type { ClusterAccessModel } from '../prove/cluster-model.ts';
+import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
 import type {
   SealCustodians,
   ConfiguredCustodianIdentity,
   WalletTopology,
   NodeShareLocation,
   WalletShareLayout,
-} from '../topology.ts';
+} from '../wallet-topology.ts';
 
 /** Custodians of whom `threshold` together can read one node's share. */
 export interface CustodianQuorum {

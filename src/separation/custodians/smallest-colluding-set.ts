@@ -1,4 +1,4 @@
-import type { ShareAccessKind, SmallestColludingSet } from '../prove/findings.ts';
+import type { ShareAccessKind, SmallestColludingSet } from '../access-analysis/findings.ts';
 
 /** One way to a node's share: `threshold` of the members together. A login has the threshold 1. */
 export interface ShareAccessGroup {

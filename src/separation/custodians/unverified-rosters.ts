@@ -1,6 +1,6 @@
-import type { SeparationCoverageGap } from '../prove/findings.ts';
-import type { ClusterAccessModel } from '../prove/cluster-model.ts';
-import type { WalletTopology } from '../topology.ts';
+import type { SeparationCoverageGap } from '../access-analysis/findings.ts';
+import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
+import type { WalletTopology } from '../wallet-topology.ts';
 import { findNodeSealName, formatSealName } from './quorums.ts';
 
 /** Reports the seals without a roster, and the rosters that do not match their seal. */

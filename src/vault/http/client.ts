@@ -4,7 +4,7 @@ import nodeVault from 'node-vault';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { encodeJsonBody, collectBodySecrets } from './json-body.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { findEdgeRefusal } from '../responses/edge-errors.ts';
+import { findEdgeRefusal } from '../responses/haproxy-edge-errors.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-header.ts';
 import { encodeApiPath, encodeQueryString } from './path-encoding.ts';
 import type { VaultRequestOptions, HttpMethod, VaultResponse, UploadSource } from '../cluster/peer.ts';

@@ -1,5 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
-import { EDGE_ERROR_TEXTS, isEdgeRateLimit } from './edge-errors.ts';
+import { EDGE_ERROR_TEXTS, isEdgeRateLimit } from './haproxy-edge-errors.ts';
 import type { VaultResponse } from '../cluster/peer.ts';
 
 type ErrorResponse = Pick<VaultResponse, 'status' | 'errors'>;

@@ -4,7 +4,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { toResponseError } from '../responses/errors.ts';
 import type { PeerSession } from '../cluster/peer.ts';
 import { type ResourceChange, diffResource, isAclPolicyPath } from './diff.ts';
-import { waitUntilChangeVisible } from './read-back.ts';
+import { waitUntilChangeVisible } from './wait-until-visible.ts';
 import type { VaultResource } from './resource.ts';
 
 const MAX_WRITE_ATTEMPTS = 20;

@@ -3,7 +3,7 @@ import { readPath } from '../api/commands.ts';
 import type { PeerSession } from '../cluster/peer.ts';
 import type { ResponseFields } from '../responses/parse.ts';
 import { type RoleBasedAuthMethod, ROLE_PATH_BY_AUTH_METHOD } from './auth-roles.ts';
-import { waitUntilChangeVisible } from './read-back.ts';
+import { waitUntilChangeVisible } from './wait-until-visible.ts';
 
 /** Something on the server that a setup made, and that its file no longer has. */
 export interface StaleResource {

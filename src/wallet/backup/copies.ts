@@ -10,7 +10,7 @@ import { hashEpochStatementText } from '../shares/envelope.ts';
 import type { BackupReport, EpochState, Wallet } from '../shares/epochs.ts';
 import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { publishBackupReport } from '../shares/confirm-and-retire.ts';
+import { publishBackupReport } from '../shares/confirm-and-retire-epochs.ts';
 import { type ShareBackup, type ShareBackupDependencies, createShareBackup } from './create.ts';
 import {
   listEncryptedFiles,

@@ -9,7 +9,7 @@ import type { EpochState, Wallet } from '../shares/epochs.ts';
 import { withDecryptedShare } from '../shares/stored-share.ts';
 import { hashBackupCustodians } from '../shares/wallet-from-config.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { signNodeStatement } from '../shares/statement.ts';
+import { signNodeStatement } from '../shares/signed-node-statement.ts';
 import {
   BACKUP_FORMAT,
   type BackupManifest,

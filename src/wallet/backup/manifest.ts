@@ -13,7 +13,7 @@ import {
   type Wallet,
 } from '../shares/epochs.ts';
 import { findCommittedShareHeader } from '../shares/stored-share.ts';
-import { statementHashSchema } from '../shares/statement.ts';
+import { statementHashSchema } from '../shares/signed-node-statement.ts';
 
 export const BACKUP_FORMAT = 'quorate-backup/1';
 export const BACKUP_MANIFEST_FILE = 'manifest.json';

@@ -1,4 +1,4 @@
-import { verifyShareCommitment } from '../shares/commitment.ts';
+import { verifyShareCommitment } from '../shares/feldman-commitment.ts';
 import {
   assertShareMatchesHeaderHash,
   encryptSaltedShare,
@@ -20,8 +20,8 @@ import {
   reportShareLostOrRestored,
 } from '../shares/stored-share.ts';
 import type { MpcNode } from '../shares/node-interfaces.ts';
-import { buildShareForEpochRevert, stageShare } from '../shares/stage.ts';
-import { signNodeStatement } from '../shares/statement.ts';
+import { buildShareForEpochRevert, stageShare } from '../shares/stage-new-share.ts';
+import { signNodeStatement } from '../shares/signed-node-statement.ts';
 import {
   invalidBackupError,
   type BackupManifest,

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import * as v from 'valibot';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { createFileAtomically, readTextFile } from '../../core/files/files.ts';
 import type { HsmToken } from '../../hsm/pkcs11/token.ts';

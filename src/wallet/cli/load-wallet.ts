@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { AuthSettings } from '../../config/auth-methods.ts';
 import type { ClusterConfig, WalletConfig } from '../../config/config.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import { pinOptions } from '../../hsm/cli/pin-options.ts';

@@ -12,7 +12,7 @@ import {
   readAuthRoles,
 } from '../../vault/setup/stale-resources.ts';
 import { getAuthRolePath } from '../../vault/setup/auth-roles.ts';
-import { hasGeneratedRoleSettings, getManagedNodeRole } from './resources.ts';
+import { hasGeneratedRoleSettings, getManagedNodeRole } from './node-vault-resources.ts';
 import {
   identifyWalletPolicy,
   getNodePolicyName,

@@ -8,7 +8,7 @@ import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import type { PeerSession } from '../../vault/cluster/peer.ts';
 import type { ResponseFields } from '../../vault/responses/parse.ts';
 import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
-import { getManagedNodeRole } from './resources.ts';
+import { getManagedNodeRole } from './node-vault-resources.ts';
 import type { NodeAdminSession } from './obsolete-resources.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */

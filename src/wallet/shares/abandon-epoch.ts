@@ -1,4 +1,4 @@
-import { isVerifiableScheme } from './commitment.ts';
+import { isVerifiableScheme } from './feldman-commitment.ts';
 import type { ShareHeader } from './envelope.ts';
 import {
   EPOCH_ABANDONED_STATEMENT_FORMAT,
@@ -24,7 +24,7 @@ import {
   reportShareLostOrRestored,
 } from './stored-share.ts';
 import type { MpcNode, NodeState } from './node-interfaces.ts';
-import { serialiseNodeStatement } from './statement.ts';
+import { serialiseNodeStatement } from './signed-node-statement.ts';
 
 /**
  * Abandons an epoch for all nodes, and destroys this node's share of it. For a committed epoch whose share this node has

@@ -10,7 +10,7 @@ import {
   parseSignedNodeStatement,
   type SignedNodeStatement,
   serialiseNodeStatement,
-} from './statement.ts';
+} from './signed-node-statement.ts';
 
 /** The commitment schemes whose shares quorate checks itself; any other name is for a verifier program. */
 export const sharingSchemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));

@@ -10,7 +10,7 @@ import {
   parseSignedNodeStatement,
   type SignedNodeStatement,
   signedNodeStatementSchema,
-} from './statement.ts';
+} from './signed-node-statement.ts';
 
 /** "My share of this epoch is stored under this hash, and I can read it." */
 export const SHARE_STAGED_STATEMENT_FORMAT = {

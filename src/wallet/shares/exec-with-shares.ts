@@ -5,7 +5,7 @@ import { concatBytes } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { isTmpfs, SHARED_MEMORY_FOLDER } from '../../core/platform/memory.ts';
 import type { Secret } from '../../core/secret.ts';
-import type { DecryptedBootShare } from './boot.ts';
+import type { DecryptedBootShare } from './load-shares-at-boot.ts';
 
 /** The descriptor on which the program finds its shares. */
 const SHARES_DESCRIPTOR = 3;

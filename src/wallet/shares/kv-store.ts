@@ -10,10 +10,14 @@ import {
   publishedEpochStatementSchema,
   type Wallet,
 } from './epochs.ts';
-import { addEpochStatementsToList } from './merge-statements.ts';
-import { ChunkedShareEnvelopeStore, type StoredShareEnvelope, storedShareEnvelopeSchema } from './envelope-parts.ts';
+import { addEpochStatementsToList } from './merge-epoch-statements.ts';
+import {
+  ChunkedShareEnvelopeStore,
+  type StoredShareEnvelope,
+  storedShareEnvelopeSchema,
+} from './chunked-share-storage.ts';
 import type { NodeShareStore } from './node-interfaces.ts';
-import { parseSignedNodeStatement, type SignedNodeStatement } from './statement.ts';
+import { parseSignedNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
 
 /** An envelope stays in the list while that is below this size, which leaves room for those that are in parts. */
 const MAX_INLINE_CHARACTERS = 768 << 10;

@@ -1,4 +1,4 @@
-import { listCurrentBackups } from './confirmation.ts';
+import { listCurrentBackups } from './epoch-confirmation-checks.ts';
 import { type BackupReport, type EpochState, isShareLost, type Wallet } from './epochs.ts';
 
 /** Where a node and its store are. */

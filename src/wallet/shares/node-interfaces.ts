@@ -2,7 +2,7 @@ import type { ShareHeader } from './envelope.ts';
 import type { BackupReport, EpochState, PublishedEpochStatement } from './epochs.ts';
 import type { HpkeDecryptor } from './hpke.ts';
 import type { NodeSigner } from './signing.ts';
-import type { SignedNodeStatement } from './statement.ts';
+import type { SignedNodeStatement } from './signed-node-statement.ts';
 
 /** A node's own place in the store: its envelopes, and what all nodes of the wallet have stated. */
 export interface NodeShareStore {

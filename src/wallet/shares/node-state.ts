@@ -10,7 +10,7 @@ import {
   type WalletState,
 } from './epochs.ts';
 import type { MpcNode, NodeState } from './node-interfaces.ts';
-import { signNodeStatement } from './statement.ts';
+import { signNodeStatement } from './signed-node-statement.ts';
 
 /** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */
 export async function requireNodeState(node: MpcNode): Promise<NodeState> {

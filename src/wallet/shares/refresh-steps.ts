@@ -6,7 +6,7 @@ import {
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
-} from './confirmation.ts';
+} from './epoch-confirmation-checks.ts';
 import { hashEpochStatementText } from './envelope.ts';
 import {
   isAcknowledgedByAllNodes,
@@ -36,10 +36,10 @@ import {
   confirmEpochAutomatically,
   publishBackupReport,
   retireEarlierEpochs,
-} from './confirm-and-retire.ts';
-import { restageShareAsLaterEpoch } from './stage.ts';
-import { parseNodeStatement, serialiseNodeStatement } from './statement.ts';
-import { assertSameWalletKey } from './wallet-key.ts';
+} from './confirm-and-retire-epochs.ts';
+import { restageShareAsLaterEpoch } from './stage-new-share.ts';
+import { parseNodeStatement, serialiseNodeStatement } from './signed-node-statement.ts';
+import { assertSameWalletKey } from './wallet-public-key-check.ts';
 
 /*
  * The steps of one node towards the next epoch. Two invariants hold through lost messages, kills and repetitions.

@@ -10,7 +10,7 @@ import {
   protocolRunIdSchema,
   sharingSchemeSchema,
 } from './envelope.ts';
-import { epochSchema } from './statement.ts';
+import { epochSchema } from './signed-node-statement.ts';
 
 /** Values as MPC programs and people write them, brought into the one spelling of a header. No message quotes a value. */
 

@@ -5,7 +5,7 @@ import {
   listNodesWithLostShare,
   listNodesWithoutBackup,
   listUnconfirmedNodes,
-} from './confirmation.ts';
+} from './epoch-confirmation-checks.ts';
 import {
   type EpochState,
   type ConfirmationEvidence,
@@ -15,7 +15,7 @@ import {
   type WalletState,
 } from './epochs.ts';
 import { findPendingRefreshPhase } from './refresh-steps.ts';
-import type { NodeStoreAnomalies } from './relay-statements.ts';
+import type { NodeStoreAnomalies } from './copy-epoch-statements.ts';
 
 /** Where a wallet stands, by the statements of its nodes. */
 export interface WalletStatus {

@@ -24,7 +24,7 @@ import {
   parseNodeStatement,
   type SignedNodeStatement,
   serialiseNodeStatement,
-} from './statement.ts';
+} from './signed-node-statement.ts';
 
 /** A node's share after decryption. */
 export interface DecryptedNodeShare {

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { formatCount } from '../../core/text-layout.ts';
-import { listCurrentBackups, listNodesWithoutBackup } from './confirmation.ts';
+import { listCurrentBackups, listNodesWithoutBackup } from './epoch-confirmation-checks.ts';
 import { hashEpochStatementText, type ShareHeader, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
 import {
   EPOCH_COMMIT_STATEMENT_FORMAT,
@@ -15,12 +15,12 @@ import {
   type Wallet,
   type WalletState,
 } from './epochs.ts';
-import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-statements.ts';
+import { mergeVerifiedEpochStatements, countMissingEpochStatements } from './merge-epoch-statements.ts';
 import { isShareInCommitRecord } from './stored-share.ts';
-import { parseNodeStatement, type SignedNodeStatement } from './statement.ts';
-import { findStoreAnomalies, selectEpochStatementsToCopy } from './relay-statements.ts';
+import { parseNodeStatement, type SignedNodeStatement } from './signed-node-statement.ts';
+import { findStoreAnomalies, selectEpochStatementsToCopy } from './copy-epoch-statements.ts';
 import { listWalletStatusWarnings, listStoreAnomalyWarnings } from './status.ts';
-import { isSamePublicKey } from './wallet-key.ts';
+import { isSamePublicKey } from './wallet-public-key-check.ts';
 
 /** What one store holds; each part the fault where it could not be read. */
 export interface NodeStoreContents {

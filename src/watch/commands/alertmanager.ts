@@ -1,6 +1,6 @@
 import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import type { WatchConfig } from '../../config/watch.ts';
 import { omitUndefined } from '../../core/omit-undefined.ts';
 import { readSecretFile, readTextFile } from '../../core/files/files.ts';

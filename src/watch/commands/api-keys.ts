@@ -1,6 +1,6 @@
-import { createClientCertificateManager } from '../../access/certificate-keys.ts';
+import { createClientCertificateManager } from '../../access/client-certificates.ts';
 import { type AccessKey, filterExpiringAccessKeys, listSecretIds } from '../../access/secret-ids.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 import { listPath, readPath } from '../../vault/api/commands.ts';
 import type { ClusterSession } from '../../vault/cluster/peer.ts';

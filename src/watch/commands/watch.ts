@@ -3,7 +3,7 @@ import { omitUndefined } from '../../core/omit-undefined.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ClusterSelection, ConnectedCluster } from '../../cli/connect-cluster.ts';
-import type { CommandContext } from '../../cli/context.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
 import type { Config } from '../../config/config.ts';
 import type { WatchConfig } from '../../config/watch.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
@@ -12,9 +12,9 @@ import { ensurePrivateFolder } from '../../core/files/make-folder.ts';
 import { openAuditLogArguments, STDIN_LOG_NAME } from '../../vault/audit/read.ts';
 import { formatAlertJson, formatAlertEvent } from '../alert-format.ts';
 import { AuditLogCanary } from '../audit-log-canary.ts';
-import { FindingsAwaitingCeremonyRecord, loadCeremonyRecordMatcher } from '../ceremony-matcher.ts';
+import { FindingsAwaitingCeremonyRecord, loadCeremonyRecordMatcher } from '../match-ceremony-records.ts';
 import { findUnmatchableExceptions, findUnmatchableRules } from '../check-settings.ts';
-import { createAlertExceptionMatcher } from '../exceptions.ts';
+import { createAlertExceptionMatcher } from '../alert-exceptions.ts';
 import { ExpiringApiKeyRule } from '../expiring-api-keys.ts';
 import { followAuditLogs } from '../follow/follow.ts';
 import { openNamedPipe } from '../follow/log-stream.ts';
@@ -26,9 +26,9 @@ import { RekeyPoller } from '../rekey-poller.ts';
 import { createSealStatusMonitor } from '../seal-status-monitor.ts';
 import { createApiKeyLister } from './api-keys.ts';
 import { createAlertmanagerNotifier } from './alertmanager.ts';
-import { explainBaseline } from './explain.ts';
-import { buildWatchRuleContext } from './rule-context.ts';
-import { watchOnce } from './once.ts';
+import { explainBaseline } from './explain-baseline.ts';
+import { buildWatchRuleContext } from './rule-settings-from-config.ts';
+import { watchOnce } from './scan-logs-once.ts';
 
 /** `quorate watch`: finds who touches the keys outside a ceremony, by the audit logs. */
 export const command = defineCommand({

@@ -6,7 +6,7 @@ import {
   createLostLinesFinding,
   createMissingLogFinding,
   createUnreadableLinesFinding,
-} from '../log-findings.ts';
+} from '../missing-log-alerts.ts';
 import type { AuditLogSource } from '../rule.ts';
 import { type WatcherOptions, AuditLogWatcher } from '../watcher.ts';
 import { LogFileFollower } from './log-file.ts';

@@ -1,7 +1,7 @@
 import { type WatchRuleAlertTemplate, describeAuditedRequest, createRequestFinding, type WatchRule } from '../rule.ts';
-import type { KeyMaterialRequestCategory } from './api-actions.ts';
+import type { KeyMaterialRequestCategory } from './vault-path-categories.ts';
 import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
-import { classifyRequest } from './classify.ts';
+import { classifyRequest } from './classify-request.ts';
 
 const ADVICE: WatchRuleAlertTemplate = {
   rule: 'key-material',

@@ -6,9 +6,9 @@ import {
   isWriteRequest,
   type WatchRule,
 } from '../rule.ts';
-import type { PrivilegedRequestCategory } from './api-actions.ts';
+import type { PrivilegedRequestCategory } from './vault-path-categories.ts';
 import { createChangeDeduplicationKeyBuilder } from './change-deduplication.ts';
-import { classifyRequest } from './classify.ts';
+import { classifyRequest } from './classify-request.ts';
 import { OrphanTokenDetector } from './orphan-tokens.ts';
 
 const ADVICE: WatchRuleAlertTemplate = {

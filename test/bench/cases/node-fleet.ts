@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { buildNodeResources } from '../../../src/wallet/setup/resources.ts';
+import { buildNodeResources } from '../../../src/wallet/setup/node-vault-resources.ts';
 import { createKvNodeStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { connectPeer } from '../../../src/vault/cluster/connect-peer.ts';
 import { loginToPeer } from '../../../src/vault/auth/login.ts';

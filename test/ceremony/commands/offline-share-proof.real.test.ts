@@ -4,7 +4,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readCeremonyTemplate } from '../../../src/core/files/ceremony-templates.ts';
 import type { ThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
-import type { SimulatedCustodian } from '../../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { rotationTo } from '../../support/remote-rotation.ts';
 import { type Apart, type Custodian, handIn, invitationTo, joinWith } from '../../support/remote-custodians.ts';

@@ -2,7 +2,7 @@ import { readFile, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { selectStoredShare } from '../../../src/ceremony/custodian/choose-share.ts';
-import { resolveCustodianHome } from '../../../src/ceremony/custodian/home.ts';
+import { resolveCustodianHome } from '../../../src/ceremony/custodian/home-folder.ts';
 import { buildShareInventory } from '../../../src/ceremony/custodian/share-state.ts';
 import {
   findCustodianShare,

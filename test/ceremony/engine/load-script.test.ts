@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { checkNewCustodiansHaveSshKeys } from '../../../src/ceremony/rotation/preflight.ts';
-import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
+import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
 import {
   listScriptCustodians,
   checkPlaceholderSshKeys,

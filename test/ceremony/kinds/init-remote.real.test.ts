@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { CEREMONY_LOCK_LOCATION } from '../../../src/ceremony/cluster/ceremony-lock.ts';
 import { verifyAgainstAuditLogs } from '../../../src/ceremony/record/audit/verify.ts';
 import { readRecord } from '../../../src/ceremony/record/read.ts';
-import { buildCustodianTokenRoleWrites } from '../../../src/ceremony/remote/ticket-role.ts';
+import { buildCustodianTokenRoleWrites } from '../../../src/ceremony/remote/custodian-token-role.ts';
 import { openAuditLog } from '../../../src/vault/audit/read.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
 import { freshCluster, temporaryFolder } from '../../support/cluster.ts';

@@ -1,7 +1,7 @@
 // Servers: openbao, vault, vault-1.21
 import { readFile } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
+import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { renderPluginStanza } from '../../../src/hsm/kms/install.ts';

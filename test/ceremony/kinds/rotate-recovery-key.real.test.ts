@@ -1,6 +1,6 @@
 // Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { SimulatedCustodian } from '../../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import type { LiveCluster } from '../../support/cluster.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
-import type { SimulatedCustodian } from '../../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { callPeer, type LiveCluster, sharedCluster, temporaryFolder, waitForVoters } from '../../support/cluster.ts';
 import { eventsOf, faultsOf, liveBy } from '../../support/completion.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import type { QuorateError } from '../../../src/core/errors.ts';
-import type { SimulatedCustodian } from '../../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, type LiveCluster, sharedCluster, waitForVoters } from '../../support/cluster.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';

@@ -1,6 +1,6 @@
 // Servers: openbao (namespaces with a seal of their own exist only there)
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { SimulatedCustodian } from '../../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import type { Peer } from '../../../src/vault/cluster/peer.ts';
 import { initScriptText, peersOf, prepareCeremony, type TestCeremony } from '../../support/ceremony.ts';
 import {

@@ -1,6 +1,6 @@
 // Servers: openbao (namespaces with a seal of their own exist only there)
 import { describe, expect, it } from 'vitest';
-import type { SimulatedCustodian } from '../../../src/local-cluster/custodians.ts';
+import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, type LiveCluster, reseal, sharedCluster, unsealAll } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';

@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { collectShares } from '../../../src/ceremony/quorum/collect-shares.ts';
-import type { ShareCollectionResult, ShareCollectionOptions } from '../../../src/ceremony/quorum/collection-options.ts';
+import type {
+  ShareCollectionResult,
+  ShareCollectionOptions,
+} from '../../../src/ceremony/quorum/share-collection-options.ts';
 import { codeOf } from '../../support/errors.ts';
 import { FakeOperation, fakeRun, type FakeRun, type Giver } from './fakes.ts';
 

@@ -1,5 +1,9 @@
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
-import type { ShareSubmissionResponse, QuorumOperation, QuorumStatus } from '../../../src/ceremony/quorum/operation.ts';
+import type {
+  ShareSubmissionResponse,
+  QuorumOperation,
+  QuorumStatus,
+} from '../../../src/ceremony/quorum/quorum-operation-types.ts';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Share } from '../../../src/ceremony/shares/share.ts';
 import { QuorateError } from '../../../src/core/errors.ts';

@@ -1,8 +1,8 @@
 import { beforeAll, expect, it } from 'vitest';
-import { ServerKeyOperation, type KeyOperationKind } from '../../../src/ceremony/quorum/server-operation.ts';
+import { ServerKeyOperation, type KeyOperationKind } from '../../../src/ceremony/quorum/server-key-operation.ts';
 import { cancelRootGeneration, readRootGenerationStatus } from '../../../src/ceremony/root-generation/attempt.ts';
 import { generateOtp } from '../../../src/ceremony/root-generation/otp.ts';
-import { RotationOperation } from '../../../src/ceremony/rotation/operation.ts';
+import { RotationOperation } from '../../../src/ceremony/rotation/rotation-api.ts';
 import { parseShare, type Share } from '../../../src/ceremony/shares/share.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';

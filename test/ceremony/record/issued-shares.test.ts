@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RecordEvent, RecordLine } from '../../../src/ceremony/record/events.ts';
 import { listIssuedShareSets } from '../../../src/ceremony/record/issued-shares.ts';
-import { renderVerifyInstructions } from '../../../src/ceremony/record/outputs.ts';
+import { renderVerifyInstructions } from '../../../src/ceremony/record/output-checksums.ts';
 import { readValidRecord } from '../../../src/ceremony/record/read.ts';
 import { renderCeremonyReport } from '../../../src/ceremony/record/report.ts';
 import { closed, digestOf, opened, writeRecord } from './samples.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { finaliseRecordFolder } from '../../../src/ceremony/record/outputs.ts';
+import { finaliseRecordFolder } from '../../../src/ceremony/record/output-checksums.ts';
 import { reopenRecord } from '../../../src/ceremony/record/recorder.ts';
 import { makeSignedFolder, people, signWith } from './signed-folder.ts';
 import { opened, temporary, writeRecord } from './samples.ts';

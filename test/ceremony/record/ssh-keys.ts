@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
-import { finaliseRecordFolder, hashCeremonyOutputs } from '../../../src/ceremony/record/outputs.ts';
+import { finaliseRecordFolder, hashCeremonyOutputs } from '../../../src/ceremony/record/output-checksums.ts';
 import { RECORD_FILE } from '../../../src/ceremony/record/folder.ts';
 import { createRecord } from '../../../src/ceremony/record/recorder.ts';
 import { clock, opened } from './samples.ts';

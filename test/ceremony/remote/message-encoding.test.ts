@@ -11,7 +11,7 @@ import {
   parseCustodianReceipt,
   serialiseCustodianReceiptBody,
   renderCustodianReceipt,
-} from '../../../src/ceremony/remote/receipt.ts';
+} from '../../../src/ceremony/remote/custodian-receipt.ts';
 import { codeOf } from '../../support/errors.ts';
 import { aReceipt, anInvitation } from './samples.ts';
 

@@ -3,7 +3,7 @@ import {
   hashCeremonyInvitation,
   hashInvitationScript,
 } from '../../../src/ceremony/remote/invitation.ts';
-import type { CustodianReceiptBody } from '../../../src/ceremony/remote/receipt.ts';
+import type { CustodianReceiptBody } from '../../../src/ceremony/remote/custodian-receipt.ts';
 
 export const KEY = `SHA256:${'A'.repeat(43)}`;
 const DIGEST = 'ab'.repeat(32);

@@ -8,21 +8,21 @@ import {
   parseCeremonyInvitation,
   renderCeremonyInvitation,
 } from '../../../src/ceremony/remote/invitation.ts';
-import { CeremonyInvitationInbox } from '../../../src/ceremony/remote/joining/inbox.ts';
+import { CeremonyInvitationInbox } from '../../../src/ceremony/remote/joining/invitation-inbox.ts';
 import {
   parseUnwrappedCustodianToken,
   renderUnwrappedCustodianToken,
-} from '../../../src/ceremony/remote/joining/ticket.ts';
+} from '../../../src/ceremony/remote/joining/unwrap-custodian-token.ts';
 import {
   createCeremonySessionSigningKey,
   type CeremonySessionSigningKey,
-} from '../../../src/ceremony/remote/session-key.ts';
+} from '../../../src/ceremony/remote/session-signing-key.ts';
 import { writeExchangeFolderFile } from '../../../src/ceremony/remote/exchange-folder.ts';
 import { renderStatusMessage, type CeremonyStatusMessage } from '../../../src/ceremony/remote/status-message.ts';
 import {
   buildShareSubmissionTurnRequest,
   ShareSubmissionQueue,
-} from '../../../src/ceremony/remote/submission-queue.ts';
+} from '../../../src/ceremony/remote/share-submission-queue.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { anInvitation } from './samples.ts';
 

@@ -2,10 +2,13 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { CeremonyContext } from '../../../src/ceremony/engine/ceremony-kind.ts';
-import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
+import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-signing-key.ts';
 import type { CeremonyInvitation } from '../../../src/ceremony/remote/invitation.ts';
-import { serialiseCustodianReceiptBody, renderCustodianReceipt } from '../../../src/ceremony/remote/receipt.ts';
+import {
+  serialiseCustodianReceiptBody,
+  renderCustodianReceipt,
+} from '../../../src/ceremony/remote/custodian-receipt.ts';
 import { unsealRemotely, createUnsealProgressPoller } from '../../../src/ceremony/remote/unseal.ts';
 import type { PeerStatus } from '../../../src/ceremony/cluster/peer-status.ts';
 import { RAFT_JOIN_TIMEOUT_MS } from '../../../src/ceremony/unseal/wait-for-peers.ts';

@@ -10,7 +10,7 @@ import {
   parseEnrollmentClaimFile,
   renderEnrollmentClaimFile,
   createRosterFromEnrollments,
-} from '../../../src/ceremony/roster/share-claims.ts';
+} from '../../../src/ceremony/roster/enrollment-files.ts';
 import {
   canReplaceRoster,
   identifyShare,

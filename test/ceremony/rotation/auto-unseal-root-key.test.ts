@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
-import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-key.ts';
+import type { RemoteCustodians } from '../../../src/ceremony/remote/remote-custodians-interface.ts';
+import { createCeremonySessionSigningKey } from '../../../src/ceremony/remote/session-signing-key.ts';
 import type { CeremonyEnvironment } from '../../../src/ceremony/engine/engine.ts';
 import { type RotationAttempt, getCurrentRotationAttempt } from '../../../src/ceremony/rotation/attempt-state.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';

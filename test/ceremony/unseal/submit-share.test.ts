@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { parseShare } from '../../../src/ceremony/shares/share.ts';
 import { submitShareToPeer } from '../../../src/ceremony/unseal/submit-share.ts';
-import { createPeerUnsealState, type PeerUnsealState } from '../../../src/ceremony/unseal/target-state.ts';
+import { createPeerUnsealState, type PeerUnsealState } from '../../../src/ceremony/unseal/peer-unseal-state.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import type { Peer, SealStatus } from '../../../src/vault/cluster/peer.ts';

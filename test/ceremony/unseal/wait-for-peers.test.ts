@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createPeerUnsealState, type PeerUnsealState } from '../../../src/ceremony/unseal/target-state.ts';
+import { createPeerUnsealState, type PeerUnsealState } from '../../../src/ceremony/unseal/peer-unseal-state.ts';
 import { RAFT_JOIN_STALLED_MESSAGE, recheckUnreachablePeer } from '../../../src/ceremony/unseal/wait-for-peers.ts';
 import type { Peer, SealStatus } from '../../../src/vault/cluster/peer.ts';
 import { fakeRun } from '../quorum/fakes.ts';

@@ -46,7 +46,7 @@ describe('without /proc and /dev/shm', () => {
       writeFileSync(pinentry, `#!/bin/sh\n${script}\n`, { mode: 0o700 });
       writeFileSync(join(home.path, 'gpg-agent.conf'), `pinentry-program ${pinentry}\n`);
       await home.gpg('--import', key);
-      const decrypt = `const { gpg } = await load('core/programs/gpg.ts');
+      const decrypt = `const { createGpgCli: gpg } = await load('core/programs/gpg.ts');
         const { createSubprocessRunner } = await load('core/programs/run.ts');
         const message = fs.readFileSync('${message}');
         const text = await gpg(createSubprocessRunner(process.env), process.env).decrypt(message, { home: '${home.path}' });
@@ -59,14 +59,14 @@ describe('without /proc and /dev/shm', () => {
   });
 
   it('a program in a terminal is known to get Ctrl-C directly, and is stopped with its children', async () => {
-    const script = `const { isForeground } = await load('core/programs/process-group.ts');
+    const script = `const { isForegroundProcess } = await load('core/programs/process-group.ts');
       const { startChildJob } = await load('core/programs/child-job.ts');
       const command = ['sh', '-c', 'sleep 600 >/dev/null & echo $!; exec >&-; wait'];
       const job = await startChildJob({ command, env: process.env, cwd: '/', capture: 20 });
       const child = Buffer.from(await job.output).toString().trim();
       job.group.signal('SIGTERM');
       await job.ended;
-      console.log('foreground ' + isForeground() + ', child ' + child + '.');
+      console.log('foreground ' + isForegroundProcess() + ', child ' + child + '.');
       setInterval(() => undefined, 1000);`;
     const terminal = runInTerminal([...platform, ...nodeWords(script)]);
     const [, foreground, child] = /foreground (\w+), child (\d+)\./.exec(await terminal.waitFor(/child \d+\./)) ?? [];
@@ -91,7 +91,7 @@ describe('without /proc and /dev/shm', () => {
     mkdirSync(left);
     writeFileSync(join(left, 'lock'), `${spawnSync('true').pid}\n`);
     utimesSync(left, 0, 0);
-    const script = `const { PrivateFolder } = await load('credentials/private-folder.ts');
+    const script = `const { PrivateFolder } = await load('credentials/private-temp-folder.ts');
       const until = async (isDone) => { while (!isDone()) await timers.promises.setTimeout(20); };
       const used = await PrivateFolder.make({ XDG_RUNTIME_DIR: '${base}' });
       await until(() => !fs.existsSync('${left}') && fs.statSync(used.path + '/lock', { throwIfNoEntry: false })?.size);
@@ -104,7 +104,9 @@ describe('without /proc and /dev/shm', () => {
   });
 
   it('masks are not written to standard output, which a shell may have captured', () => {
-    const words = nodeWords(`console.log((await load('credentials/github-mask.ts')).chooseMaskDescriptor({}) === 1);`);
+    const words = nodeWords(
+      `console.log((await load('credentials/github-mask.ts')).chooseGithubMaskFileDescriptor({}) === 1);`,
+    );
     expect([run(words).stdout, run([...platform, ...words]).stdout]).toEqual(['true\n', 'false\n']);
   });
 
@@ -145,7 +147,7 @@ it.each([
   ['bash', withoutProc],
 ])("with %s as sh, a killed quorate's program is terminated", async (_, createPlatform) => {
   const file = join(await folderOnEveryPlatform(), 'pid');
-  const script = `const { startOrphanGuard } = await load('core/programs/orphan-guard.ts');
+  const script = `const { startOrphanGuard } = await load('core/programs/kill-orphaned-child.ts');
     const { startChildJob } = await load('core/programs/child-job.ts');
     const command = ['sh', '-c', 'sleep 600 & echo $! >${file}; wait'];
     await (await startChildJob({ command, env: process.env, cwd: '/', guard: startOrphanGuard() })).ended;`;

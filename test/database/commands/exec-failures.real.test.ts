@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/lease-report.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import {
   callPeer,

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/lease-report.ts';
 import { sharedHandMade, tokenOf } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';

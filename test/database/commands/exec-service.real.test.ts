@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/lease-report.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer, startAll, unsealAll } from '../../support/cluster.ts';
 import { errorCode, type Running } from '../../support/quorate.ts';

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { DatabaseLeaseReport } from '../../../src/database/receipt.ts';
+import type { DatabaseLeaseReport } from '../../../src/database/lease-report.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { silentPort } from '../../support/database-proxy.ts';

@@ -4,7 +4,7 @@ import {
   getConnectionUsernamePattern,
   filterOrphanedUsers,
 } from '../../../src/database/doctor/orphaned-users.ts';
-import { getDatabaseSetupEngine } from '../../../src/database/setup/engines.ts';
+import { getDatabaseSetupEngine } from '../../../src/database/setup/select-engine.ts';
 import type { DatabaseSetupConnection } from '../../../src/database/setup/schema.ts';
 
 const connection = { name: 'app.one'.replace('.', '-'), admin: 'a', host: 'h', database: 'd' } as const;

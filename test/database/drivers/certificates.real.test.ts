@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { DatabaseAddress } from '../../../src/database/drivers/database.ts';
-import { databaseConnector } from '../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../src/database/drivers/connector.ts';
 import { generateClusterCertificates } from '../../../src/local-cluster/certificates.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort } from '../../support/database-proxy.ts';

@@ -1,7 +1,7 @@
 // Servers: none
 import { expect, it } from 'vitest';
 import type { DatabaseAddress } from '../../../src/database/drivers/database.ts';
-import { databaseConnector } from '../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../src/database/drivers/connector.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { silentPort, startDatabaseProxy } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';

@@ -5,7 +5,7 @@ import {
   findSameAccountConnections,
   assertAccountNotShared,
 } from '../../../src/database/root/shared-account.ts';
-import { parseConnectionUrl } from '../../../src/database/target.ts';
+import { parseConnectionUrl } from '../../../src/database/database-address.ts';
 import type { VaultRequester } from '../../../src/vault/kv/check-and-set.ts';
 import { codeOf } from '../../support/errors.ts';
 

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import mysql from 'mysql2/promise';
 import { describe, expect, it } from 'vitest';
-import { databaseConnector } from '../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../src/database/drivers/connector.ts';
 import type { FindingJson } from '../../../src/core/finding.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { type BrokerOptions, sharedBroker } from '../../support/broker.ts';

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/exec-run-report.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { sharedHandMade } from '../../support/hand-made.ts';

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/exec-run-report.ts';
 import { logInFrom, sharedBench } from '../../support/access.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/exec-run-report.ts';
 import { ELSEWHERE, logInFrom, sharedBench } from '../../support/access.ts';
 import { baoBinary, SERVER } from '../../support/server.ts';
 import { unsealPeer } from '../../support/cluster.ts';

@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { ExecRunReport } from '../../../src/credentials/receipt.ts';
+import type { ExecRunReport } from '../../../src/credentials/exec-run-report.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { isRunning, processesNaming } from '../../support/processes.ts';
 import { type Running, startQuorate } from '../../support/quorate.ts';

@@ -7,7 +7,7 @@ import {
   buildShareAad,
   encodeWrappedShares,
 } from '../../../src/hsm/kms/envelope.ts';
-import { decodeBlobInfo, encodeBlobInfo } from '../../../src/hsm/kms/messages.ts';
+import { decodeBlobInfo, encodeBlobInfo } from '../../../src/hsm/kms/protobuf-messages.ts';
 
 const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
 const NONE = new Uint8Array();

@@ -5,7 +5,7 @@ import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { checkRunningPlugins } from '../../../src/hsm/check-plugin.ts';
 import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
-import { encodeSetConfigRequest } from '../../../src/hsm/kms/messages.ts';
+import { encodeSetConfigRequest } from '../../../src/hsm/kms/protobuf-messages.ts';
 import type { ThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
 import { parseProcessTitle } from '../../../src/hsm/kms/process-title.ts';
 import { callPeer, temporaryFolder } from '../../support/cluster.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
-import type { BlobInfo } from '../../../src/hsm/kms/messages.ts';
+import type { BlobInfo } from '../../../src/hsm/kms/protobuf-messages.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { smallDisk } from '../../support/full-disk.ts';
 import { installed, launched, oneToken, sealTokens, severalTokens, type Stanza } from '../../support/kms.ts';

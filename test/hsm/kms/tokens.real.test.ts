@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { afterEach, beforeAll, expect, it } from 'vitest';
 import type { KmsPluginClient } from '../../../src/hsm/kms/client.ts';
 import type { InstalledPlugin } from '../../../src/hsm/kms/install.ts';
-import type { BlobInfo } from '../../../src/hsm/kms/messages.ts';
+import type { BlobInfo } from '../../../src/hsm/kms/protobuf-messages.ts';
 import {
   endPlugins,
   installed,

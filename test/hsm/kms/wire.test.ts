@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { readGrpcError, encodeGrpcFrame, buildGrpcTrailers, decodeGrpcFrame } from '../../../src/hsm/kms/grpc.ts';
 import { formatPluginLogLine } from '../../../src/hsm/kms/log.ts';
-import { decodeKmsWrapperRequest, encodeSetConfigRequest } from '../../../src/hsm/kms/messages.ts';
+import { decodeKmsWrapperRequest, encodeSetConfigRequest } from '../../../src/hsm/kms/protobuf-messages.ts';
 import {
   readBytesField,
   decodeProtobuf,

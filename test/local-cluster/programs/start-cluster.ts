@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { argv, env, stdout } from 'node:process';
 import { createSubprocessRunner } from '../../../src/core/programs/run.ts';
 import { startThrowawayCluster } from '../../../src/local-cluster/cluster.ts';
-import { createSimulatedCustodians } from '../../../src/local-cluster/custodians.ts';
+import { createSimulatedCustodians } from '../../../src/local-cluster/simulated-custodians.ts';
 
 async function main(folder: string, binary: string, keep: boolean): Promise<void> {
   const cluster = await startThrowawayCluster({ folder: join(folder, 'cluster'), binary, flavour: 'openbao' });

@@ -5,7 +5,7 @@ import {
   fetchKeyOperationStatus,
   parseShareResponse,
   parseKeyOperationStatus,
-} from '../../../src/ceremony/quorum/server-responses.ts';
+} from '../../../src/ceremony/quorum/key-operation-responses.ts';
 import type { HttpMethod, VaultResponse, PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { isInvalidTokenResponse } from '../../../src/vault/responses/errors.ts';
 import { getResponseSection } from '../../../src/vault/responses/parse.ts';

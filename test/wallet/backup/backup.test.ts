@@ -9,7 +9,7 @@ import {
   createPassphrasePieceReceiver,
   encryptPassphrasePiece,
   verifyPassphrasePieceRequest,
-} from '../../../src/wallet/backup/piece-transfer.ts';
+} from '../../../src/wallet/backup/passphrase-piece-encryption.ts';
 import {
   parseBackupManifest,
   getPassphrasePiecePath,
@@ -18,7 +18,7 @@ import {
 } from '../../../src/wallet/backup/manifest.ts';
 import { identifyPassphrasePieceOwner, decryptBackup } from '../../../src/wallet/backup/passphrase-pieces.ts';
 import { checkBackupRestorable, restoreShare } from '../../../src/wallet/backup/restore.ts';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { stripShareSalt } from '../../../src/wallet/shares/envelope.ts';
 import { readCommittedEpoch } from '../../../src/wallet/shares/node-state.ts';
 import { copyOf, Crash, makeWorld, shareOf } from '../shares/simulated-wallet.ts';

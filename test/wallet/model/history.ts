@@ -3,8 +3,8 @@ import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { isEpochUncommittable, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
 import { republishCommitRecord } from '../../../src/wallet/shares/node-state.ts';
 import { findShareLossError } from '../../../src/wallet/shares/stored-share.ts';
-import { stageRevertToEpoch } from '../../../src/wallet/shares/stage.ts';
-import { parseSignedNodeStatement } from '../../../src/wallet/shares/statement.ts';
+import { stageRevertToEpoch } from '../../../src/wallet/shares/stage-new-share.ts';
+import { parseSignedNodeStatement } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, type Disk } from '../shares/simulated-wallet.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
 

@@ -18,9 +18,9 @@ export interface Summary {
 
 /** The imports that get the stand-ins, by the file that has them. */
 const REPLACED: Readonly<Record<string, string>> = {
-  'statement.ts': './signing.ts',
+  'signed-node-statement.ts': './signing.ts',
   'envelope.ts': './hpke.ts',
-  'confirm-and-retire.ts': './test-signature.ts',
+  'confirm-and-retire-epochs.ts': './test-signature.ts',
 };
 
 registerHooks({

@@ -1,7 +1,7 @@
 import { isQuorateError, QuorateError } from '../../../src/core/errors.ts';
 import type { BackupManifest } from '../../../src/wallet/backup/manifest.ts';
 import { restoreShare, stageShareFromBackup } from '../../../src/wallet/backup/restore.ts';
-import { bootNode, type DecryptedBootShare } from '../../../src/wallet/shares/boot.ts';
+import { bootNode, type DecryptedBootShare } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { hashEpochStatementText } from '../../../src/wallet/shares/envelope.ts';
 import {
   type EpochState,
@@ -10,13 +10,16 @@ import {
   type Wallet,
   type WalletState,
 } from '../../../src/wallet/shares/epochs.ts';
-import { mergeVerifiedEpochStatements, addEpochStatementsToList } from '../../../src/wallet/shares/merge-statements.ts';
+import {
+  mergeVerifiedEpochStatements,
+  addEpochStatementsToList,
+} from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { withDecryptedShare } from '../../../src/wallet/shares/stored-share.ts';
 import type { MpcNode } from '../../../src/wallet/shares/node-interfaces.ts';
-import { selectEpochStatementsToCopy } from '../../../src/wallet/shares/relay-statements.ts';
-import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire.ts';
-import { stageShare } from '../../../src/wallet/shares/stage.ts';
+import { selectEpochStatementsToCopy } from '../../../src/wallet/shares/copy-epoch-statements.ts';
+import { confirmEpoch } from '../../../src/wallet/shares/confirm-and-retire-epochs.ts';
+import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 import { copyOf, Crash, type Disk, nodeOver } from '../shares/simulated-wallet.ts';
 import { newKey, openerFor, signChallenge, signerFor } from './fast-crypto.ts';
 

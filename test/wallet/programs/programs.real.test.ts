@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { verifyShareCommitment } from '../../../src/wallet/shares/commitment.ts';
+import { verifyShareCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import { type ProgramResult, runProgram } from '../library/run-program.ts';
 import {
   encodeMessage,

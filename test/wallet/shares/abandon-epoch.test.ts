@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { parseNodeStatement } from '../../../src/wallet/shares/statement.ts';
+import { parseNodeStatement } from '../../../src/wallet/shares/signed-node-statement.ts';
 import { Crash, makeWorld, type WorldNode } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { verifyPublicCommitment } from '../../../src/wallet/shares/commitment.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import {
   EPOCH_ABANDONED_STATEMENT_FORMAT,
   EPOCH_COMMIT_STATEMENT_FORMAT,
@@ -10,7 +10,11 @@ import {
 } from '../../../src/wallet/shares/epochs.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import { computeWalletStatus } from '../../../src/wallet/shares/status.ts';
-import { parseNodeStatement, signNodeStatement, serialiseNodeStatement } from '../../../src/wallet/shares/statement.ts';
+import {
+  parseNodeStatement,
+  signNodeStatement,
+  serialiseNodeStatement,
+} from '../../../src/wallet/shares/signed-node-statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { copyOf, Crash, makeWorld, relay, type WorldNode } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { hashEpochStatementText, SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import {
   EPOCH_ABANDONED_STATEMENT_FORMAT,
@@ -15,10 +15,14 @@ import {
   type Wallet,
 } from '../../../src/wallet/shares/epochs.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { parseNodeStatement, signNodeStatement, serialiseNodeStatement } from '../../../src/wallet/shares/statement.ts';
+import {
+  parseNodeStatement,
+  signNodeStatement,
+  serialiseNodeStatement,
+} from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
-import { stageShare } from '../../../src/wallet/shares/stage.ts';
+import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
 
 const NAMES = ['north', 'south', 'west'];
 /** With so many epochs committed each world begins: the next move drops what was said of the first. */

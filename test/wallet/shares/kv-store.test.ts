@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { type PublishedEpochStatement, computeWalletState } from '../../../src/wallet/shares/epochs.ts';
 import { createKvNodeStore, serialiseEpochStatementsKvEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { PeerSession } from '../../../src/vault/cluster/peer.ts';
 import { committedDisk, makeWorld } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
-import { MAX_STORED_EPOCHS } from '../../../src/wallet/shares/stage.ts';
+import { MAX_STORED_EPOCHS } from '../../../src/wallet/shares/stage-new-share.ts';
 
 it('a store that has no room for another share refuses it before it is written, and its node goes on', async () => {
   const world = makeWorld(['north'], 1);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { copyOf, makeWorld, type WorldNode } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';

@@ -1,8 +1,8 @@
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { listUnconfirmedNodes } from '../../../src/wallet/shares/confirmation.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
+import { listUnconfirmedNodes } from '../../../src/wallet/shares/epoch-confirmation-checks.ts';
 import { computeWalletState, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { openFileNodeKeys, openNodeStateFile } from '../../../src/wallet/shares/node-key-files.ts';
 import { createKvNodeStore } from '../../../src/wallet/shares/kv-store.ts';

@@ -1,6 +1,6 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
-import { bootNode } from '../../../src/wallet/shares/boot.ts';
+import { bootNode } from '../../../src/wallet/shares/load-shares-at-boot.ts';
 import {
   hashEpochStatementText,
   encryptShareEnvelope,
@@ -8,7 +8,11 @@ import {
 } from '../../../src/wallet/shares/envelope.ts';
 import { SHARE_STAGED_STATEMENT_FORMAT } from '../../../src/wallet/shares/epochs.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { parseNodeStatement, signNodeStatement, serialiseNodeStatement } from '../../../src/wallet/shares/statement.ts';
+import {
+  parseNodeStatement,
+  signNodeStatement,
+  serialiseNodeStatement,
+} from '../../../src/wallet/shares/signed-node-statement.ts';
 import { copyOf, Crash, makeWorld, relay } from './simulated-wallet.ts';
 import { abandonEpochOrLostShare } from '../../../src/wallet/shares/abandon-epoch.ts';
 

@@ -3,12 +3,18 @@ import type { PublishedEpochStatement, Wallet } from '../../../src/wallet/shares
 import { SHARE_ENVELOPE_FORMAT } from '../../../src/wallet/shares/envelope.ts';
 import { type HpkeDecryptor, createDecryptorFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { addEncryptedShareToList } from '../../../src/wallet/shares/kv-store.ts';
-import { mergeVerifiedEpochStatements, addEpochStatementsToList } from '../../../src/wallet/shares/merge-statements.ts';
+import {
+  mergeVerifiedEpochStatements,
+  addEpochStatementsToList,
+} from '../../../src/wallet/shares/merge-epoch-statements.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
 import type { MpcNode, NodeState } from '../../../src/wallet/shares/node-interfaces.ts';
 import { type NodeSigner, createSignerFromPem } from '../../../src/wallet/shares/signing.ts';
-import { stageShare } from '../../../src/wallet/shares/stage.ts';
-import { parseSignedNodeStatement, type SignedNodeStatement } from '../../../src/wallet/shares/statement.ts';
+import { stageShare } from '../../../src/wallet/shares/stage-new-share.ts';
+import {
+  parseSignedNodeStatement,
+  type SignedNodeStatement,
+} from '../../../src/wallet/shares/signed-node-statement.ts';
 
 /** What survives a crash of one node. */
 export interface Disk {

@@ -3,7 +3,7 @@ import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
 import { bytesToHex } from '@noble/curves/utils.js';
 import { describe, expect, it } from 'vitest';
 import { findValidSignatureAlgorithm } from '../../../src/wallet/shares/test-signature.ts';
-import { isSamePublicKey } from '../../../src/wallet/shares/wallet-key.ts';
+import { isSamePublicKey } from '../../../src/wallet/shares/wallet-public-key-check.ts';
 
 const message = randomBytes(32);
 const rawKey = (key: KeyObject, length: number): string =>

@@ -1,9 +1,9 @@
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
-import { verifyPublicCommitment } from '../../../src/wallet/shares/commitment.ts';
+import { verifyPublicCommitment } from '../../../src/wallet/shares/feldman-commitment.ts';
 import { runNextRefreshStep } from '../../../src/wallet/shares/refresh-steps.ts';
-import { copyEpochStatementsBetweenStores } from '../../../src/wallet/shares/relay-statements.ts';
+import { copyEpochStatementsBetweenStores } from '../../../src/wallet/shares/copy-epoch-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CustomAlertRule, WatchException } from '../../../src/config/watch.ts';
 import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
-import { createAlertExceptionMatcher } from '../../../src/watch/exceptions.ts';
+import { createAlertExceptionMatcher } from '../../../src/watch/alert-exceptions.ts';
 import type { WatchFinding } from '../../../src/watch/finding.ts';
 import { createCustomRule } from '../../../src/watch/rules/custom.ts';
 

@@ -16,9 +16,13 @@ import {
   filterRotatedKeysDueForRevocation,
   type AuthRoleRef,
 } from '../../secret-ids.ts';
-import { loadAllAccessKeyManagers, loadAccessKeyManager } from '../../open-role-keys.ts';
-import type { AccessKeyManager } from '../../role-keys.ts';
-import { isAccessKeyAbsentFromAuditLogs, readAccessKeyUsage, type AccessKeyLastUse } from '../../key-usage.ts';
+import { loadAllAccessKeyManagers, loadAccessKeyManager } from '../../load-access-key-manager.ts';
+import type { AccessKeyManager } from '../../access-key-manager.ts';
+import {
+  isAccessKeyAbsentFromAuditLogs,
+  readAccessKeyUsage,
+  type AccessKeyLastUse,
+} from '../../access-key-last-use.ts';
 import { accessKeyToJson, authMountOption, parseAuthRole } from './options.ts';
 
 const DEFAULT_EXPIRY_WARNING_DAYS = 14;

@@ -1,14 +1,14 @@
 import { resolve } from 'node:path';
 import * as v from 'valibot';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { cidrSchema } from '../../../core/cidr.ts';
 import { parseDurationOption, formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { isTokenLike } from '../../../core/secret-detection.ts';
-import { createFileSink } from '../../../core/files/secret-sink.ts';
-import type { AccessKeyIssueResult } from '../../idempotent-key.ts';
+import { createFileSink } from '../../../core/files/secret-file-writer.ts';
+import type { AccessKeyIssueResult } from '../../idempotent-secret-id.ts';
 import { type AccessKey, getCappedTtlSeconds, type IssuedAccessKey, type AuthRoleRef } from '../../secret-ids.ts';
-import type { AccessKeyManager } from '../../role-keys.ts';
+import type { AccessKeyManager } from '../../access-key-manager.ts';
 
 export const authMountOption = {
   mount: { value: 'PATH', description: 'mount path of the auth method (default: approle, cert)' },

@@ -4,7 +4,7 @@ import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { filterRotatedKeysDueForRevocation } from '../../secret-ids.ts';
-import { loadAccessKeyManager } from '../../open-role-keys.ts';
+import { loadAccessKeyManager } from '../../load-access-key-manager.ts';
 import { authMountOption, parseAuthRole } from './options.ts';
 
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */

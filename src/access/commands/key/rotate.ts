@@ -4,9 +4,9 @@ import { defineCommand } from '../../../cli/command.ts';
 import { logInToCluster } from '../../../cli/log-in.ts';
 import { formatDuration } from '../../../core/duration.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import type { AccessKeyIssueResult } from '../../idempotent-key.ts';
+import type { AccessKeyIssueResult } from '../../idempotent-secret-id.ts';
 import type { AccessKey, AccessKeyRequest } from '../../secret-ids.ts';
-import { loadAccessKeyManager } from '../../open-role-keys.ts';
+import { loadAccessKeyManager } from '../../load-access-key-manager.ts';
 import {
   parseAccessKeyOwner,
   accessKeyToJson,

@@ -8,7 +8,7 @@ import {
 import { fetchMissingCapabilities } from '../../../vault/auth/capabilities.ts';
 import { ensureSecretIdFile } from '../../kinds/init/approle.ts';
 import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readPath } from '../../../vault/api/commands.ts';
 import { applyResourceChanges } from '../../../vault/setup/apply.ts';
@@ -16,8 +16,8 @@ import { type ResourceChange, diffResources } from '../../../vault/setup/diff.ts
 import { renderPolicyHcl, type VaultResource } from '../../../vault/setup/resource.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { getVaultCliName } from '../../../vault/cluster/cli-name.ts';
-import type { RejectedAppRole } from './rejected-approle.ts';
-import type { AdministratorSession } from './target-cluster.ts';
+import type { RejectedAppRole } from './detect-rejected-approle.ts';
+import type { AdministratorSession } from './select-cluster.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** Where servers write their audit log if nobody says otherwise. */

@@ -13,10 +13,10 @@ import {
   sanitiseConfigName,
   fetchClusterMembers,
 } from '../../adopt/cluster-members.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { checkEveryMemberIsPod } from './kubernetes.ts';
-import type { AdministratorSession, ClusterToAdopt } from './target-cluster.ts';
+import type { AdministratorSession, ClusterToAdopt } from './select-cluster.ts';
 
 interface FoundPeers {
   /** Those that quorate.yaml lacks. */

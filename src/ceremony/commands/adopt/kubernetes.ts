@@ -1,8 +1,8 @@
 import * as v from 'valibot';
 import { probePeerAddress } from '../../adopt/probe-peer.ts';
 import { extractAddressHost, fetchClusterMembers } from '../../adopt/cluster-members.ts';
-import { prefixWithPeerName } from '../../unseal/target-state.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import { prefixWithPeerName } from '../../unseal/peer-unseal-state.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { buildKubectlEnvironment } from '../../../cli/connect-cluster/kubernetes.ts';
 import { type KubernetesConfig, kubernetesSchema } from '../../../config/kubernetes.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';

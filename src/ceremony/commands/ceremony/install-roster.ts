@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { readTextFile, replaceFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
-import { findConfiguredRosterFile } from './target.ts';
+import { findConfiguredRosterFile } from './resolve-cluster-or-namespace.ts';
 
 /** Kinds whose roster takes the place of the one that quorate.yaml names; that of an init is `runPostInitSetup`'s. */
 const ROSTER_ADVANCING_KINDS = new Set(['drill', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal']);

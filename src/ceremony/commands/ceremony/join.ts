@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { normalisePersonName } from '../../people/person-names.ts';
-import { warnIfSwapEnabled } from '../swap-warning.ts';
+import { warnIfSwapEnabled } from '../memory-swap-warning.ts';
 
 /** `quorate ceremony join`: a custodian takes part from their own machine. */
 export const command = defineCommand({
@@ -52,7 +52,7 @@ export const command = defineCommand({
       throw new QuorateError('usage', '--share-file and --share-fd cannot be used together');
     }
     await warnIfSwapEnabled(context);
-    const { joinCeremony } = await import('./joining/start.ts');
+    const { joinCeremony } = await import('./joining/join-ceremony.ts');
     const { parseShareSources } = await import('../../cli/share-sources.ts');
     const list = (text: string | undefined): readonly string[] => (text === undefined ? [] : [text]);
     const [source] = parseShareSources({

@@ -5,11 +5,11 @@ import type { AuthSettings } from '../../../config/auth-methods.ts';
 import type { InitScript } from '../../kinds/init/script.ts';
 import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
 import { ROSTER_FILE } from '../../roster/save.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { readTextFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';
 import type { YamlSnippet } from '../../../core/documents/yaml-snippet.ts';
-import { findConfiguredRosterFile } from './target.ts';
+import { findConfiguredRosterFile } from './resolve-cluster-or-namespace.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** What an init leaves for the time after it. */
@@ -53,7 +53,7 @@ export async function runPostInitSetup(
   const home = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
   const auth = await buildCeremonyAuthSettings(login, folder, relative(home, secretIdFile));
-  const { buildAuthConfigSnippet, buildConfigSnippet } = await import('./auth-snippet.ts');
+  const { buildAuthConfigSnippet, buildConfigSnippet } = await import('./auth-config-snippet.ts');
   // An existing quorate.yaml describes other clusters, and must not be overwritten.
   const newFile = config === undefined ? 'quorate.yaml' : `${join(home, 'server.yaml')}, for --config`;
   const snippet =

@@ -1,10 +1,10 @@
 import type { PgpKeysByOwner } from '../../shares/pgp-keys.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { type LoadedCeremonyScript, addRosterSshKeys } from '../../engine/load-script.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { createCeremonyAdapters } from '../../cli/common-options.ts';
 import { createLazyTemporaryServers } from './temporary-servers.ts';
-import { createLazyWalletNodeLoader } from './wallet-node.ts';
+import { createLazyWalletNodeLoader } from './load-wallet-node.ts';
 import type { PreflightFinding } from '../../preflight/findings.ts';
 
 /** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */
@@ -19,7 +19,7 @@ export async function runLivePreflight(
   const held = context.heldLogin(cluster);
   const [{ revokeCeremonyToken }, { resolveCeremonyClusterOrNamespace }, policy, tools] = await Promise.all([
     import('./runner.ts'),
-    import('./target.ts'),
+    import('./resolve-cluster-or-namespace.ts'),
     context.policy(),
     createCeremonyAdapters(context),
   ]);

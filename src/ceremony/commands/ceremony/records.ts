@@ -21,7 +21,7 @@ export const command = defineCommand({
       { resolveRecordsFolder },
     ] = await Promise.all([
       import('../../engine/ceremony-history.ts'),
-      import('../../unseal/outcome.ts'),
+      import('../../unseal/classify-unseal-outcome.ts'),
       import('./runner.ts'),
     ]);
     const folder = await resolveRecordsFolder(context, values.records);

@@ -2,25 +2,25 @@ import { resolve } from 'node:path';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { CeremonyOutcome, CeremonyEnvironment } from '../../engine/engine.ts';
 import type { LoadedCeremonyScript } from '../../engine/load-script.ts';
-import type { CeremonyAdminSession, CommandContext } from '../../../cli/context.ts';
+import type { CeremonyAdminSession, CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { ExternalPrograms } from '../../../core/programs/programs.ts';
+import type { ExternalPrograms } from '../../../core/programs/external-programs.ts';
 import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
 import { parseAcceptedFailedChecks, createCeremonyAdapters, readQuorateBuildInfo } from '../../cli/common-options.ts';
-import { createTerminalParticipantPrompts } from '../../cli/terminal-participants.ts';
+import { createTerminalParticipantPrompts } from '../../cli/terminal-participant-prompts.ts';
 import {
   resolveCeremonyClusterOrNamespace,
   assertScriptNamespaceMatches,
   assertNamespaceSealReadable,
-} from './target.ts';
-import type { RemoteCustodianExchange } from './remote-exchange.ts';
+} from './resolve-cluster-or-namespace.ts';
+import type { RemoteCustodianExchange } from './remote-custodian-exchange.ts';
 import { installNewRoster } from './install-roster.ts';
 import { type ShareSource, parseShareSources } from '../../cli/share-sources.ts';
 import { createLazyTemporaryServers } from './temporary-servers.ts';
-import { createLazyWalletNodeLoader } from './wallet-node.ts';
+import { createLazyWalletNodeLoader } from './load-wallet-node.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { pinOptions } from '../../../hsm/cli/pin-options.ts';
-import { warnIfSwapEnabled } from '../swap-warning.ts';
+import { warnIfSwapEnabled } from '../memory-swap-warning.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** What the options of a command say of how its ceremony is run. */
@@ -159,7 +159,7 @@ async function openExchange(
   longestWaitMs: number,
 ): Promise<RemoteCustodianExchange | undefined> {
   if (remote === undefined) return undefined;
-  const exchange = await import('./remote-exchange.ts');
+  const exchange = await import('./remote-custodian-exchange.ts');
   return exchange.RemoteCustodianExchange.open(context, programs, {
     folder: resolve(context.cwd, remote),
     longestWaitMs,

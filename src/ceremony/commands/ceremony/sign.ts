@@ -6,7 +6,7 @@ import { digestToPgpWords } from '../../record/pgp-word-list.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { chooseSshSigner, sshSigningKeyOptions } from '../custodian/signer.ts';
+import { chooseSshSigner, sshSigningKeyOptions } from '../custodian/ssh-signing-key-options.ts';
 
 /** `quorate ceremony sign`: shows what is about to be signed, and signs it. */
 export const command = defineCommand({

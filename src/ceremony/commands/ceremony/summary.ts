@@ -1,4 +1,4 @@
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import type { CeremonyOutcome } from '../../engine/engine.ts';
 import type { IssuedShareSet } from '../../record/issued-shares.ts';
 import { digestToPgpWords } from '../../record/pgp-word-list.ts';
@@ -27,7 +27,7 @@ export async function runCeremonyWithSummary(context: CommandContext, options: C
   const outcome = await runOrResumeCeremony(context, { ...options, onFolder }).catch(async (error: unknown) => {
     const isStopped = isQuorateError(error) && CUSTODIAN_STOP_CODES.has(error.code);
     if (isStopped && folder !== undefined && options.values.remote === undefined) {
-      await (await import('./remote-resume.ts')).printRemoteResumeCommand(context, folder);
+      await (await import('./remote-resume-hint.ts')).printRemoteResumeCommand(context, folder);
     }
     throw error;
   });

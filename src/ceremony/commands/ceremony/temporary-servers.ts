@@ -1,4 +1,4 @@
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import type { TemporaryServers } from '../../snapshot/temporary-server.ts';
 
 /** Starts servers on this machine. Few ceremonies do, so the code is loaded at the first use. */

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { AuditVerificationResult } from '../../record/audit/verify.ts';
-import { toRecordFindingJson, type RecordVerificationFinding } from '../../record/finding.ts';
+import { toRecordFindingJson, type RecordVerificationFinding } from '../../record/verification-finding.ts';
 import type { ParticipantRole } from '../../record/participants.ts';
 import type { RecordVerification, RecordVerificationJson } from '../../record/verify.ts';
 import type { TextColours } from '../../../cli/terminal/terminal.ts';
@@ -148,7 +148,9 @@ export const command = defineCommand({
         ? folder
         : withAudit(
             folder,
-            await (await import('./audit-logs.ts')).verifyRecordAgainstAuditLogs(context, values, place, logs),
+            await (
+              await import('./verify-against-audit-logs.ts')
+            ).verifyRecordAgainstAuditLogs(context, values, place, logs),
           );
     const json: RecordVerificationJson = { ...verification, findings: verification.findings.map(toRecordFindingJson) };
     output.result(json, () => formatVerification(verification, output.paint));

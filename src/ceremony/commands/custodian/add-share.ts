@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { resolveCustodianHome } from '../../custodian/home.ts';
+import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
 import { countValidPaperCopyLines, PAPER_COPY_LINE_COUNT } from '../../custodian/paper-copy.ts';
 import { matchesRosterEntry, readCustodianShareStore } from '../../custodian/share-store.ts';
@@ -7,7 +7,7 @@ import { loadRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { type Share, encodeShareAsHex } from '../../shares/share.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { concatBytes } from '../../../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readFileWithLimit, readSecretFile } from '../../../core/files/files.ts';
@@ -16,7 +16,7 @@ import { isEncryptedTo } from '../../../core/openpgp/custodian-key.ts';
 import { isPgpMessage, decodePgpMessage } from '../../../core/openpgp/message.ts';
 import { Secret } from '../../../core/secret.ts';
 import { decryptOptions, decryptShare } from './decrypt-share.ts';
-import { parseIssuedShare } from './issued-share.ts';
+import { parseIssuedShare } from './decrypt-issued-share.ts';
 import {
   describeStoredShare,
   findShareInRosters,

@@ -1,16 +1,16 @@
 import { basename, resolve } from 'node:path';
 import * as v from 'valibot';
-import { resolveCustodianHome } from '../../custodian/home.ts';
+import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
 import {
   createCustodianScriptEntry,
   formatPgpFingerprint,
   renderCustodianScriptEntry,
   type CustodianScriptEntry,
-} from '../../custodian/script-entry.ts';
+} from '../../custodian/ceremony-script-entry.ts';
 import { toSignatureFileStem } from '../../record/participants.ts';
 import { slugifyPersonName, personNameSchema } from '../../engine/script-schema.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { exportSshKeyFromPgpKey } from '../../../core/openpgp/custodian-key.ts';
 import { EXIT, QuorateError, rethrowUnlessQuorateError } from '../../../core/errors.ts';
 import { readFileWithLimit } from '../../../core/files/files.ts';

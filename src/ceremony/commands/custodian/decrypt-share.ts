@@ -2,11 +2,11 @@ import { resolve } from 'node:path';
 import type { ShareStoreEntry } from '../../custodian/share-store.ts';
 import { matchesShareFingerprint, type Share } from '../../shares/share.ts';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { readSecretFile } from '../../../core/files/files.ts';
 import { openCustodianKeys } from '../../cli/custodian-keys.ts';
-import { type ShareDecryptionKey, decryptIssuedShare } from './issued-share.ts';
+import { type ShareDecryptionKey, decryptIssuedShare } from './decrypt-issued-share.ts';
 import { passphraseOptions, readPassphraseOption } from '../../cli/passphrase-options.ts';
 
 const MAX_KEY_BYTES = 256 << 10;

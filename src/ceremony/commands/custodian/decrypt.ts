@@ -1,13 +1,13 @@
 import { resolve } from 'node:path';
-import { resolveCustodianHome } from '../../custodian/home.ts';
+import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { loadCustodianIdentity } from '../../custodian/identity.ts';
 import { readIssuedShareFileInfo, type IssuedShareFileInfo } from '../../custodian/issued-share-file.ts';
 import { saveCustodianShare, type StoredCustodianShare, type ShareStoreEntry } from '../../custodian/share-store.ts';
-import { createShareDecryptionProof, serialiseShareDecryptionProof } from '../../shares/decryption-proof.ts';
+import { createShareDecryptionProof, serialiseShareDecryptionProof } from '../../shares/share-decryption-proof.ts';
 import { CLUSTER_NAME_PATTERN } from '../../roster/schema.ts';
 import type { Share } from '../../shares/share.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import { writeNewFileWithCallback, readFileWithLimit } from '../../../core/files/files.ts';
 import { encodeSecretHex } from '../../../core/hex.ts';

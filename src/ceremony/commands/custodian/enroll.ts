@@ -5,12 +5,12 @@ import {
   parseEnrollmentClaimFile,
   renderEnrollmentClaimFile,
   createRosterFromEnrollments,
-} from '../../roster/share-claims.ts';
+} from '../../roster/enrollment-files.ts';
 import { loadRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import { slugifyPersonName } from '../../engine/script-schema.ts';
 import { parseShare } from '../../shares/share.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import {
   ignoreMissingFile,

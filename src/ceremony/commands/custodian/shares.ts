@@ -1,4 +1,4 @@
-import { resolveCustodianHome } from '../../custodian/home.ts';
+import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import type { StoredShareWithState } from '../../custodian/share-state.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { EXIT } from '../../../core/errors.ts';

@@ -2,7 +2,7 @@ import { relative, resolve } from 'node:path';
 import { loadRoster } from '../../roster/roster.ts';
 import { signRoster } from '../../roster/signatures.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { chooseSshSigner, sshSigningKeyOptions } from './signer.ts';
+import { chooseSshSigner, sshSigningKeyOptions } from './ssh-signing-key-options.ts';
 
 /** `quorate custodian sign`: a custodian of the generation before (of its own, for the first) stands by a roster. */
 export const command = defineCommand({

@@ -1,5 +1,5 @@
 import { selectStoredShare } from '../../custodian/choose-share.ts';
-import { resolveCustodianHome } from '../../custodian/home.ts';
+import { resolveCustodianHome } from '../../custodian/home-folder.ts';
 import { type StoredShareWithState, type ShareInventory, buildShareInventory } from '../../custodian/share-state.ts';
 import {
   markStoredSharesAsActivated,
@@ -12,9 +12,9 @@ import { identifyShare } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
 import type { Share } from '../../shares/share.ts';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { loadRosters } from '../ceremony/target.ts';
+import { loadRosters } from '../ceremony/resolve-cluster-or-namespace.ts';
 
 export const shareSelectionOptions = {
   cluster: { value: 'NAME', description: 'the cluster, or CLUSTER/NAMESPACE, if you have shares of several' },

@@ -1,20 +1,20 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type CeremonyInvitation, parseCeremonyInvitation } from '../../remote/invitation.ts';
-import { renderWrappedCustodianToken } from '../../remote/joining/ticket.ts';
+import { renderWrappedCustodianToken } from '../../remote/joining/unwrap-custodian-token.ts';
 import {
   deleteCustodianTokenPolicyAndRoles,
   issueWrappedCustodianToken,
   buildCustodianTokenRoleName,
   type CustodianTokenIssuer,
   writeCustodianTokenPolicy,
-} from '../../remote/tickets.ts';
+} from '../../remote/custodian-tokens.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { normalisePersonName } from '../../people/person-names.ts';
 import { getOpeningEvent } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { writeNewFileWithCallback, readTextFile } from '../../../core/files/files.ts';
 import { formatRelativePath } from '../../../core/text-layout.ts';

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 
 /** The options that name a snapshot's shares. */

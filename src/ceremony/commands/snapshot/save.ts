@@ -8,7 +8,7 @@ import { describeQuorum } from '../../snapshot/inspect.ts';
 import { type SnapshotManifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
 import { pruneSnapshots, saveSnapshot } from '../../snapshot/save.ts';
 import { revokeCeremonyToken } from '../ceremony/runner.ts';
-import { resolveCeremonyClusterOrNamespace } from '../ceremony/target.ts';
+import { resolveCeremonyClusterOrNamespace } from '../ceremony/resolve-cluster-or-namespace.ts';
 
 const { cluster: clusterOption, address, ca, pin } = clusterOptions;
 

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatUtcMinute, formatRelativePath, formatTable, wrapLines } from '../../../core/text-layout.ts';
 import { SERVER_PRODUCT_NAMES } from '../../../vault/cluster/server-product.ts';

@@ -6,9 +6,9 @@ import { recordAuditHmacs, recordResponseAuditHmacs } from '../../record/audit/a
 import type { RecordLine, RecordEventByName } from '../../record/events.ts';
 import { getResponseData } from '../../../vault/responses/parse.ts';
 import { generateOtp } from '../../root-generation/otp.ts';
-import { listRootTokens } from '../../root-generation/tokens.ts';
-import { requestKeyOperationStart } from '../../quorum/server-responses.ts';
-import { formatCancelCommand } from '../../quorum/server-operation.ts';
+import { listRootTokens } from '../../root-generation/root-token-inventory.ts';
+import { requestKeyOperationStart } from '../../quorum/key-operation-responses.ts';
+import { formatCancelCommand } from '../../quorum/server-key-operation.ts';
 
 /**
  * Proves that a login can start a rotation of the root key (or of the recovery key, under an auto-unseal seal) and the

@@ -7,7 +7,7 @@ import { sendLoginRequest } from '../../../vault/auth/login-request.ts';
 import { MAX_PASSWORD_ATTEMPTS } from '../../../vault/auth/auth-method.ts';
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import { ensureSecretIdFile, buildAppRoleSettings, CEREMONY_TOKEN_TTL } from './approle.ts';
-import { applyScriptApiWrites } from '../../plan/reviewed-writes.ts';
+import { applyScriptApiWrites } from '../../plan/script-api-writes.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { type CeremonyAuthConfig, ROLE_ID_FILE } from './auth-schema.ts';

@@ -3,7 +3,7 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { createNewFile, ignoreMissingFile, readFileWithLimit } from '../../../core/files/files.ts';
 import type { InitResponse, Peer } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { decodeEncryptedShare, writeIssuedShareFiles } from '../../shares/save-issued.ts';
+import { decodeEncryptedShare, writeIssuedShareFiles } from '../../shares/save-issued-shares.ts';
 import { type PgpKeysByOwner, requirePgpKey } from '../../shares/pgp-keys.ts';
 import { slugifyPersonName } from '../../engine/script-schema.ts';
 import { type InitScript, ROOT_TOKEN_HOLDER_NAME } from './script.ts';

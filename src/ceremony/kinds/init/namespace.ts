@@ -1,4 +1,4 @@
-import { applyScriptApiWrites } from '../../plan/reviewed-writes.ts';
+import { applyScriptApiWrites } from '../../plan/script-api-writes.ts';
 import type { PreflightContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireRaftLeader, withPeerSession, withActivePeerSession } from '../../cluster/active-node.ts';
 import { checkCeremonyLock } from '../../cluster/ceremony-lock.ts';

@@ -1,8 +1,8 @@
 import { type PreflightFinding, preflightNotice } from '../../preflight/findings.ts';
-import type { ApiWrite } from '../../plan/reviewed-writes.ts';
+import type { ApiWrite } from '../../plan/script-api-writes.ts';
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { CEREMONY_LOCK_LOCATION } from '../../cluster/ceremony-lock.ts';
-import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleWrites } from '../../remote/ticket-role.ts';
+import { REMOTE_CEREMONY_POLICY, buildCustodianTokenRoleWrites } from '../../remote/custodian-token-role.ts';
 import type { CeremonyAuthConfig } from './auth-schema.ts';
 import type { InitScript } from './script.ts';
 

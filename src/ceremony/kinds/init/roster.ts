@@ -6,7 +6,7 @@ import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.t
 import { saveRosterWithRecord, ROSTER_FILE } from '../../roster/save.ts';
 import { parseRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
-import { buildRosterEntries, readRecordedShareDecryptions } from '../../shares/collect-proofs.ts';
+import { buildRosterEntries, readRecordedShareDecryptions } from '../../shares/confirm-share-decryption.ts';
 import type { InitScript } from './script.ts';
 
 /** The roster's first generation, from the custodians' proofs; `clusterId` is known once a peer is unsealed. */

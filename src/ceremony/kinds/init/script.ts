@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { apiWriteSchema } from '../../plan/reviewed-writes.ts';
+import { apiWriteSchema } from '../../plan/script-api-writes.ts';
 import { COMMON_SCRIPT_FIELDS, custodianSchema, pgpKeySchema } from '../../engine/script-schema.ts';
 import { ceremonyAuthSchema } from './auth-schema.ts';
 

@@ -1,5 +1,5 @@
 import type { CeremonyStep } from '../../engine/ceremony-kind.ts';
-import { readRecordedShareDecryptions, collectShareDecryptionProofs } from '../../shares/collect-proofs.ts';
+import { readRecordedShareDecryptions, collectShareDecryptionProofs } from '../../shares/confirm-share-decryption.ts';
 import { getIssuedSharePath } from './initialise.ts';
 import type { InitScript } from './script.ts';
 

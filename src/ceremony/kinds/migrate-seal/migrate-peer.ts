@@ -5,7 +5,7 @@ import type { SubmittedShare } from '../../shares/share-prompt.ts';
 import { promptUntilManualStepVerified } from '../../cluster/manual-restart.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { getCurrentShareSet } from '../../quorum/share-set.ts';
-import { prefixWithPeerName } from '../../unseal/target-state.ts';
+import { prefixWithPeerName } from '../../unseal/peer-unseal-state.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
 import {
   describeMigrationStatus,

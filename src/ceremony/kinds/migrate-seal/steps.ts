@@ -4,12 +4,12 @@ import { QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/cluster/peer.ts';
 import type { SubmittedShare } from '../../shares/share-prompt.ts';
 import { requestPeerRestart } from '../../cluster/manual-restart.ts';
-import { assertPeerSafeToStop, STEP_DOWN_TIMEOUT_MS, stepDownActiveNode } from '../../cluster/quorum-safety.ts';
+import { assertPeerSafeToStop, STEP_DOWN_TIMEOUT_MS, stepDownActiveNode } from '../../cluster/raft-quorum-checks.ts';
 import { isFindingAccepted, serialisePreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
-import { takeCeremonySnapshot } from '../../rotation/snapshot.ts';
-import { prefixWithPeerName } from '../../unseal/target-state.ts';
+import { takeCeremonySnapshot } from '../../rotation/pre-rotation-snapshot.ts';
+import { prefixWithPeerName } from '../../unseal/peer-unseal-state.ts';
 import {
   migratePeerSeal,
   formatSealChangeInstruction,

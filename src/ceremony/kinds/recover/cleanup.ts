@@ -1,8 +1,8 @@
 import type { PeerSession } from '../../../vault/cluster/peer.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { releaseCeremonyLock } from '../../cluster/ceremony-lock.ts';
-import { RotationOperation } from '../../rotation/operation.ts';
-import { selectRestorePeer, type SnapshotRestorePlan } from '../restore/plan.ts';
+import { RotationOperation } from '../../rotation/rotation-api.ts';
+import { selectRestorePeer, type SnapshotRestorePlan } from '../restore/snapshot-restore-plan.ts';
 import { postRestoreCleanupStep } from '../restore/cleanup.ts';
 import type { RecoverScript } from './script.ts';
 import { type FailedRotation, readFailedRotation } from './failed-rotation.ts';

@@ -7,11 +7,11 @@ import { filterRecordLines } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
 import { readRecord, createInvalidRecordError } from '../../record/read.ts';
 import { didRotationLeaveNoValidShares } from '../../rotation/attempt-state.ts';
-import type { KeyRotationKind } from '../../rotation/operation.ts';
+import type { KeyRotationKind } from '../../rotation/rotation-api.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import { type Roster, countShares } from '../../roster/schema.ts';
 import { readFileChunks } from '../../snapshot/inspect.ts';
-import { isSnapshotRestored, type SnapshotRestorePlan } from '../restore/plan.ts';
+import { isSnapshotRestored, type SnapshotRestorePlan } from '../restore/snapshot-restore-plan.ts';
 import type { RecoverScript } from './script.ts';
 
 const PURPOSES: readonly KeyRotationKind[] = ['rotate-root-key', 'rotate-recovery-key'];

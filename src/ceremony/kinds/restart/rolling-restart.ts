@@ -7,17 +7,17 @@ import {
   readLeaderStatus,
   STEP_DOWN_TIMEOUT_MS,
   stepDownActiveNode,
-} from '../../cluster/quorum-safety.ts';
+} from '../../cluster/raft-quorum-checks.ts';
 import { isFindingAccepted, serialisePreflightFinding } from '../../preflight/findings.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer, waitForActivePeer, withActivePeerSession } from '../../cluster/active-node.ts';
-import { acquireAndRecordLock } from '../../cluster/lock-steps.ts';
+import { acquireAndRecordLock } from '../../cluster/ceremony-lock-steps.ts';
 import { isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
 import { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { checkSealCanEncrypt } from '../../rotation/seal-encryption-check.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
 import { unsealRestartedPeer, diagnoseRestartedPeer } from './unseal-restarted-peer.ts';
-import { isPeerRestarted, readPreRestartState, recordPeerStopping } from './progress.ts';
+import { isPeerRestarted, readPreRestartState, recordPeerStopping } from './restart-progress.ts';
 import { verifyUnsealShares } from './verify-shares.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
 import { isErrorFinding } from '../../../core/finding.ts';

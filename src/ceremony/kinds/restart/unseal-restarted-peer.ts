@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../../core/errors.ts';
 import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
-import { CATCH_UP_TIMEOUT_MS, waitForReplication } from '../../cluster/quorum-safety.ts';
+import { CATCH_UP_TIMEOUT_MS, waitForReplication } from '../../cluster/raft-quorum-checks.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { getCurrentShareSet } from '../../quorum/share-set.ts';
 import { tryFetchSealStatus } from '../../cluster/peer-status.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
-import { type PreRestartState, recordPeerRestarted } from './progress.ts';
+import { type PreRestartState, recordPeerRestarted } from './restart-progress.ts';
 import { isSameRelease, type RestartScript } from './script.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;

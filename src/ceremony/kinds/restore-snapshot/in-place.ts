@@ -12,10 +12,10 @@ import {
   holdsCeremonyLock,
   acquireLockStep,
   acquireAndRecordLock,
-} from '../../cluster/lock-steps.ts';
+} from '../../cluster/ceremony-lock-steps.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { findRecordedChecks, filterRecordLines } from '../../record/events.ts';
-import { takeCeremonySnapshot } from '../../rotation/snapshot.ts';
+import { takeCeremonySnapshot } from '../../rotation/pre-rotation-snapshot.ts';
 import { VOTERS_CHECK_CODE } from '../../rotation/raft-voters.ts';
 import { describeUnresponsivePeer } from '../../snapshot/wait-for-restore.ts';
 import {
@@ -30,14 +30,14 @@ import { TEMPORARY_SERVER_CHECK_CODE, withOpenSnapshot } from '../../snapshot/re
 import { uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
 import { verifyUnsealShares } from '../restart/verify-shares.ts';
-import { readCeremonyLockTimestamp } from '../restore/lock-timestamp.ts';
+import { readCeremonyLockTimestamp } from '../restore/ceremony-lock-timestamp.ts';
 import {
   isRestorePending,
   isSnapshotRestored,
   recordRestoreResult,
   type SnapshotRestorePlan,
   SNAPSHOT_UPLOAD_CHECK,
-} from '../restore/plan.ts';
+} from '../restore/snapshot-restore-plan.ts';
 import { restartPeersWithStaleSealConfig, unsealRestoredPeers } from './rejoin-peers.ts';
 import { needsForcedRestore } from './preflight.ts';
 import type { RestoreSnapshotScript } from './script.ts';

@@ -10,11 +10,11 @@ import { chooseSnapshot, describeChosenSnapshot } from '../../snapshot/choose-sn
 import { inspectLiveSnapshot, SNAPSHOT_PATH } from '../../snapshot/download.ts';
 import type { SnapshotMetadata } from '../../snapshot/inspect.ts';
 import type { SnapshotFile } from '../../snapshot/load.ts';
-import { checkOldClusterStopped } from '../../snapshot/old-cluster-check.ts';
+import { checkOldClusterStopped } from '../../snapshot/old-cluster-stopped-check.ts';
 import { checkTemporaryServer } from '../../snapshot/recovery-mode.ts';
 import { FORCE_RESTORE_PATH } from '../../snapshot/upload.ts';
 import { isPeerUnsealed, type PeerStatus, fetchClusterStatus } from '../../cluster/peer-status.ts';
-import { selectRestorePeer } from '../restore/plan.ts';
+import { selectRestorePeer } from '../restore/snapshot-restore-plan.ts';
 import type { RestoreSnapshotScript } from './script.ts';
 import { needsStandbyRestart } from './restart-standbys.ts';
 import { isErrorFinding } from '../../../core/finding.ts';

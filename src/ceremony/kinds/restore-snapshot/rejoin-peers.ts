@@ -3,11 +3,11 @@ import type { Peer } from '../../../vault/cluster/peer.ts';
 import { joinRaftCluster } from '../../../vault/raft/join.ts';
 import { recordAndShowNote } from '../../engine/manual-steps.ts';
 import { promptUntilManualStepVerified, requestPeerRestart } from '../../cluster/manual-restart.ts';
-import { waitForReplication } from '../../cluster/quorum-safety.ts';
+import { waitForReplication } from '../../cluster/raft-quorum-checks.ts';
 import { type CeremonyContext, overrideCeremonyContext, type CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { describeQuorum, isSameQuorum } from '../../snapshot/inspect.ts';
-import { collectSnapshotShares } from '../../snapshot/shares.ts';
+import { collectSnapshotShares } from '../../snapshot/collect-snapshot-shares.ts';
 import {
   describePeerState,
   isPeerUnsealed,
@@ -16,9 +16,9 @@ import {
   fetchPeerStatuses,
 } from '../../cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
-import { prefixWithPeerName } from '../../unseal/target-state.ts';
+import { prefixWithPeerName } from '../../unseal/peer-unseal-state.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
-import type { SnapshotRestorePlan, SnapshotToRestore } from '../restore/plan.ts';
+import type { SnapshotRestorePlan, SnapshotToRestore } from '../restore/snapshot-restore-plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;

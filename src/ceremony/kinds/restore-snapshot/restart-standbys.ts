@@ -2,7 +2,7 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { isVersionOlderThan } from '../../../vault/cluster/server-product.ts';
 import type { Peer, SealStatus } from '../../../vault/cluster/peer.ts';
 import { requestPeerRestart } from '../../cluster/manual-restart.ts';
-import { assertQuorumWithoutPeer } from '../../cluster/quorum-safety.ts';
+import { assertQuorumWithoutPeer } from '../../cluster/raft-quorum-checks.ts';
 import {
   type CeremonyCluster,
   type CeremonyContext,
@@ -12,11 +12,11 @@ import {
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import type { InMemoryShares } from '../../quorum/in-memory-shares.ts';
 import { filterRecordLines } from '../../record/events.ts';
-import { collectSnapshotShares } from '../../snapshot/shares.ts';
+import { collectSnapshotShares } from '../../snapshot/collect-snapshot-shares.ts';
 import { unsealRestartedPeer } from '../restart/unseal-restarted-peer.ts';
-import { isPeerRestarted, recordPeerStopping } from '../restart/progress.ts';
+import { isPeerRestarted, recordPeerStopping } from '../restart/restart-progress.ts';
 import { DEFAULT_RESTART_TIMEOUT_SECONDS } from '../restart/script.ts';
-import { type SnapshotRestorePlan, SNAPSHOT_UPLOAD_CHECK } from '../restore/plan.ts';
+import { type SnapshotRestorePlan, SNAPSHOT_UPLOAD_CHECK } from '../restore/snapshot-restore-plan.ts';
 
 /**
  * Whether standbys must be restarted after a restore in place. OpenBao's serve reads since 2.5, and go on using the mounts

@@ -5,9 +5,9 @@ import { recordAndShowNote } from '../../engine/manual-steps.ts';
 import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
 import { findRecordedChecks } from '../../record/events.ts';
-import { listRootTokens } from '../../root-generation/tokens.ts';
+import { listRootTokens } from '../../root-generation/root-token-inventory.ts';
 import { saveRosterWithRecord } from '../../roster/save.ts';
-import type { SnapshotRestorePlan } from './plan.ts';
+import type { SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 
 const ROOT_TOKENS_CHECK = 'root-tokens';
 

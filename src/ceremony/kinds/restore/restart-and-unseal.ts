@@ -6,12 +6,12 @@ import { requireActivePeer, waitForActivePeer } from '../../cluster/active-node.
 import { findRecordedChecks } from '../../record/events.ts';
 import { restartAndAwaitAutoUnseal } from '../../rotation/wait-for-auto-unseal.ts';
 import { describeQuorum, isSameQuorum, type ShareQuorum } from '../../snapshot/inspect.ts';
-import { collectSnapshotShares, recordSnapshotDecrypted } from '../../snapshot/shares.ts';
-import { choosePreRestoreShareCount } from '../../snapshot/throwaway-keys.ts';
+import { collectSnapshotShares, recordSnapshotDecrypted } from '../../snapshot/collect-snapshot-shares.ts';
+import { choosePreRestoreShareCount } from '../../snapshot/init-before-restore.ts';
 import { isPeerUnsealed, tryFetchSealStatus, fetchPeerStatus } from '../../cluster/peer-status.ts';
 import { assertSameClusterId } from '../../unseal/verify-cluster-id.ts';
 import { unsealPeers } from '../../unseal/unseal-peers.ts';
-import { selectRestorePeer, recordRestoreResult, type SnapshotRestorePlan } from './plan.ts';
+import { selectRestorePeer, recordRestoreResult, type SnapshotRestorePlan } from './snapshot-restore-plan.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 const OLD_SEAL = 'old-seal';

@@ -5,8 +5,8 @@ import { failedCheck, type PreflightFinding, preflightNotice, passedCheck } from
 import type { PreflightContext } from '../../engine/ceremony-kind.ts';
 import { FAILOVER_ERROR_CODES, withPeerSession } from '../../cluster/active-node.ts';
 import { readCeremonyLock } from '../../cluster/ceremony-lock.ts';
-import { diffPlanAgainstServer } from '../../plan/diff.ts';
-import type { RootTokenPlan } from '../../plan/schema.ts';
+import { diffPlanAgainstServer } from '../../plan/diff-against-server.ts';
+import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
 import {
   explainEnablingUnauthenticatedAccess,
   findUnauthenticatedSession,

@@ -5,11 +5,15 @@ import type { SharePromptOptions } from '../../shares/share-prompt.ts';
 import { isFindingAccepted } from '../../preflight/findings.ts';
 import { type CeremonyContext, overrideCeremonyContext } from '../../engine/ceremony-kind.ts';
 import { requireActivePeer } from '../../cluster/active-node.ts';
-import { releaseAndRecordLock, acquireAndRecordLock, createUninterruptibleContext } from '../../cluster/lock-steps.ts';
+import {
+  releaseAndRecordLock,
+  acquireAndRecordLock,
+  createUninterruptibleContext,
+} from '../../cluster/ceremony-lock-steps.ts';
 import { readCeremonyLock, isLockRecordedAsHeld } from '../../cluster/ceremony-lock.ts';
-import { applyRootTokenPlan, isRootTokenPlanApplied } from '../../plan/apply.ts';
-import type { RootTokenPlan } from '../../plan/schema.ts';
-import { getStartedKeyOperationNonce } from '../../quorum/operation-ownership.ts';
+import { applyRootTokenPlan, isRootTokenPlanApplied } from '../../plan/apply-root-token-plan.ts';
+import type { RootTokenPlan } from '../../plan/root-token-plan-schema.ts';
+import { getStartedKeyOperationNonce } from '../../quorum/started-key-operations.ts';
 import { recordAuditHmacs } from '../../record/audit/audit-hmacs.ts';
 import { findRecordedChecks, type RecordLine } from '../../record/events.ts';
 import {
@@ -26,9 +30,9 @@ import {
   recordRootTokenCount,
   ROOT_TOKENS_CHECK_CODE,
   listRootTokens,
-} from '../../root-generation/tokens.ts';
+} from '../../root-generation/root-token-inventory.ts';
 import { openUnauthenticatedSession } from '../../root-generation/unauthenticated.ts';
-import { comparePlanWithServer, planMismatchError } from './plan-check.ts';
+import { comparePlanWithServer, planMismatchError } from './compare-plan-with-server.ts';
 
 /*
  * A root-token ceremony without a login. Everything that needs a token is done with the root token, so a token that was

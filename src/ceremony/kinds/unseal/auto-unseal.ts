@@ -1,8 +1,8 @@
 import { QuorateError } from '../../../core/errors.ts';
 import { AUTO_UNSEAL_FAILURE_HINT } from '../../../vault/responses/auto-unseal-error.ts';
-import { SEALED_AUTO_UNSEAL_HINT } from '../../cluster/diagnosis.ts';
+import { SEALED_AUTO_UNSEAL_HINT } from '../../cluster/diagnose-cluster.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
-import { type UnsealFailure, joinPeerNames, type SealedPeer } from '../../unseal/target-state.ts';
+import { type UnsealFailure, joinPeerNames, type SealedPeer } from '../../unseal/peer-unseal-state.ts';
 
 /** Tells the custodians that their shares may not be needed, or may not be enough. */
 export function announceAutoUnseal(run: CeremonyContext, peers: readonly SealedPeer[]): void {

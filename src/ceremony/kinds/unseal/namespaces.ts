@@ -1,7 +1,7 @@
 import { rethrowUnexpected, QuorateError } from '../../../core/errors.ts';
 import type { CeremonyContext } from '../../engine/ceremony-kind.ts';
 import { isPeerUnsealed, fetchClusterStatus } from '../../cluster/peer-status.ts';
-import type { UnsealFailure } from '../../unseal/target-state.ts';
+import type { UnsealFailure } from '../../unseal/peer-unseal-state.ts';
 
 /** Gives shares to what is sealed in one cluster or namespace. */
 type Open = (run: CeremonyContext) => Promise<readonly UnsealFailure[]>;

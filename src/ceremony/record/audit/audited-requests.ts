@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { type AuditEntry, isRefusedRequest, formatClientName } from '../../../vault/audit/entry.ts';
 import { isRecord } from '../../../vault/responses/field-reader.ts';
-import { AuditedKeyOperationTracker } from './operation-tracker.ts';
+import { AuditedKeyOperationTracker } from './key-operation-tracker.ts';
 
 /** Ceremonies tell their nonce there: Vault 1 logs no call of a rotation itself. */
 const LOCK = 'ceremony-lock';

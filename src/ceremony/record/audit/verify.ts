@@ -1,4 +1,4 @@
-import { createRecordFinding, type RecordVerificationFinding } from '../finding.ts';
+import { createRecordFinding, type RecordVerificationFinding } from '../verification-finding.ts';
 import type { RecordLine } from '../events.ts';
 import { formatCount } from '../../../core/text-layout.ts';
 import { omitUndefined } from '../../../core/omit-undefined.ts';
@@ -12,7 +12,7 @@ import {
   type AuditLogCoverage,
   type UnrelatedKeyOperation,
   correlateWithAuditLogs,
-} from './correlate.ts';
+} from './match-record-to-logs.ts';
 import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hmacs.ts';
 
 export interface AuditVerificationOptions {

@@ -2,12 +2,16 @@ import { QuorateError, rethrowUnlessQuorateError } from '../../../core/errors.ts
 import type { Peer, SealStatus, PeerSession } from '../../../vault/cluster/peer.ts';
 import { AutoUnsealError } from '../../../vault/responses/auto-unseal-error.ts';
 import { withActivePeerSession } from '../../cluster/active-node.ts';
-import type { ShareSubmissionResponse, QuorumOperationResult, QuorumOperation } from '../../quorum/operation.ts';
-import { ServerKeyOperation } from '../../quorum/server-operation.ts';
+import type {
+  ShareSubmissionResponse,
+  QuorumOperationResult,
+  QuorumOperation,
+} from '../../quorum/quorum-operation-types.ts';
+import { ServerKeyOperation } from '../../quorum/server-key-operation.ts';
 import type { Share } from '../../shares/share.ts';
 import { PeerUnsealOperation } from '../../unseal/unseal-operation.ts';
-import { createNamespacePeer } from '../../unseal/select-targets.ts';
-import type { CustodianReceiptBody, CustodianReceiptPeerResponse } from '../receipt.ts';
+import { createNamespacePeer } from '../../unseal/select-peers.ts';
+import type { CustodianReceiptBody, CustodianReceiptPeerResponse } from '../custodian-receipt.ts';
 import type { CustodianTask } from '../custodian-task.ts';
 import { type InvitationWithLocalCluster, StaleInvitationError } from './verify-cluster.ts';
 

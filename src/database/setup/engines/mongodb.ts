@@ -9,7 +9,7 @@ import {
   type RoleSqlStatements,
   superuserWarning,
   unsuitableAccountError,
-} from '../engine.ts';
+} from '../engine-interface.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
 export const mongodbSetupEngine: DatabaseSetupEngine = {

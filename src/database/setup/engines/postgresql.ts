@@ -10,7 +10,7 @@ import {
   type RoleSqlStatements,
   superuserWarning,
   unsuitableAccountError,
-} from '../engine.ts';
+} from '../engine-interface.ts';
 import type { DatabaseSetup, DatabaseSetupConnection, DatabaseSetupRole } from '../schema.ts';
 
 const quote = createIdentifierQuoter('postgresql');

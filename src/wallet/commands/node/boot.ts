@@ -1,10 +1,10 @@
 import { dirname, resolve } from 'node:path';
 import * as v from 'valibot';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readTextFile, writeNewFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
-import type { NodeBootResult, BootWithoutLocalStateOptions } from '../../shares/boot.ts';
+import type { NodeBootResult, BootWithoutLocalStateOptions } from '../../shares/load-shares-at-boot.ts';
 import {
   execWithShares,
   findWritableTmpfs,
@@ -150,7 +150,7 @@ function createBootAttempt(
       node = await connectToNodeKvStore(context, known, keys);
       await certify(keys.keys.signer);
     }
-    const { bootNode } = await import('../../shares/boot.ts');
+    const { bootNode } = await import('../../shares/load-shares-at-boot.ts');
     return bootNode(known.wallet, node, missing);
   };
   return async () => {

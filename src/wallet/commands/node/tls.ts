@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { Secret } from '../../../core/secret.ts';

@@ -6,14 +6,14 @@ import { QuorateError } from '../../../core/errors.ts';
 import { formatCount } from '../../../core/text-layout.ts';
 import { ensureBackupCopies } from '../../backup/copies.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
-import { publishBackupReport } from '../../shares/confirm-and-retire.ts';
+import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
 import {
   loadBackupPlan,
   nodeCommandOptions,
   loadMpcNodeAndLogIn,
   walletArgument,
   warnIfBackupOnSameDisk,
-} from '../../cli/open-node.ts';
+} from '../../cli/load-mpc-node.ts';
 import { loadConfiguredWallet, resolveNodeName } from '../../cli/load-wallet.ts';
 
 /** `quorate shares backup WALLET`: writes the backup of this node's share where it is missing, and reads every copy back. */

@@ -1,13 +1,13 @@
 import * as v from 'valibot';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/text-layout.ts';
 import { mayContainSecret } from '../../../core/secret-detection.ts';
 import { manualConfirmationSchema, type Wallet } from '../../shares/epochs.ts';
 import { readCommittedEpoch } from '../../shares/node-state.ts';
 import type { MpcNode } from '../../shares/node-interfaces.ts';
-import { confirmEpoch, type TestSignatureOrManualConfirmation } from '../../shares/confirm-and-retire.ts';
+import { confirmEpoch, type TestSignatureOrManualConfirmation } from '../../shares/confirm-and-retire-epochs.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
 import {
   parseWaitDeadline,
@@ -15,8 +15,8 @@ import {
   reportRefreshProgress,
   waitForEpochOption,
 } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
-import { parseEpoch } from './staging-output.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
+import { parseEpoch } from './report-staged-share.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 const options = {

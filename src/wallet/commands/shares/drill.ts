@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
-import { announceGpgPrompt, withSigningPrompts } from '../../../cli/terminal/key-prompts.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { announceGpgPrompt, withSigningPrompts } from '../../../cli/terminal/passphrase-prompts.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import { formatRelativePath, formatTable } from '../../../core/text-layout.ts';
 import { readBackupDrills, recordBackupDrill } from '../../backup/drill.ts';

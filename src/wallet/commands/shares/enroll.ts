@@ -1,10 +1,10 @@
 import { readdir } from 'node:fs/promises';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
 import { ensureFileSigningKey, openNodeStateFile } from '../../shares/node-key-files.ts';
 import type { NodeSigner } from '../../shares/signing.ts';
-import { isWalletName } from '../../shares/statement.ts';
+import { isWalletName } from '../../shares/signed-node-statement.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { hsmTokenOptions } from '../../../hsm/cli/open-session.ts';
 import { pinOptions, type PinOptionValues } from '../../../hsm/cli/pin-options.ts';

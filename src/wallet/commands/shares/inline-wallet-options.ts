@@ -1,11 +1,11 @@
 import { omitUndefined } from '../../../core/omit-undefined.ts';
 import type { OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import type { Wallet } from '../../shares/epochs.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
-import { isWalletName } from '../../shares/statement.ts';
+import { isWalletName } from '../../shares/signed-node-statement.ts';
 import {
   loadConfiguredWallet,
   type ResolvedWallet,

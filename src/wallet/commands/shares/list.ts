@@ -2,10 +2,14 @@ import { omitUndefined } from '../../../core/omit-undefined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { formatTable } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { collectEpochStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
+import { collectEpochStatements, findStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { type WalletStatusWarning, computeWalletStatus } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { exitStatusForStoreErrors, connectToNodeKvStores, createOperatorSessionCache } from './operator-sessions.ts';
+import {
+  exitStatusForStoreErrors,
+  connectToNodeKvStores,
+  createOperatorSessionCache,
+} from './operator-vault-sessions.ts';
 import {
   loadConfiguredWallet,
   type NodesSharingClusters,

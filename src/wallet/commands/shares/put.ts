@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readFileWithLimit, readSecretDescriptor } from '../../../core/files/files.ts';
@@ -16,10 +16,10 @@ import {
   parseShareDocument,
   type ShareDocument,
 } from '../../shares/share-input.ts';
-import { type ShareToStage, stageShare } from '../../shares/stage.ts';
-import { epochOption, parseEpoch, reportStagedEpoch } from './staging-output.ts';
+import { type ShareToStage, stageShare } from '../../shares/stage-new-share.ts';
+import { epochOption, parseEpoch, reportStagedEpoch } from './report-staged-share.ts';
 import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeWithDeferredLogin, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeWithDeferredLogin, walletArgument } from '../../cli/load-mpc-node.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 const options = {

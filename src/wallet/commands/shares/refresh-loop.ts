@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import { isShareLost, type PublishedEpochStatement, type Wallet } from '../../shares/epochs.ts';
@@ -11,8 +11,8 @@ import type { MpcNode } from '../../shares/node-interfaces.ts';
 import { listWalletStatusWarnings } from '../../shares/status.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
 import type { ResolvedWallet } from '../../cli/load-wallet.ts';
-import { listNodesKeepingPreviousEpoch } from '../../shares/confirmation.ts';
-import { publishBackupReport } from '../../shares/confirm-and-retire.ts';
+import { listNodesKeepingPreviousEpoch } from '../../shares/epoch-confirmation-checks.ts';
+import { publishBackupReport } from '../../shares/confirm-and-retire-epochs.ts';
 
 export const INITIAL_POLL_INTERVAL_MS = 250;
 const MAX_POLL_INTERVAL_MS = 2000;

@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { defineCommand } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
 import { abandonEpochOrLostShare } from '../../shares/abandon-epoch.ts';
-import { isVerifiableScheme } from '../../shares/commitment.ts';
+import { isVerifiableScheme } from '../../shares/feldman-commitment.ts';
 import {
   isEpochUncommittable,
   type PublishedEpochStatement,
@@ -12,7 +12,7 @@ import {
   type Wallet,
 } from '../../shares/epochs.ts';
 import { republishCommitRecord } from '../../shares/node-state.ts';
-import { copyEpochStatementsBetweenStores } from '../../shares/relay-statements.ts';
+import { copyEpochStatementsBetweenStores } from '../../shares/copy-epoch-statements.ts';
 import { computeWalletStatus } from '../../shares/status.ts';
 import {
   parseWaitDeadline,
@@ -22,10 +22,10 @@ import {
   sleepUnlessCancelled,
   reportRefreshProgress,
 } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-sessions.ts';
-import { runCommitmentVerifier } from '../../cli/verifier-program.ts';
+import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { runCommitmentVerifier } from '../../cli/external-share-verifier.ts';
 import { type ConfiguredWallet, loadConfiguredWallet } from '../../cli/load-wallet.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 

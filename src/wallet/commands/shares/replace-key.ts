@@ -1,6 +1,6 @@
-import { requireConfirmation } from '../../../cli/setup-changes.ts';
+import { requireConfirmation } from '../../../cli/confirm-setup-changes.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import type { Config } from '../../../config/config.ts';
 import { appendYaml, hasYamlEntry, replaceYamlString } from '../../../core/documents/edit-yaml.ts';
@@ -9,10 +9,10 @@ import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
 import { getVerifiedStatementEpoch } from '../../shares/epochs.ts';
-import { collectEpochStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
+import { collectEpochStatements, findStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { isValidSigningKey } from '../../shares/signing.ts';
-import { walletArgument } from '../../cli/open-node.ts';
-import { connectToNodeKvStores } from './operator-sessions.ts';
+import { walletArgument } from '../../cli/load-mpc-node.ts';
+import { connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { type ConfiguredWallet, loadConfiguredWallet, getShareLocation, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares replace-key WALLET`: pins a node's new signing key, and keeps the old one for the epochs that it signed. */

@@ -1,10 +1,10 @@
 import { defineCommand } from '../../../cli/command.ts';
 import { parseIntegerOption } from '../../../cli/integer-option.ts';
 import { QuorateError } from '../../../core/errors.ts';
-import { stageRevertToEpoch } from '../../shares/stage.ts';
+import { stageRevertToEpoch } from '../../shares/stage-new-share.ts';
 import { parseWaitDeadline, waitForEpochOption } from './refresh-loop.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
-import { epochOption, parseEpoch, reportStagedEpoch } from './staging-output.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
+import { epochOption, parseEpoch, reportStagedEpoch } from './report-staged-share.ts';
 import { resolveNodeWallet } from './inline-wallet-options.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */

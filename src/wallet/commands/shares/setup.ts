@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { findStaleResourcesIfPermitted, runSetup, type ServerSetupPlan } from '../../../cli/run-setup.ts';
 import { readCertificates } from '../../../core/certificates.ts';
 import { QuorateError } from '../../../core/errors.ts';
@@ -9,7 +9,7 @@ import { readAuthMounts } from '../../../vault/setup/stale-resources.ts';
 import { createVaultResource } from '../../../vault/setup/resource.ts';
 import { recordPlannedSetupChanges } from '../../../cli/record-setup-changes.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
-import { buildNodeResources } from '../../setup/resources.ts';
+import { buildNodeResources } from '../../setup/node-vault-resources.ts';
 import {
   findObsoleteNodeResources,
   groupNodesByNamespace,
@@ -19,7 +19,7 @@ import {
 import { getNodePolicyName, getAclPolicyPath, renderLegacyNodePolicy } from '../../setup/policies.ts';
 import { issueSecretId, planSecretIdFiles, type SecretIdFile } from '../../setup/secret-ids.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { createOperatorSessionCache } from './operator-sessions.ts';
+import { createOperatorSessionCache } from './operator-vault-sessions.ts';
 import {
   type ConfiguredWallet,
   loadConfiguredWallet,

@@ -1,7 +1,7 @@
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { formatCount, formatTableToWidth, wrapWithHangingIndent, wrapLines } from '../../../core/text-layout.ts';
 import { computeWalletState } from '../../shares/epochs.ts';
-import { type CollectedEpochStatements, findStoreAnomalies } from '../../shares/relay-statements.ts';
+import { type CollectedEpochStatements, findStoreAnomalies } from '../../shares/copy-epoch-statements.ts';
 import { computeWalletStatus, type WalletStatus, markRolledBackSharesLost } from '../../shares/status.ts';
 import { assessLossTolerance, getNoRedundancyWarning, type LossTolerance } from '../../shares/loss-tolerance.ts';
 import {

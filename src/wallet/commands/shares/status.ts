@@ -1,9 +1,9 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { collectEpochStatements } from '../../shares/relay-statements.ts';
+import { collectEpochStatements } from '../../shares/copy-epoch-statements.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { reportWalletStatus } from './status-report.ts';
-import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-sessions.ts';
+import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
 import { loadConfiguredWallet, walletOptions } from '../../cli/load-wallet.ts';
 
 /** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */

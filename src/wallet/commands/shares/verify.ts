@@ -1,20 +1,20 @@
 import { defineCommand } from '../../../cli/command.ts';
-import type { CommandContext } from '../../../cli/context.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
 import { EXIT, type ExitStatus, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { wrapWithHangingIndent } from '../../../core/text-layout.ts';
-import { verifyPublicCommitment } from '../../shares/commitment.ts';
+import { verifyPublicCommitment } from '../../shares/feldman-commitment.ts';
 import type { Wallet } from '../../shares/epochs.ts';
-import type { NodeStoreConnection } from '../../shares/relay-statements.ts';
+import type { NodeStoreConnection } from '../../shares/copy-epoch-statements.ts';
 import {
   type CommitmentChecker,
   type WalletFinding,
   type NodeStoreContents,
   verifyWallet,
 } from '../../shares/verify.ts';
-import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/open-node.ts';
+import { nodeCommandOptions, loadMpcNodeAndLogIn, walletArgument } from '../../cli/load-mpc-node.ts';
 import { warnIfNoRedundancy } from './status-report.ts';
-import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-sessions.ts';
-import { runShareVerifier } from '../../cli/verifier-program.ts';
+import { exitStatusForStoreErrors, connectToNodeKvStores } from './operator-vault-sessions.ts';
+import { runShareVerifier } from '../../cli/external-share-verifier.ts';
 import {
   type ResolvedWallet,
   loadConfiguredWallet,

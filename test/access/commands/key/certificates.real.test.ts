@@ -4,7 +4,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { TestTokenTracker } from '../../../../src/access/doctor/token-tracker.ts';
+import { TestTokenTracker } from '../../../../src/access/doctor/test-token-cleanup.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { openClusterSession } from '../../../../src/vault/cluster/cluster-session.ts';
 import { connectPeer } from '../../../../src/vault/cluster/connect-peer.ts';

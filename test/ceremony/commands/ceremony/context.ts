@@ -1,5 +1,5 @@
-import type { CommandContext } from '../../../../src/cli/context.ts';
-import { loadExternalPrograms } from '../../../../src/core/programs/programs.ts';
+import type { CommandContext } from '../../../../src/cli/command-context.ts';
+import { loadExternalPrograms } from '../../../../src/core/programs/external-programs.ts';
 import { NO_PAINT } from '../../../support/paint.ts';
 
 interface Captured {

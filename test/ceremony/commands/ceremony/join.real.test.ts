@@ -8,7 +8,7 @@ import {
   parseCeremonyInvitation,
   renderCeremonyInvitation,
 } from '../../../../src/ceremony/remote/invitation.ts';
-import { createCeremonySessionSigningKey } from '../../../../src/ceremony/remote/session-key.ts';
+import { createCeremonySessionSigningKey } from '../../../../src/ceremony/remote/session-signing-key.ts';
 import { renderYaml } from '../../../../src/core/documents/yaml.ts';
 import { restartAsAsked } from '../../../support/remote-rotation.ts';
 import { callPeer, freshCluster, leaderIndex, reseal } from '../../../support/cluster.ts';

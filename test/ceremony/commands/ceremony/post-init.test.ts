@@ -7,7 +7,7 @@ import type { LoadedCeremonyScript } from '../../../../src/ceremony/engine/load-
 import { runPostInitSetup } from '../../../../src/ceremony/commands/ceremony/post-init.ts';
 import { formatCeremonySummary } from '../../../../src/ceremony/commands/ceremony/summary.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
-import type { CommandContext } from '../../../../src/cli/context.ts';
+import type { CommandContext } from '../../../../src/cli/command-context.ts';
 import * as v from 'valibot';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import type { ConnectedCluster } from '../../../../src/cli/connect-cluster.ts';

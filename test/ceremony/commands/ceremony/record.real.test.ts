@@ -7,7 +7,7 @@ import { command as sign } from '../../../../src/ceremony/commands/ceremony/sign
 import { command as verify } from '../../../../src/ceremony/commands/ceremony/verify.ts';
 import { makeSignedFolder } from '../../record/signed-folder.ts';
 import type { Command } from '../../../../src/cli/command.ts';
-import type { CommandContext } from '../../../../src/cli/context.ts';
+import type { CommandContext } from '../../../../src/cli/command-context.ts';
 import { capture } from './context.ts';
 
 /** As the command line does: its values are what the command's options say. */

@@ -1,7 +1,7 @@
 import { cp, readdir, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { loadExternalPrograms } from '../../../../src/core/programs/programs.ts';
+import { loadExternalPrograms } from '../../../../src/core/programs/external-programs.ts';
 import {
   administrate,
   type Apart,

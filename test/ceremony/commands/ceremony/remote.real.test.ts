@@ -61,9 +61,9 @@ describe('an unseal', () => {
     // In Alice's name, by Cleo's key; then Alice's own twice.
     const own = (await readFile(await receiptOf(alice, invitation), 'utf8')).trim();
     const { parseCustodianReceipt, RECEIPT_SIGNATURE_NAMESPACE, renderCustodianReceipt } =
-      await import('../../../../src/ceremony/remote/receipt.ts');
+      await import('../../../../src/ceremony/remote/custodian-receipt.ts');
     const { sshKeygen } = await (
-      await import('../../../../src/core/programs/programs.ts')
+      await import('../../../../src/core/programs/external-programs.ts')
     ).loadExternalPrograms(process.env);
     const { bytes } = parseCustodianReceipt(own);
     const signature = await sshKeygen.sign({ key: cleo.sshKeyFile, namespace: RECEIPT_SIGNATURE_NAMESPACE, bytes });

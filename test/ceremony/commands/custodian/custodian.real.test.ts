@@ -3,7 +3,7 @@ import { chmod, copyFile, mkdir, mkdtemp, readFile, rm, stat, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { parseShareDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
+import { parseShareDecryptionProof } from '../../../../src/ceremony/shares/share-decryption-proof.ts';
 import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
 import { fingerprintShare, matchesShareFingerprint } from '../../../../src/ceremony/shares/share.ts';
 import { omitUndefined } from '../../../../src/core/omit-undefined.ts';

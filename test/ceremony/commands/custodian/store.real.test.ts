@@ -2,7 +2,7 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { parseShareDecryptionProof } from '../../../../src/ceremony/shares/decryption-proof.ts';
+import { parseShareDecryptionProof } from '../../../../src/ceremony/shares/share-decryption-proof.ts';
 import { createRosterForNewShares } from '../../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../../src/ceremony/roster/schema.ts';
 import { createLaptop, issueTo, type Laptop } from '../../../support/custodian-laptop.ts';

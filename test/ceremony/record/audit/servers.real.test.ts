@@ -26,7 +26,7 @@ import { prepareRotation, restarting, rosterOf, rotationScript } from '../../../
 import { FLAVOUR, PATHS, SERVER } from '../../../support/server.ts';
 import { capture } from '../../commands/ceremony/context.ts';
 import { fetchAuditHashes } from '../../../../src/vault/audit/hmacs.ts';
-import { toRecordFindingJson } from '../../../../src/ceremony/record/finding.ts';
+import { toRecordFindingJson } from '../../../../src/ceremony/record/verification-finding.ts';
 
 describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
   const extra = FLAVOUR === 'openbao' ? 'unsafe_allow_api_audit_creation = true' : '';

@@ -10,7 +10,7 @@ import { createWatchRules } from '../../../../src/watch/create-rules.ts';
 import { type WatcherState, AuditLogWatcher } from '../../../../src/watch/watcher.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { call, hmac, idle, recordOf, text } from './samples.ts';
-import { toRecordFindingJson } from '../../../../src/ceremony/record/finding.ts';
+import { toRecordFindingJson } from '../../../../src/ceremony/record/verification-finding.ts';
 
 /* Logs of Vault 2 that real servers take too long to write: hours apart, of peers whose clocks differ, with parts missing. */
 

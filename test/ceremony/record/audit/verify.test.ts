@@ -12,7 +12,7 @@ import {
 import { openAuditLog } from '../../../../src/vault/audit/read.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import { call, hmac, idle, loggedToken, recordOf, rootToken, text } from './samples.ts';
-import { toRecordFindingJson } from '../../../../src/ceremony/record/finding.ts';
+import { toRecordFindingJson } from '../../../../src/ceremony/record/verification-finding.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-logs-'));
 afterAll(() => {

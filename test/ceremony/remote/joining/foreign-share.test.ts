@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CustodianShareReader } from '../../../../src/ceremony/commands/ceremony/joining/read-share.ts';
 import { saveCustodianShare } from '../../../../src/ceremony/custodian/share-store.ts';
-import { assertShareNotAlreadyHeld } from '../../../../src/ceremony/remote/joining/new-share.ts';
+import { assertShareNotAlreadyHeld } from '../../../../src/ceremony/remote/joining/reject-reused-share.ts';
 import { parseShare } from '../../../../src/ceremony/shares/share.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
 import { Secret } from '../../../../src/core/secret.ts';

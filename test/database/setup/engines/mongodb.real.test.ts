@@ -1,7 +1,7 @@
 // Servers: none
 import { describe, expect, it } from 'vitest';
 import { mongodbSetupEngine as engine } from '../../../../src/database/setup/engines/mongodb.ts';
-import { databaseConnector } from '../../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../../src/database/drivers/connector.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { codeOf } from '../../../support/errors.ts';
 import { mongod, sharedMongodb } from '../../../support/mongodb.ts';

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { DatabaseSetupConnection, DatabaseSetupRole } from '../../../../src/database/setup/schema.ts';
 import { mysqlSetupEngine as engine } from '../../../../src/database/setup/engines/mysql.ts';
-import { databaseConnector } from '../../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../../src/database/drivers/connector.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { sharedMariadb } from '../../../support/mariadb.ts';
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { redisSetupEngine as engine } from '../../../../src/database/setup/engines/redis.ts';
 import type { DatabaseSetupConnection, DatabaseSetupRole } from '../../../../src/database/setup/schema.ts';
-import { databaseConnector } from '../../../../src/database/drivers/open.ts';
+import { databaseConnector } from '../../../../src/database/drivers/connector.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { codeOf } from '../../../support/errors.ts';
 import { sharedRedis } from '../../../support/redis.ts';

@@ -2,8 +2,8 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { EPOCH_ABANDONED_STATEMENT_FORMAT } from '../../../../src/wallet/shares/epochs.ts';
 import { createKvNodeStore } from '../../../../src/wallet/shares/kv-store.ts';
 import { runNextRefreshStep } from '../../../../src/wallet/shares/refresh-steps.ts';
-import { copyEpochStatementsBetweenStores } from '../../../../src/wallet/shares/relay-statements.ts';
-import { signNodeStatement, serialiseNodeStatement } from '../../../../src/wallet/shares/statement.ts';
+import { copyEpochStatementsBetweenStores } from '../../../../src/wallet/shares/copy-epoch-statements.ts';
+import { signNodeStatement, serialiseNodeStatement } from '../../../../src/wallet/shares/signed-node-statement.ts';
 import { strikable, STRIKES, type StruckWallet } from '../../shares/refresh-fault-injection.ts';
 import { makeWorld } from '../../shares/simulated-wallet.ts';
 import { chanceOf } from '../../../faults/random.ts';
@@ -19,8 +19,8 @@ import {
   statementsIn,
 } from '../../../support/wallet.ts';
 import { abandonEpochOrLostShare } from '../../../../src/wallet/shares/abandon-epoch.ts';
-import { confirmEpoch } from '../../../../src/wallet/shares/confirm-and-retire.ts';
-import { MAX_STORED_EPOCHS, stageShare } from '../../../../src/wallet/shares/stage.ts';
+import { confirmEpoch } from '../../../../src/wallet/shares/confirm-and-retire-epochs.ts';
+import { MAX_STORED_EPOCHS, stageShare } from '../../../../src/wallet/shares/stage-new-share.ts';
 
 const shared = sharedWallet();
 let struckWallet: StruckWallet;

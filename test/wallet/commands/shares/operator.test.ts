@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { createOperatorSessionCache } from '../../../../src/wallet/commands/shares/operator-sessions.ts';
+import { createOperatorSessionCache } from '../../../../src/wallet/commands/shares/operator-vault-sessions.ts';
 import type { ResolvedWallet } from '../../../../src/wallet/cli/load-wallet.ts';
-import type { CommandContext } from '../../../../src/cli/context.ts';
+import type { CommandContext } from '../../../../src/cli/command-context.ts';
 
 /** A wallet whose nodes keep their shares on these clusters. */
 const walletOn = (...clusters: readonly string[]): ResolvedWallet => ({

@@ -1,33 +1,33 @@
 import type { ConnectedCluster } from '../../../../cli/connect-cluster.ts';
-import type { CommandContext } from '../../../../cli/context.ts';
+import type { CommandContext } from '../../../../cli/command-context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { saveCustodianShare } from '../../../custodian/share-store.ts';
 import type { LoadedCeremonyScript } from '../../../engine/load-script.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
-import { findRosterEntryByCustodian } from '../../../remote/joining/consent.ts';
+import { findRosterEntryByCustodian } from '../../../remote/joining/share-consent.ts';
 import { resumeShareSubmission, submitCustodianShare } from '../../../remote/joining/submit-share.ts';
-import { assertShareNotAlreadyHeld } from '../../../remote/joining/new-share.ts';
+import { assertShareNotAlreadyHeld } from '../../../remote/joining/reject-reused-share.ts';
 import {
   findOwnEncryptedShare,
   buildShareDecryptionReceipt,
   buildShareSubmissionReceipt,
   validateInvitationRoster,
-} from '../../../remote/joining/build-receipt.ts';
-import type { CustodianReceiptJournal } from '../../../remote/joining/journal.ts';
-import { verifyKeyOperationMatchesScript } from '../../../remote/joining/verify-operation.ts';
+} from '../../../remote/joining/build-custodian-receipt.ts';
+import type { CustodianReceiptJournal } from '../../../remote/joining/custodian-receipt-journal.ts';
+import { verifyKeyOperationMatchesScript } from '../../../remote/joining/verify-key-operation-matches-script.ts';
 import {
   verifyClusterMatchesInvitation,
   resolveInvitationNamespace,
   type InvitationWithLocalCluster,
 } from '../../../remote/joining/verify-cluster.ts';
-import { type CustodianReceiptBody, serialiseCustodianReceiptBody } from '../../../remote/receipt.ts';
+import { type CustodianReceiptBody, serialiseCustodianReceiptBody } from '../../../remote/custodian-receipt.ts';
 import type { Share } from '../../../shares/share.ts';
-import { decryptIssuedShare } from '../../custodian/issued-share.ts';
+import { decryptIssuedShare } from '../../custodian/decrypt-issued-share.ts';
 import {
   resolveCeremonyClusterOrNamespace,
   assertScriptNamespaceMatches,
   assertNamespaceSealReadable,
-} from '../target.ts';
+} from '../resolve-cluster-or-namespace.ts';
 import type { CustodianAuthenticator } from './custodian-auth.ts';
 import type { RequestedShare } from './read-share.ts';
 import { chooseReceiptSigningKey, listInvitedCustodians, type JoiningCustodian } from './identify-custodian.ts';

@@ -1,12 +1,15 @@
 import type { ConnectedCluster } from '../../../../cli/connect-cluster.ts';
-import type { CeremonyAdminSession, CommandContext } from '../../../../cli/context.ts';
+import type { CeremonyAdminSession, CommandContext } from '../../../../cli/command-context.ts';
 import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
 import type { Secret } from '../../../../core/secret.ts';
 import type { LoginResult } from '../../../../vault/auth/login-request.ts';
 import type { Peer } from '../../../../vault/cluster/peer.ts';
 import { allowsUnauthenticatedAccess } from '../../../../vault/auth/unauthenticated-access.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
-import { unwrapCustodianTokenFile, parseUnwrappedCustodianToken } from '../../../remote/joining/ticket.ts';
+import {
+  unwrapCustodianTokenFile,
+  parseUnwrappedCustodianToken,
+} from '../../../remote/joining/unwrap-custodian-token.ts';
 import { getCustodianTaskPurpose } from '../../../remote/custodian-task.ts';
 import type { JoiningCustodian } from './identify-custodian.ts';
 

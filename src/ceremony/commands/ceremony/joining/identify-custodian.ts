@@ -1,19 +1,19 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CommandContext } from '../../../../cli/context.ts';
-import { withSigningPrompts } from '../../../../cli/terminal/key-prompts.ts';
+import type { CommandContext } from '../../../../cli/command-context.ts';
+import { withSigningPrompts } from '../../../../cli/terminal/passphrase-prompts.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
 import type { GpgCli } from '../../../../core/programs/gpg.ts';
-import { resolveCustodianHome } from '../../../custodian/home.ts';
+import { resolveCustodianHome } from '../../../custodian/home-folder.ts';
 import { listScriptCustodians, type LoadedCeremonyScript } from '../../../engine/load-script.ts';
 import type { CeremonyInvitation } from '../../../remote/invitation.ts';
 import {
   type CustodianReceiptJournal,
   createCustodianReceiptJournal,
   buildCustodianReceiptFileName,
-} from '../../../remote/joining/journal.ts';
-import { RECEIPT_SIGNATURE_NAMESPACE } from '../../../remote/receipt.ts';
+} from '../../../remote/joining/custodian-receipt-journal.ts';
+import { RECEIPT_SIGNATURE_NAMESPACE } from '../../../remote/custodian-receipt.ts';
 import type { CustodianKeys } from '../../../cli/custodian-keys.ts';
 
 /** An SSH key that signs receipts. */

@@ -1,10 +1,10 @@
-import type { CommandContext } from '../../../../cli/context.ts';
-import { showRecoverableError } from '../../../../cli/terminal/key-prompts.ts';
+import type { CommandContext } from '../../../../cli/command-context.ts';
+import { showRecoverableError } from '../../../../cli/terminal/passphrase-prompts.ts';
 import { rethrowUnexpected } from '../../../../core/errors.ts';
 import { readFileWithLimit } from '../../../../core/files/files.ts';
 import type { Secret } from '../../../../core/secret.ts';
 import { findCustodianShare } from '../../../custodian/share-store.ts';
-import { findRosterEntryByCustodian } from '../../../remote/joining/consent.ts';
+import { findRosterEntryByCustodian } from '../../../remote/joining/share-consent.ts';
 import { validateShareAgainstRoster } from '../../../roster/validate-share.ts';
 import { type Roster, countShares } from '../../../roster/schema.ts';
 import { parseShare, type Share } from '../../../shares/share.ts';

@@ -5,7 +5,7 @@ import {
   hashInvitationScript,
 } from '../../../remote/invitation.ts';
 import type { InvitationWithLocalCluster } from '../../../remote/joining/verify-cluster.ts';
-import type { CommandContext } from '../../../../cli/context.ts';
+import type { CommandContext } from '../../../../cli/command-context.ts';
 import { QuorateError } from '../../../../core/errors.ts';
 import { wrapLines } from '../../../../core/text-layout.ts';
 

@@ -1,0 +1,270 @@
+import { webcrypto, X509Certificate } from 'node:crypto';
+import { mapConcurrent } from '../core/map-concurrent.ts';
+import { omitUndefined } from '../core/omit-undefined.ts';
+import { isNoResponseError, QuorateError } from '../core/errors.ts';
+import { Secret } from '../core/secret.ts';
+import { loadX509, ensureTrailingNewline, exportPrivateKeyPem } from '../core/x509.ts';
+import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
+import type { ClusterSession } from '../vault/cluster/peer.ts';
+import { toResponseError } from '../vault/responses/errors.ts';
+import { type ResponseFields, getResponseData } from '../vault/responses/parse.ts';
+import { FIRST_ISSUE_RESULT_FLAGS } from './idempotent-secret-id.ts';
+import type { AccessKey, IssuedAccessKey, AccessKeyRequest, AuthRoleSettings, AuthRoleRef } from './secret-ids.ts';
+import { CERTIFICATE_URN_PREFIX } from './auth-role-resources.ts';
+import type { AccessKeyManager } from './access-key-manager.ts';
+
+/*
+ * Keys that are client certificates. An engine of the server signs them; their private keys are made here, and never sent.
+ *
+ * A login by certificate asks nobody whether it was revoked: it goes by lists that it was given, at `auth/cert/crls`, and
+ * for as long as they are there, past the end that they name (OpenBao 2.7.2, Vault 1.14.0). So each revoked certificate gets
+ * a list of its own there, signed by its authority, which no later or older list of anybody can replace.
+ */
+
+/** Servers have a certificate begin so much earlier, in milliseconds, for clocks that are behind. */
+const CERTIFICATE_BACKDATE_MS = 30_000;
+const DAY_MS = 86_400_000;
+const MAX_ISSUE_ATTEMPTS = 3;
+const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+
+interface CertificateRoleContext {
+  readonly session: ClusterSession;
+  readonly at: AuthRoleRef;
+  /** The engine that signs. */
+  readonly engine: string;
+  /** Its role, for this one's keys. */
+  readonly signing: string;
+  /** The URI that this role's certificates have, and no others. */
+  readonly mark: string;
+}
+
+/**
+ * Undefined for a role that is not there, or whose certificates somebody else issues.
+ * @throws QuorateError `denied`, `server-error`.
+ */
+export async function createClientCertificateManager(
+  session: ClusterSession,
+  at: AuthRoleRef,
+): Promise<AccessKeyManager | undefined> {
+  const reply = await session.request(...apiCall('readCertRole', { mount_point: at.mount, role_name: at.role }));
+  if (reply.status !== 200) return undefined;
+  const live = getResponseData(reply);
+  const [engine, signing, mark] = ['allowed_organizational_units', 'token_policies', 'allowed_uri_sans'].map(
+    (field) => {
+      const list = live[field];
+      return Array.isArray(list) ? (list[0] as unknown) : undefined;
+    },
+  );
+  if (typeof engine !== 'string' || typeof signing !== 'string' || typeof mark !== 'string') return undefined;
+  const made = (await session.read(`${engine}/roles/${signing}`)) as ResponseFields | null;
+  if (made === null) return undefined;
+  const { token_max_ttl: loginTtl, token_bound_cidrs: networks } = live;
+  const role: AuthRoleSettings = {
+    roleId: undefined,
+    keyTtl: Number(made['max_ttl']),
+    loginTtl: Number(loginTtl),
+    networks: Array.isArray(networks) ? networks.map(String) : [],
+  };
+  const place: CertificateRoleContext = { session, at, engine, signing, mark };
+  return {
+    at,
+    role,
+    list: async () => (await readAll(place)).map(({ key }) => key),
+    async issue(ask, { wrap, once }) {
+      if (wrap !== undefined || once !== undefined) {
+        throw new QuorateError(
+          'usage',
+          `--${wrap === undefined ? 'idempotency-key' : 'wrap'} applies only to AppRole secret IDs`,
+          {
+            hint: `Role ${at.role} uses client certificates, whose private keys are never stored on the server.`,
+          },
+        );
+      }
+      const request = await ask();
+      if (request.networks.length > 0) {
+        throw new QuorateError('usage', '--network applies only to AppRole secret IDs', {
+          hint: `Role ${at.role} uses client certificates, which work from every network that the role allows.`,
+        });
+      }
+      return { ...(await issue(place, request)), ...FIRST_ISSUE_RESULT_FLAGS };
+    },
+    // Whoever has a certificate is judged by the role alone, which is there.
+    waitForPeers: () => Promise.resolve([]),
+    end: (accessor) => revokeCertificateKey(place, accessor),
+    login(file) {
+      const mount = at.mount === 'cert' ? '' : `mount=${at.mount},`;
+      return `cert,${mount}role=${at.role},certificate=${file},key=${file}`;
+    },
+    limit: () => "that is the role's maximum. To raise it, set certificate-ttl in the setup file",
+  };
+}
+
+interface CertificateKey {
+  readonly key: AccessKey;
+  readonly certificate: X509Certificate;
+}
+
+async function readAll(place: CertificateRoleContext): Promise<readonly CertificateKey[]> {
+  const { session, engine } = place;
+  const revoked = await listRevokedSerials(place);
+  const all = await mapConcurrent(await session.list(`${engine}/certs`), 8, (serial) => read(place, serial));
+  return all
+    .filter((one) => one !== undefined)
+    .filter(({ key }) => !revoked.has(key.accessor))
+    .sort((one, other) => one.key.created - other.key.created);
+}
+
+/** Undefined for what is no key of the role, and for one that has expired. */
+async function read(
+  { session, engine, mark }: CertificateRoleContext,
+  serial: string,
+): Promise<CertificateKey | undefined> {
+  const data = (await session.read(`${engine}/cert/${serial}`)) as ResponseFields | null;
+  if (data === null) return undefined;
+  const certificate = new X509Certificate(String(data['certificate']));
+  const { UID: holder } = certificate.toLegacyObject().subject as ResponseFields;
+  const uris = (certificate.subjectAltName ?? '').split(', ').map((one) => one.replace(/^URI:/, ''));
+  const expires = certificate.validToDate.getTime();
+  if (!uris.includes(mark) || expires < Date.now()) return undefined;
+  const created = certificate.validFromDate.getTime() + CERTIFICATE_BACKDATE_MS;
+  const said = (what: string): string | undefined =>
+    uris
+      .find((one) => one.startsWith(`${CERTIFICATE_URN_PREFIX}${what}:`))
+      ?.slice(CERTIFICATE_URN_PREFIX.length + what.length + 1);
+  const overlapEnds = Date.parse(said('overlap-ends') ?? '');
+  const key = {
+    accessor: plain(certificate.serialNumber),
+    holder: typeof holder === 'string' ? holder.replaceAll(/\p{C}+/gu, ' ').slice(0, 100) : undefined,
+    // As audit logs have it.
+    id: decimal(certificate.serialNumber),
+    created,
+    expires,
+    ttl: Math.round((expires - created) / 1000),
+    networks: [],
+    replaces: said('replaces'),
+    overlapEnds: Number.isNaN(overlapEnds) ? undefined : overlapEnds,
+    used: undefined,
+  };
+  return { key, certificate };
+}
+
+const plain = (serial: string): string => serial.replaceAll(':', '').toLowerCase();
+const withColons = (accessor: string): string => accessor.replaceAll(/..(?!$)/g, '$&:');
+const decimal = (serial: string): string => BigInt(`0x${plain(serial)}`).toString();
+
+/** The serial numbers that the login refuses, with the names of their lists. */
+async function listRevokedSerials({
+  session,
+  at,
+  signing,
+}: CertificateRoleContext): Promise<ReadonlyMap<string, string>> {
+  const names = await session.list(listPath('listCertCrls', { mount_point: at.mount }));
+  const own = names.filter((name) => name.startsWith(`${signing}-`));
+  return new Map(own.map((name) => [name.slice(signing.length + 1).replace(/-.*/, ''), name]));
+}
+
+async function issue(
+  place: CertificateRoleContext,
+  { holder, ttl, replaces }: AccessKeyRequest,
+): Promise<IssuedAccessKey> {
+  const { session, at, engine, signing, mark } = place;
+  const x509 = await loadX509();
+  const path = `${engine}/sign/${signing}`;
+  const about =
+    replaces === undefined
+      ? []
+      : [
+          `${CERTIFICATE_URN_PREFIX}replaces:${replaces.accessor}`,
+          `${CERTIFICATE_URN_PREFIX}overlap-ends:${new Date(replaces.until).toISOString()}`,
+        ];
+  let failure: QuorateError | undefined;
+  for (let tries = 1; tries <= MAX_ISSUE_ATTEMPTS; tries += 1) {
+    // Another one each time: a certificate whose reply was lost is of no use to anybody.
+    const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
+    const csr = await x509.Pkcs10CertificateRequestGenerator.create({ keys, signingAlgorithm: ALGORITHM });
+    const body = {
+      ...{ csr: csr.toString('pem'), format: 'pem', common_name: at.role, exclude_cn_from_sans: true },
+      ...{ user_ids: [holder], uri_sans: [mark, ...about], ...omitUndefined({ ttl }) },
+    };
+    try {
+      const reply = await session.request('POST', path, body);
+      if (reply.status === 200) {
+        const { certificate: pem, serial_number: serial } = getResponseData(reply);
+        const made = await read(place, String(serial));
+        if (made === undefined)
+          throw new QuorateError('server-response', `cannot read back the certificate that ${path} issued`);
+        return { ...made.key, secret: await bundleCertificateAndKey(String(pem), keys.privateKey) };
+      }
+      failure = toResponseError('the server', `POST ${path}`, reply, HINT);
+      // It may have been made although the audit device failed.
+      if (reply.status < 500) throw failure;
+    } catch (error) {
+      if (!isNoResponseError(error)) throw error;
+      failure = new QuorateError('outcome-unknown', `no response to POST ${path} after several attempts`, {
+        hint: 'No client certificate was issued. Check whether a proxy is closing connections.',
+      });
+    }
+    const own = Buffer.from(await webcrypto.subtle.exportKey('spki', keys.publicKey));
+    for (const { key, certificate } of await readAll(place)) {
+      if (own.equals(certificate.publicKey.export({ type: 'spki', format: 'der' })))
+        await revokeCertificateKey(place, key.accessor);
+    }
+  }
+  throw failure ?? new QuorateError('bug', 'no certificate request was sent');
+}
+
+const HINT =
+  'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
+
+/** One file, which curl, bao and quorate take as certificate and as key. */
+async function bundleCertificateAndKey(certificate: string, privateKey: webcrypto.CryptoKey): Promise<Secret> {
+  const key = await exportPrivateKeyPem(privateKey);
+  const whole = key.expose((bytes) => Buffer.concat([Buffer.from(ensureTrailingNewline(certificate)), bytes]));
+  try {
+    return new Secret(whole);
+  } finally {
+    whole.fill(0);
+    key.wipe();
+  }
+}
+
+async function revokeCertificateKey(place: CertificateRoleContext, accessor: string): Promise<boolean> {
+  const { session, at, engine, signing } = place;
+  const serial = withColons(accessor);
+  const found = await read(place, serial);
+  if (found === undefined) return false;
+  // With the role, as whoever looks after the keys of a file may change no other lists, and the second in which it expires.
+  const path = `auth/${at.mount}/crls/${signing}-${accessor}-${Math.ceil((found.key.expires ?? 0) / 1000)}`;
+  const isRefused = async (): Promise<boolean> => {
+    // 400 where there is none.
+    const reply = await session.request('GET', path);
+    const { serials } = getResponseData(reply);
+    return typeof serials === 'object' && serials !== null && decimal(accessor) in serials;
+  };
+  if (await isRefused()) return false;
+  const options = { repeatable: true };
+  // For others, who ask the authority itself. Whatever comes of it, the login has to refuse the certificate.
+  const telling = await Promise.allSettled([session.write(`${engine}/revoke`, { serial_number: serial }, options)]);
+  const list = {
+    ...{ crl_number: 1, delta_crl_base_number: -1, next_update: '72h', format: 'pem' },
+    revoked_certs: [{ serial_number: serial, revocation_time: new Date().toISOString() }],
+  };
+  const signed = await session.write(`${engine}/issuer/default/sign-revocation-list`, list, options);
+  await session.write(path, { crl: (signed as ResponseFields | null)?.['crl'] }, options);
+  if (!(await isRefused())) {
+    throw new QuorateError(
+      'lease-unrevoked',
+      `certificate ${accessor} was revoked, but the cert auth method still accepts it`,
+      {
+        hint: "Run the command again. Until then, the certificate can still log in from the role's networks.",
+      },
+    );
+  }
+  for (const told of telling) if (told.status === 'rejected') throw told.reason;
+  for (const old of (await listRevokedSerials(place)).values()) {
+    const expired = Number(old.replace(/.*-/, '')) * 1000;
+    const oldPath = deletePath('deleteCertCrl', { mount_point: at.mount, name: old });
+    if (expired < Date.now() - DAY_MS) await session.delete(oldPath, options);
+  }
+  return true;
+}

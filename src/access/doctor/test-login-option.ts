@@ -1,0 +1,67 @@
+import { type AuthMethodSettings, parseLoginOption } from '../../config/auth-methods.ts';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { Environment } from '../../vault/cluster/environment-variables.ts';
+import { loginWithJwt } from '../../vault/auth/jwt.ts';
+import type { AccessSetup } from '../setup-file-schema.ts';
+import { type TestLoginMethod, createCertLoginAttempt } from './login.ts';
+
+const HINT =
+  'For example --try cert,role=billing,certificate=billing.pem,key=billing.key, or jwt,role=ci,variable=ID_TOKEN.';
+
+/** How `--try` says to log in where quorate issues no keys, by the names of the roles. @throws QuorateError `usage`. */
+export function parseTestLoginOptions(
+  lines: readonly string[],
+  { network, roles }: Pick<AccessSetup, 'network' | 'roles'>,
+  { cwd, env }: { readonly cwd: string; readonly env: Environment },
+): ReadonlyMap<string, TestLoginMethod> {
+  const given = new Map<string, TestLoginMethod>();
+  for (const line of lines) {
+    const auth = parseLoginOption(line, cwd, '--try');
+    if (auth.method !== 'cert' && auth.method !== 'jwt') {
+      throw new QuorateError('usage', '--try takes a client certificate or a JWT', { hint: HINT });
+    }
+    const role = roles.find(
+      ({ name, method, mount }) => name === auth.role && method === auth.method && mount === auth.mount,
+    );
+    if (role === undefined || given.has(role.name)) {
+      throw new QuorateError(
+        'usage',
+        '--try must match the name, method and mount of a role in the setup file, once per role',
+        {
+          hint: HINT,
+        },
+      );
+    }
+    const networks = role.network ?? network;
+    const way =
+      auth.method === 'jwt'
+        ? { what: 'the token', attempt: withToken(auth, env, networks.length > 0) }
+        : { what: 'the certificate', attempt: withFiles(auth, role.name) };
+    given.set(role.name, { ...way, networks });
+  }
+  return given;
+}
+
+// A login whose reply was lost cannot be told from those of jobs that have the same certificate or token: it is made once.
+const ONCE = { repeatable: false };
+
+const withFiles =
+  ({ mount, certificate, key }: AuthMethodSettings<'cert'>, role: string): TestLoginMethod['attempt'] =>
+  (peer, options) =>
+    createCertLoginAttempt({ mount, role }, omitUndefined({ clientCertificate: certificate, clientKey: key }))(peer, {
+      ...options,
+      ...ONCE,
+    });
+
+const withToken =
+  (auth: AuthMethodSettings<'jwt'>, env: Environment, isBound: boolean): TestLoginMethod['attempt'] =>
+  async (peer, options) => {
+    try {
+      return await loginWithJwt(peer, auth, { env, home: '' }, { ...options, ...ONCE });
+    } catch (error) {
+      // All that servers say of a wrong network is 403.
+      if (isBound && isQuorateError(error, 'denied')) return 'elsewhere';
+      throw error;
+    }
+  };

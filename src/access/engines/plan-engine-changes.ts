@@ -1,0 +1,53 @@
+import type { ServerProduct } from '../../vault/cluster/server-product.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { type ResourceChange, diffResources } from '../../vault/setup/diff.ts';
+import type { LoadedAccessSetup } from '../setup-file-schema.ts';
+import { planTransitKey } from './encryption-key.ts';
+import { buildPkiResources, buildMountResource, buildSshRoleResources } from './mount-and-role-resources.ts';
+import { planSshCa } from './ssh-ca.ts';
+import { planPkiCa } from './pki-ca.ts';
+
+interface EngineOptions {
+  readonly flavour: ServerProduct;
+  /** Is given the public key of an SSH authority, once it is made. */
+  readonly tell: (mount: string, publicKey: string) => void;
+  readonly signal: AbortSignal;
+}
+
+interface EngineChanges {
+  /** In the order in which they are made. */
+  readonly changes: readonly ResourceChange[];
+  /** What people have to do before all engines can issue certificates. */
+  readonly waiting: readonly string[];
+}
+
+/** What the engines of a file need. @throws as `diffResources` and `planPkiCa`. */
+export async function planSecretsEngineChanges(
+  session: PeerSession,
+  { setup, file }: LoadedAccessSetup,
+  { flavour, tell, signal }: EngineOptions,
+): Promise<EngineChanges> {
+  const changes: ResourceChange[] = [];
+  const waiting: string[] = [];
+  for (const engine of setup.certificates) {
+    changes.push(...(await diffResources(session, [buildMountResource(engine, 'pki')], signal)));
+    const authority = await planPkiCa(session, engine, file, signal);
+    changes.push(...authority.changes);
+    if (authority.waiting !== undefined) waiting.push(authority.waiting);
+    changes.push(...(await diffResources(session, buildPkiResources(engine, flavour), signal)));
+  }
+  for (const engine of setup.ssh) {
+    const { mount } = engine;
+    changes.push(...(await diffResources(session, [buildMountResource(engine, 'ssh')], signal)));
+    const told = (publicKey: string): void => {
+      tell(mount, publicKey);
+    };
+    changes.push(await planSshCa(session, { mount, flavour, tell: told }, signal));
+    changes.push(...(await diffResources(session, buildSshRoleResources(engine), signal)));
+  }
+  const keys = setup['encryption-keys'];
+  const mounts = [...new Set(keys.map(({ mount }) => mount))].map((mount) => buildMountResource({ mount }, 'transit'));
+  changes.push(...(await diffResources(session, mounts, signal)));
+  for (const key of keys) changes.push(await planTransitKey(session, key, signal));
+  return { changes, waiting };
+}

@@ -1,0 +1,104 @@
+import { isQuorateError } from '../../core/errors.ts';
+import { transitTokenRoleName } from '../../credentials/providers/transit-token.ts';
+import { readPath } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { ResponseFields } from '../../vault/responses/parse.ts';
+import type { StaleResource } from '../../vault/setup/stale-resources.ts';
+import type { VaultResource } from '../../vault/setup/resource.ts';
+import {
+  listPkiBackedCertAuthRoles,
+  accessKeyAdminPolicyName,
+  policyOwnerComment,
+  pkiSigningRolePath,
+} from '../auth-role-resources.ts';
+import type { AccessSetup } from '../setup-file-schema.ts';
+import { listEngineMounts } from './schema.ts';
+
+/** The longest that a certificate of a PKI engine can last, its authority's included: servers allow 32 days by default. */
+const PKI_MAX_LEASE_TTL_SECONDS = 10 * 365 * 86_400;
+
+const ENGINES = new Set(['pki', 'ssh', 'transit']);
+
+/** What an engine is made with, and nobody is held to afterwards. Its description says which file made it. */
+export function buildMountSettings(
+  setup: AccessSetup,
+  { path, kind, data }: VaultResource,
+): ResponseFields | undefined {
+  if (kind !== 'mount' || !ENGINES.has(String(data['type']))) return undefined;
+  const lifetimes = setup.certificates.map(({ mount, authority }) =>
+    path === `sys/mounts/${mount}` ? (authority['self-signed'] ?? 0) : 0,
+  );
+  const longest = Math.max(PKI_MAX_LEASE_TTL_SECONDS, ...lifetimes);
+  return {
+    description: accessKeyAdminPolicyName(setup),
+    ...(data['type'] === 'pki' && { config: { max_lease_ttl: `${longest}s` } }),
+  };
+}
+
+/** The engine of the file that a path is in, where another made it. */
+export async function findUnmanagedEngine(
+  session: PeerSession,
+  setup: AccessSetup,
+  path: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const mount = listEngineMounts(setup).find(
+    (one) => path.startsWith(`${one}/`) || path.includes(`/${transitTokenRoleName(one, '')}`),
+  );
+  if (mount === undefined) return undefined;
+  const live = (await session.read(readPath('readMount', { mount_point: mount }), { signal })) as ResponseFields | null;
+  return live?.['description'] === accessKeyAdminPolicyName(setup) ? undefined : mount;
+}
+
+/** Roles that the file has no more, in engines that it made. The engines stay, and so do their authorities. */
+export async function findObsoleteEngineRoles(
+  session: PeerSession,
+  setup: AccessSetup,
+  signal: AbortSignal,
+): Promise<readonly StaleResource[]> {
+  const wanted = new Set([
+    ...[...setup.certificates, ...setup.ssh].flatMap(({ mount, roles }) =>
+      roles.map(({ name }) => `${mount}/roles/${name}`),
+    ),
+    ...listPkiBackedCertAuthRoles(setup).map((role) => pkiSigningRolePath(setup, role)),
+  ]);
+  const reading = session.read(readPath('mounts'), { signal }).catch((error: unknown) => {
+    // Who sets up logins alone need not be allowed to see engines.
+    if (wanted.size === 0 && isQuorateError(error, 'denied')) return null;
+    throw error;
+  });
+  const mounts = (await reading) as Readonly<Record<string, ResponseFields | undefined>> | null;
+  const left: StaleResource[] = [];
+  for (const [mount, about] of Object.entries(mounts ?? {})) {
+    if (
+      about?.['description'] !== accessKeyAdminPolicyName(setup) ||
+      (about['type'] !== 'pki' && about['type'] !== 'ssh')
+    )
+      continue;
+    for (const name of await session.list(`${mount}roles`, { signal })) {
+      const path = `${mount}roles/${name}`;
+      if (!wanted.has(path)) left.push({ path, lines: [] });
+    }
+  }
+  return left;
+}
+
+/** The logins for keys that the file has no more, known by their policies. The keys stay. */
+export async function findObsoleteTransitTokenRoles(
+  session: PeerSession,
+  setup: AccessSetup,
+  policies: readonly string[],
+  signal: AbortSignal,
+): Promise<readonly StaleResource[]> {
+  const wanted = new Set(setup['encryption-keys'].map(({ mount, name }) => transitTokenRoleName(mount, name)));
+  const left: StaleResource[] = [];
+  for (const name of policies.filter((one) => one.startsWith('quorate-key.') && !wanted.has(one))) {
+    const path = readPath('readAclPolicy', { name });
+    const live = (await session.read(path, { signal })) as ResponseFields | null;
+    if (!String(live?.['policy']).startsWith(policyOwnerComment(setup))) continue;
+    const role = readPath('getTokenRole', { role_name: name });
+    if ((await session.read(role, { signal })) !== null) left.push({ path: role, lines: [] });
+    left.push({ path, lines: [] });
+  }
+  return left;
+}

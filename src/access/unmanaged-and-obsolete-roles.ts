@@ -1,0 +1,95 @@
+import { QuorateError } from '../core/errors.ts';
+import { listPath } from '../vault/api/commands.ts';
+import type { PeerSession } from '../vault/cluster/peer.ts';
+import type { ResponseFields } from '../vault/responses/parse.ts';
+import type { ResourceChange } from '../vault/setup/diff.ts';
+import { type StaleResource, findStaleAuthRoles } from '../vault/setup/stale-resources.ts';
+import {
+  findObsoleteEngineRoles,
+  findObsoleteTransitTokenRoles,
+  findUnmanagedEngine,
+} from './engines/unmanaged-and-obsolete-engines.ts';
+import { accessKeyAdminPolicyName, listRolesWithAccessKeys, rolePolicyName } from './auth-role-resources.ts';
+import { type AccessSetup, listAuthRolePaths } from './setup-file-schema.ts';
+
+const policiesOf = (login: ResponseFields): readonly string[] =>
+  Array.isArray(login['token_policies']) ? login['token_policies'].map(String) : [];
+
+/**
+ * A setup file may name a role that is there already, for somebody else's jobs, and would give them other rights, or let
+ * them in from other networks.
+ * @throws QuorateError `preflight-failed`; as a request does.
+ */
+export async function assertNoUnmanagedRoleChanges(
+  session: PeerSession,
+  setup: AccessSetup,
+  changes: readonly ResourceChange[],
+  signal: AbortSignal,
+): Promise<void> {
+  const logins = listAuthRolePaths(setup);
+  const own = rolePolicyName(setup, '');
+  for (const { resource, state } of changes) {
+    const { path } = resource;
+    if (state !== 'changed') continue;
+    if (/^auth\/[^/]+\/config$/.test(path)) {
+      throw new QuorateError(
+        'preflight-failed',
+        `${path} trusts a different issuer, and applies to all roles of that mount`,
+        {
+          hint: 'Use another mount in the setup file, or add --take-over if nothing else uses this mount.',
+        },
+      );
+    }
+    const engine = await findUnmanagedEngine(session, setup, path, signal);
+    if (engine !== undefined) {
+      throw new QuorateError(
+        'preflight-failed',
+        `${path} already exists, and the engine ${engine} was not created from this setup file`,
+        {
+          hint: 'Use another name or mount in the setup file, or add --take-over to overwrite it, which also affects its current users.',
+        },
+      );
+    }
+    if (!logins.has(path)) continue;
+    const live = (await session.read(path, { signal })) as ResponseFields | null;
+    if (live === null || policiesOf(live).some((one) => one.startsWith(own))) continue;
+    throw new QuorateError('preflight-failed', `${path} already exists and was not created from this setup file`, {
+      hint: 'Use another name or mount in the setup file, or add --take-over to overwrite it, which also affects its current users.',
+    });
+  }
+}
+
+/**
+ * What an earlier version of the file made, known by its policies. Logins come first, so that nobody is left with a login
+ * and the policy that the next file gives its name to.
+ * @throws QuorateError `denied`, `server-error`, and as a request does.
+ */
+export async function findObsoleteAccessResources(
+  session: PeerSession,
+  setup: AccessSetup,
+  signal: AbortSignal,
+): Promise<readonly StaleResource[]> {
+  const own = rolePolicyName(setup, '');
+  const isOurs = (login: ResponseFields): boolean => {
+    const policies = policiesOf(login);
+    return policies.length > 0 && policies.every((one) => one.startsWith(own));
+  };
+  const logins = await findStaleAuthRoles(session, isOurs, listAuthRolePaths(setup), signal);
+  const limited = new Set(setup.roles.filter((one) => one['logins-per-minute'] !== undefined).map(({ name }) => name));
+  const known = new Set(setup.roles.map(({ name }) => name));
+  const gone = async (folder: string, wanted: ReadonlySet<string>): Promise<readonly StaleResource[]> =>
+    (await session.list(folder, { signal }))
+      .filter((name) => name.startsWith(own) && !wanted.has(name.slice(own.length)))
+      .map((name) => ({ path: `${folder}/${name}`, lines: [] }));
+  const keeper = accessKeyAdminPolicyName(setup);
+  const isKept = listRolesWithAccessKeys(setup).length > 0;
+  const policies = await session.list(listPath('listAclPolicies'), { signal });
+  return [
+    ...logins,
+    ...(await findObsoleteEngineRoles(session, setup, signal)),
+    ...(await findObsoleteTransitTokenRoles(session, setup, policies, signal)),
+    ...(await gone(listPath('listRateLimitQuotas'), limited)),
+    ...(await gone(listPath('listAclPolicies'), known)),
+    ...(!isKept && policies.includes(keeper) ? [{ path: `sys/policies/acl/${keeper}`, lines: [] }] : []),
+  ];
+}

@@ -1,0 +1,233 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import type { ShareInput, ParticipantInteraction, SharePromptDetails } from '../people/participant-prompts.ts';
+import type { Roster } from '../roster/schema.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
+import {
+  type PassphrasePromptDetails,
+  retryIfUserConfirms,
+  showRecoverableError,
+} from '../../cli/terminal/passphrase-prompts.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { ExternalPrograms } from '../../core/programs/external-programs.ts';
+import { Secret } from '../../core/secret.ts';
+import { formatRelativePath, wrapLines } from '../../core/text-layout.ts';
+import { formatThresholdHeading, formatShareProgressTable } from './share-progress-table.ts';
+import { createShareDecryptionTestPrompts } from './share-decryption-test-prompts.ts';
+import {
+  suppressEchoExceptForGpg,
+  readShareFromPromptedPath,
+  readShareSource,
+  type ShareSource,
+} from './share-sources.ts';
+
+interface TerminalParticipantsOptions {
+  readonly roster?: Roster;
+  /** Shares that were named on the command line; they are given before anybody is asked. */
+  readonly sources?: readonly ShareSource[];
+  /** Other GnuPG homes than the user's own, by whose they are (a rehearsal's custodians). */
+  readonly homes?: ReadonlyMap<string, string>;
+  /** With `sources` and no terminal: what to do about an attempt that somebody else has started. */
+  readonly reset?: boolean;
+}
+
+const DONE = { answers: ['yes', 'ok', 'done'] };
+const STOP = Symbol('stop');
+/** Not `undefined`, which the list would take for the choice to start on. */
+const OTHER_CUSTODIAN = Symbol('somebody else');
+
+/** The people at this terminal; where there is none, the shares that were named, and nobody to ask. */
+export function createTerminalParticipantPrompts(
+  context: CommandContext,
+  programs: ExternalPrograms,
+  options: TerminalParticipantsOptions = {},
+): ParticipantInteraction {
+  const { prompts, output, signal } = context;
+  const sources = [...(options.sources ?? [])];
+  prompts.quiet(true);
+  const gpgFor = (use: PassphrasePromptDetails): ExternalPrograms['gpg'] =>
+    makeCancelRetryable(context, withCustodianKey(context, suppressEchoExceptForGpg(context, programs.gpg, use)));
+  const gpgOptions = (who: string | undefined): { home?: string; signal: AbortSignal } => {
+    const home = who === undefined ? undefined : options.homes?.get(who);
+    return home === undefined ? { signal } : { home, signal };
+  };
+
+  const proofs = createShareDecryptionTestPrompts(
+    context,
+    ({ ciphertext, holder }) => open(ciphertext, { owner: holder, object: 'the new share' }, holder),
+    // A rehearsal's cluster is gone once the rehearsal stops.
+    { isResumable: options.homes === undefined, isEncrypted: (message) => programs.gpg.isMessage(message) },
+  );
+  let headed = false;
+
+  async function askShare(request: SharePromptDetails): Promise<ShareInput | null> {
+    output.say();
+    if (!headed) {
+      output.say(output.paint.strong(formatThresholdHeading(request)));
+      output.say();
+    }
+    headed = true;
+    if (request.peers.length > 0) for (const line of [...formatShareProgressTable(request.peers), '']) output.say(line);
+    const which = (request.wanted ?? 'the shares').replace(/^the /, '').replace(/(share|piece)s$/, '$1');
+    const number = `${which.replace(/^./, (letter) => letter.toUpperCase())} ${Math.min(request.given + 1, request.needed)} of ${request.needed}`;
+    for (;;) {
+      const who = await askWho(request, number);
+      if (who === STOP) return null;
+      const named = omitUndefined({ who });
+      const text = await prompts.secret(
+        `${who === undefined ? number : `${who}, your ${which}`} (hidden; leave it empty to give a file)`,
+        { instead: '--share-file FILE' },
+      );
+      if (text.length > 0) return { ...named, text };
+      const issued = who === undefined ? undefined : request.issued?.get(who);
+      const expects = { path: context.cwd };
+      const file =
+        issued === undefined
+          ? await prompts.text("File with the share, or the custodian's PGP file (empty: neither)", { expects })
+          : await prompts.text(`File with the ${which.replace(/^.* /, '')}`, {
+              expects,
+              initial: formatRelativePath(context.cwd, issued),
+            });
+      if (file !== '') {
+        const gpg = gpgFor({ owner: who, object: `the ${which}` });
+        return { ...named, text: await readShareFromPromptedPath(context, gpg, file, gpgOptions(who)) };
+      }
+      if (who === undefined && (await prompts.confirm('Stop here? The ceremony can be resumed'))) return null;
+    }
+  }
+
+  /** With a roster the custodian says who they are, so that a mixed-up card is called by its owner's name. */
+  async function askWho(request: SharePromptDetails, number: string): Promise<string | undefined | typeof STOP> {
+    const holders = request.holders ??
+      options.roster?.shares.map(({ holder }) => holder) ?? [...(options.homes?.keys() ?? [])];
+    const left = holders.filter((holder) => !request.present.includes(holder));
+    if (left.length === 0) return undefined;
+    proofs.adviseAbsent(left);
+    const chosen = await prompts.choose<string | typeof OTHER_CUSTODIAN | typeof STOP>(`${number}: who submits it?`, [
+      ...left.map((holder) => ({ name: holder, value: holder })),
+      { name: '(somebody else)', value: OTHER_CUSTODIAN },
+      { name: '(nobody: stop here)', value: STOP },
+    ]);
+    return chosen === OTHER_CUSTODIAN ? undefined : chosen;
+  }
+
+  /** A lab's init issues in plaintext; everything else is for gpg. */
+  async function open(message: Uint8Array, use: PassphrasePromptDetails, who?: string): Promise<Secret> {
+    return programs.gpg.isMessage(message) ? gpgFor(use).decrypt(message, gpgOptions(who)) : new Secret(message);
+  }
+
+  return {
+    say: (line, { asIs = false } = {}) => {
+      const indent = /^ */.exec(line)?.[0] ?? '';
+      for (const part of asIs ? [line] : wrapLines(line.trim(), 80, indent)) output.say(part);
+    },
+    progress: (title, work) => output.progress(title, work),
+
+    async nextShare(request) {
+      const source = sources.shift();
+      if (source === undefined) return prompts.interactive ? askShare(request) : null;
+      const object = source.kind === 'file' ? source.path : 'the share';
+      const gpg = gpgFor({ owner: 'the custodian', object });
+      return { text: await readShareSource(context, gpg, source, gpgOptions(undefined)) };
+    },
+
+    refused(error) {
+      // At a terminal the custodian tries again; an unattended run must not go on as if nothing were wrong.
+      if (!prompts.interactive) return Promise.reject(error);
+      showRecoverableError(context, error);
+      return Promise.resolve();
+    },
+
+    prove: (issued) => proofs.prove(issued),
+
+    async decrypt(what, message) {
+      output.say(`  Reading ${what}`);
+      const isSlip = ({ code }: QuorateError): boolean => code === 'share-undecryptable';
+      return retryIfUserConfirms(context, isSlip, () => open(message, { owner: 'the administrator', object: what }));
+    },
+
+    async newPassword(question) {
+      for (;;) {
+        const first = await prompts.secret(question);
+        const second = await prompts.secret(`${question}, again`);
+        try {
+          if (first.length >= 12 && first.equals(second)) return first.clone();
+          output.say(first.length < 12 ? '  Use at least 12 characters.' : '  The two passwords differ. Try again.');
+        } finally {
+          first.wipe();
+          second.wipe();
+        }
+      }
+    },
+    password: (question): Promise<Secret> => prompts.secret(question),
+
+    async act({ say, fields, task }) {
+      if (task?.action === 'restart' && task.command !== undefined) {
+        const { runRestartCommand } = await import('./restart-command.ts');
+        await runRestartCommand(context, task.peer, task.command);
+        return {};
+      }
+      output.say();
+      for (const line of wrapLines(say)) output.say(output.paint.strong(line));
+      const answers: Record<string, string> = {};
+      for (const field of fields) answers[field] = await prompts.text(`${field}:`, { check: fitsRecord });
+      // Whoever types a word here has something to say, which would be lost.
+      const check = (text: string): true | string =>
+        /^\s*(?:y|yes|ok|done)?\s*$/i.test(text) ||
+        'Text typed here is not recorded. Press Enter to continue, or Ctrl-C to stop.';
+      if (fields.length === 0) await prompts.text('Press enter when it is done', { expects: DONE, check });
+      return answers;
+    },
+
+    async acceptException(question, typed) {
+      if (!prompts.interactive) return false;
+      const check = (text: string): true | string =>
+        ['', typed].includes(text.trim()) || `Type exactly: ${typed} (leave empty to decline)`;
+      const expects = { answers: [typed] };
+      return (await prompts.text(`${question} Type ${typed} to continue:`, { check, expects })) === typed;
+    },
+
+    async foreignProgress(peer, status) {
+      const found = `${peer}: ${status.progress} of ${status.threshold} shares were already submitted`;
+      if (options.reset === true) return 'reset';
+      if (!prompts.interactive) return 'go on';
+      return prompts.choose(found, [
+        { name: 'continue with those shares', value: 'go on' },
+        { name: 'discard those shares, and start from zero', value: 'reset' },
+      ]);
+    },
+  };
+}
+
+/** Cancel in pinentry's dialog returns to the question; only Ctrl-C stops the ceremony. */
+function makeCancelRetryable(
+  { prompts, signal }: CommandContext,
+  gpg: ExternalPrograms['gpg'],
+): ExternalPrograms['gpg'] {
+  return {
+    ...gpg,
+    decrypt: (message, options) =>
+      gpg.decrypt(message, options).catch((error: unknown) => {
+        if (!prompts.interactive || signal.aborted || !isQuorateError(error, 'cancelled')) throw error;
+        throw new QuorateError('share-undecryptable', error.message, { hint: 'Try again, or press Ctrl-C to stop.' });
+      }),
+  };
+}
+
+/** The record takes no longer lines. */
+const fitsRecord = (text: string): true | string => text.length <= 400 || 'Use at most 400 characters.';
+
+/** Decrypts with this machine's key from `custodian init` if the message is for it. The key is locked again at once. */
+function withCustodianKey(context: CommandContext, gpg: ExternalPrograms['gpg']): ExternalPrograms['gpg'] {
+  return {
+    ...gpg,
+    async decrypt(message, options) {
+      if (options?.home !== undefined) return gpg.decrypt(message, options);
+      const keys = await (await import('./custodian-keys.ts')).openCustodianKeys(context);
+      try {
+        return await ((await keys.isRecipient(message)) ? keys.decrypt(message) : gpg.decrypt(message, options));
+      } finally {
+        keys.close();
+      }
+    },
+  };
+}

@@ -1,0 +1,46 @@
+import type { AuthSettings } from '../../../config/auth-methods.ts';
+import type { CeremonyAppRole } from '../../adopt/prerequisites.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { isQuorateError } from '../../../core/errors.ts';
+import { getResponseData } from '../../../vault/responses/parse.ts';
+import type { AdministratorSession } from './select-cluster.ts';
+
+/** The login that quorate.yaml has for ceremonies, where the cluster refuses it and it can be made anew. */
+export interface RejectedAppRole {
+  /** Kept, so that no copy of quorate.yaml has to change. */
+  readonly roleId: string;
+  readonly secretIdFile: string;
+}
+
+/**
+ * Whether the AppRole of ceremonies was deleted, or its secret id is gone. Any other login is its owner's to mend.
+ * @throws QuorateError the servers' fault when they do not answer.
+ */
+export async function findRejectedAppRole(
+  context: CommandContext,
+  { session, limited }: AdministratorSession,
+  auth: AuthSettings | undefined,
+  { mount, path }: CeremonyAppRole,
+): Promise<RejectedAppRole | undefined> {
+  if (limited || auth?.method !== 'approle' || auth.mount !== mount) return undefined;
+  const { 'role-id': roleId, 'secret-id-file': secretIdFile } = auth;
+  // A wrapped secret id opens once: to try it would use it up.
+  if (secretIdFile === undefined) return undefined;
+  try {
+    await context.login(session.peer, auth);
+    return undefined;
+  } catch (error) {
+    if (!isQuorateError(error) || !['denied', 'file-missing'].includes(error.code)) throw error;
+  }
+  const { signal, output } = context;
+  const reply = await session.inNamespace('').request('GET', `${path}/role-id`, undefined, { signal });
+  const { role_id: there } = getResponseData(reply);
+  if (reply.status === 200 && there !== roleId) {
+    output.warn('the cluster rejects the role-id in quorate.yaml. The ceremony role has this role ID:');
+    output.say(`  ${String(there)}`);
+    output.say('Put that role ID in quorate.yaml and run the command again, unless you use a custom role.');
+    return undefined;
+  }
+  output.warn('the cluster rejects the ceremony AppRole credentials in quorate.yaml; they must be replaced');
+  return { roleId, secretIdFile };
+}

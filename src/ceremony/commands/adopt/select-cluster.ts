@@ -1,0 +1,196 @@
+import { existsSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
+import { omitUndefined } from '../../../core/omit-undefined.ts';
+import { extractAddressHost, sanitiseConfigName } from '../../adopt/cluster-members.ts';
+import { fetchPeerStatuses } from '../../cluster/peer-status.ts';
+import { chooseCluster, type ClusterConfig, type Config } from '../../../config/config.ts';
+import type { KubernetesConfig } from '../../../config/kubernetes.ts';
+import type { ConfigDraft } from '../../../cli/connect-cluster/config-draft.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import type { Peer, PeerSession, SealStatus } from '../../../vault/cluster/peer.ts';
+import { getVaultVariableName, getVaultCliName } from '../../../vault/cluster/cli-name.ts';
+import { type KubernetesOptionValues, readKubernetesOptions } from './kubernetes.ts';
+
+interface AdoptTargetOptions extends KubernetesOptionValues {
+  readonly cluster?: string;
+  readonly address?: readonly string[];
+  readonly ca?: string;
+  readonly pin?: string;
+  readonly login?: string;
+}
+
+/** The cluster that is to be adopted, as far as it is known before anybody was asked. */
+export interface ClusterToAdopt {
+  readonly config: Config | undefined;
+  /** The name of one that quorate.yaml has, or that somebody chose for a new one. */
+  readonly name: string | undefined;
+  readonly existing: ClusterConfig | undefined;
+  /** How its servers are reached; the peers are those that quorate.yaml, options or the environment name. */
+  readonly described: ClusterConfig;
+  readonly unwritten: ConfigDraft;
+}
+
+/**
+ * `--address` or the Kubernetes options, else what quorate.yaml describes, else the environment's server, else what the person at the terminal says.
+ * @throws QuorateError `usage`, `cluster-unknown`, `document-invalid`.
+ */
+export async function resolveClusterToAdopt(
+  context: CommandContext,
+  values: AdoptTargetOptions,
+): Promise<ClusterToAdopt> {
+  const { cluster: name, address } = values;
+  const unwritten = await context.unwritten();
+  const config = existsSync(unwritten.file) ? await context.config() : undefined;
+  const kubernetes = await readKubernetesOptions(context, values);
+  if (config !== undefined && (address ?? kubernetes) !== undefined && name === undefined) {
+    const where = kubernetes === undefined ? 'at --address' : 'in these pods';
+    throw new QuorateError('usage', `quorate.yaml already exists, so the cluster ${where} must be named`, {
+      hint: `Name it with --cluster: ${Object.keys(config.clusters).join(', ')}, or a new name to add another one.`,
+    });
+  }
+  const listed = config !== undefined && (name === undefined || Object.hasOwn(config.clusters, name));
+  const existing = listed ? chooseCluster(config, name) : undefined;
+  const pods = kubernetes ?? existing?.cluster.kubernetes;
+  if (pods !== undefined) {
+    assertOnlyPods(values, pods, existing);
+    const described = existing?.cluster ?? unwritten.pods(pods, values.ca);
+    return { config, name: existing?.name ?? name, existing: existing?.cluster, described, unwritten };
+  }
+  const given = omitUndefined({ ca: values.ca, pin: values.pin, address });
+  const more = existing === undefined || address !== undefined ? unwritten.servers(given) : undefined;
+  if (existing !== undefined) {
+    const { cluster } = existing;
+    const fresh = (more?.peers ?? []).filter((one) => !cluster.peers.some((peer) => peer.address === one.address));
+    const described = { ...cluster, peers: [...cluster.peers, ...fresh] };
+    return { config, name: existing.name, existing: cluster, described, unwritten };
+  }
+  return { config, name, existing: undefined, described: more ?? (await askAddress(context, given)), unwritten };
+}
+
+/** @throws QuorateError `usage` for options that would be ignored, because they contradict the pods or quorate.yaml. */
+function assertOnlyPods(
+  values: AdoptTargetOptions,
+  pods: KubernetesConfig,
+  existing: { readonly name: string; readonly cluster: ClusterConfig } | undefined,
+): void {
+  if (values.address !== undefined || values.pin !== undefined) {
+    throw new QuorateError('usage', '--address and --pin do not apply to a cluster in Kubernetes', {
+      hint: 'Remove these options: kubectl finds the pods, and --ca gives their CA certificate.',
+    });
+  }
+  if (values.ca !== undefined && pods['accept-plaintext'] === true) {
+    throw new QuorateError('usage', '--ca does not apply to pods without TLS', {
+      hint: 'If the pods use TLS, remove the accept-plaintext setting.',
+    });
+  }
+  if (existing === undefined) return;
+  const locate = (one: KubernetesConfig | undefined): unknown[] => [
+    one?.context,
+    one?.namespace,
+    one?.selector,
+    one?.['accept-plaintext'] === true,
+  ];
+  if (isDeepStrictEqual(locate(pods), locate(existing.cluster.kubernetes))) return;
+  throw new QuorateError('usage', `the Kubernetes options differ from the entry of ${existing.name} in quorate.yaml`, {
+    hint: 'Remove the options, edit the entry, or give --cluster with a new name.',
+  });
+}
+
+async function askAddress(context: CommandContext, given: ClusterSelection): Promise<ClusterConfig> {
+  if (!context.prompts.interactive) {
+    throw new QuorateError('cluster-unknown', 'no cluster is specified', {
+      hint: 'Set VAULT_ADDR or BAO_ADDR, or give --address https://vault-1.example:8200, or --kube-namespace NAME.',
+    });
+  }
+  const address = await context.prompts.text(
+    'Address of a server in the cluster, such as https://vault-1.example:8200',
+  );
+  const described = address === '' ? undefined : (await context.unwritten()).servers({ ...given, address });
+  if (described === undefined) throw new QuorateError('cancelled', 'no address was given; nothing was changed');
+  return described;
+}
+
+/** The administrator's login, and what the server that took it says of the cluster. */
+export interface AdministratorSession {
+  readonly session: PeerSession;
+  /** The peers that were known before the login. In Kubernetes these are all pods. */
+  readonly peers: readonly Peer[];
+  readonly seal: SealStatus & { readonly clusterId: string };
+  /** It is the login of ceremonies, which can look at most things and set up none. */
+  readonly limited: boolean;
+}
+
+/**
+ * Logs in as people do with `bao` and `vault`, or as `--login` says. What quorate.yaml has for ceremonies is used only
+ * where there is no token at hand.
+ * @throws QuorateError `not-initialised`, `sealed`, `token-missing`, `denied`; the servers' fault when none answers.
+ */
+export async function logInAsAdministrator(
+  context: CommandContext,
+  { name, existing, described, unwritten }: ClusterToAdopt,
+  { login }: AdoptTargetOptions,
+): Promise<AdministratorSession> {
+  const cluster = await unwritten.cluster(name ?? 'new', described, login);
+  const surveys = await fetchPeerStatuses(cluster.peers, { signal: context.signal });
+  const open = surveys.find(({ state }) => state === 'active') ?? surveys.find(({ state }) => state === 'standby');
+  if (open?.seal?.clusterId === undefined) throw createNotUnsealedError(surveys);
+  const seal = { ...open.seal, clusterId: open.seal.clusterId };
+  const own = login === undefined ? ({ method: 'token' } as const) : cluster.auth;
+  const instead = existing?.auth.method === 'token' || login !== undefined ? undefined : existing?.auth;
+  try {
+    const { session } = await context.login(open.peer, own);
+    return { session, peers: cluster.peers, seal, limited: false };
+  } catch (error) {
+    if (!isQuorateError(error, 'token-missing')) throw error;
+    if (instead !== undefined) {
+      const { session } = await context.login(open.peer, instead).catch(explainRefusal);
+      return { session, peers: cluster.peers, seal, limited: true };
+    }
+    throw new QuorateError('token-missing', "adopting a cluster requires an administrator's token", {
+      hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or give --login userpass,username=NAME.`,
+    });
+  }
+}
+
+function explainRefusal(error: unknown): never {
+  if (!isQuorateError(error, 'denied')) throw error;
+  throw new QuorateError('denied', error.message, {
+    hint: `The ceremony role was deleted, or its secret ID has expired. Log in as an administrator (${getVaultCliName()} login), and run quorate adopt to create it again.`,
+  });
+}
+
+type Surveys = Awaited<ReturnType<typeof fetchPeerStatuses>>;
+
+function createNotUnsealedError(surveys: Surveys): QuorateError {
+  if (surveys.some(({ state }) => state === 'sealed')) {
+    return new QuorateError('sealed', 'the cluster is sealed', {
+      hint: `Unseal it first, with ${getVaultCliName()} operator unseal or quorate unseal. Then run this again.`,
+    });
+  }
+  if (surveys.some(({ state }) => state === 'uninitialised')) {
+    return new QuorateError('not-initialised', 'the server is not initialised', {
+      hint: 'Run `quorate ceremony new init` to create an init script, which also sets the cluster up for ceremonies.',
+    });
+  }
+  const fault = surveys.find((one) => one.fault !== undefined)?.fault;
+  const { code = 'server-unreachable', message = 'no server responds', hint } = fault ?? {};
+  return new QuorateError(code, message, omitUndefined({ hint }));
+}
+
+/** What a new cluster is called where nobody says it. */
+export function suggestClusterName(
+  { config, described }: ClusterToAdopt,
+  { clusterName, flavour }: SealStatus,
+): string {
+  // The servers make up vault-cluster-1a2b3c4d where their configuration has no cluster_name.
+  const own =
+    clusterName === undefined || clusterName.startsWith('vault-cluster-') ? '' : sanitiseConfigName(clusterName);
+  const [peer] = described.peers;
+  const wanted = own === '' ? (flavour === 'openbao' ? 'openbao' : 'vault') : own;
+  const taken = Object.hasOwn(config?.clusters ?? {}, wanted);
+  return taken
+    ? sanitiseConfigName(`${wanted}-${described.kubernetes?.namespace ?? extractAddressHost(peer?.address ?? '')}`)
+    : wanted;
+}

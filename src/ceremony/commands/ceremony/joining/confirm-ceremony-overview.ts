@@ -1,0 +1,147 @@
+import { join } from 'node:path';
+import type { CommandContext } from '../../../../cli/command-context.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { ignoreMissingFile, readTextFile, replaceFile } from '../../../../core/files/files.ts';
+import { ensurePrivateFolder } from '../../../../core/files/make-folder.ts';
+import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
+import { listScriptCustodians } from '../../../engine/load-script.ts';
+import {
+  type CeremonyInvitation,
+  deriveVerificationWords,
+  hashInvitationSessionFields,
+} from '../../../remote/invitation.ts';
+import { findRosterEntryByCustodian, formatNameList } from '../../../remote/joining/share-consent.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile } from '../../../remote/exchange-folder.ts';
+import type { Roster } from '../../../roster/schema.ts';
+import { resolveCustodianReceiptFolder } from './identify-custodian.ts';
+import { showCeremonyScript } from './show-invitation.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
+
+const ANSWERS = ['yes', 'no', 'script'];
+
+/**
+ * Shows the ceremony on one screen and has the custodian compare the words. A custodian who rejoins is not asked again.
+ * @throws QuorateError `cancelled`.
+ */
+export async function confirmCeremonySession(
+  setting: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
+  ownRoster: Roster | undefined,
+): Promise<void> {
+  const { context, participant, loaded } = setting;
+  const { output, prompts } = context;
+  const folder = resolveCustodianReceiptFolder(participant, invitation);
+  const file = join(folder, 'confirmed');
+  const digest = `${hashInvitationSessionFields(invitation)}\n`;
+  const reviewed = await findReviewedScript(context, invitation.script);
+  const isConfirmed = (await ignoreMissingFile(readTextFile(file))) === digest;
+  // A plan cannot be summarised: any line of it may be the one that matters.
+  if (!isConfirmed && reviewed === undefined && 'plan' in loaded.script) showCeremonyScript(output, invitation.script);
+  showOverview(setting, invitation, ownRoster, reviewed);
+  if (isConfirmed) {
+    output.say('You have compared these verification words before.');
+    return;
+  }
+  for (;;) {
+    const typed = await prompts.text('Does the administrator read the same words to you? (y/N, s: show the script)', {
+      expects: { answers: ANSWERS },
+      check: (text) => ANSWERS.some((one) => one.startsWith(text.trim().toLowerCase())) || 'Answer yes, no or script.',
+    });
+    if (/^y/i.test(typed)) break;
+    if (!/^s/i.test(typed)) {
+      throw new QuorateError('cancelled', 'the verification words were not confirmed; no share was sent');
+    }
+    showCeremonyScript(output, invitation.script);
+    showWords(output, invitation);
+  }
+  await ensurePrivateFolder(folder);
+  await replaceFile(file, digest);
+}
+
+function showOverview(
+  { context, participant, loaded, cluster }: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
+  ownRoster: Roster | undefined,
+  reviewed: string | undefined,
+): void {
+  const { output, cwd } = context;
+  const { paint } = output;
+  const row = (label: string, text: string, colour: (line: string) => string = String): void => {
+    for (const line of wrapWithHangingIndent(`  ${label.padEnd(10)}`, text)) output.say(colour(line));
+  };
+  const warn = (line: string): string => paint.warn(line);
+  const { script } = loaded;
+  const { administrator, namespace, rehearsal } = invitation;
+  output.say();
+  for (const line of wrapLines(`${script.title}${rehearsal ? ' (REHEARSAL)' : ''}`)) output.say(paint.strong(line));
+  output.say();
+  row('ceremony', invitation.ceremony);
+  row('you', `${participant.name}${administrator === undefined ? '' : `, invited by ${administrator}`}`);
+  const peers = formatNameList(cluster.peers.map(({ name }) => name));
+  row('cluster', `${cluster.name}${namespace === undefined ? '' : `/${namespace}`}: ${peers}, from your quorate.yaml`);
+  const custodians = listScriptCustodians(script);
+  if (custodians.length > 0) {
+    const { threshold } = script as { readonly threshold?: number };
+    row(
+      'shares',
+      `${threshold ?? '?'} of ${custodians.length}, for ${formatNameList(custodians.map(({ name }) => name))}`,
+    );
+    const changes = describeRosterChanges(loaded.script, ownRoster);
+    if (changes.length > 0) row('changes', changes.join('; '), warn);
+    else if (ownRoster !== undefined) row('changes', 'none: the custodians, keys and threshold match your roster');
+  }
+  if (reviewed === undefined) row('script', 'matches no script file beside your quorate.yaml', warn);
+  else row('script', `the same as your ${formatRelativePath(cwd, reviewed)}`);
+  showWords(output, invitation);
+}
+
+function showWords(output: CommandContext['output'], invitation: CeremonyInvitation): void {
+  output.say();
+  const words = deriveVerificationWords(invitation).join(' ');
+  for (const line of wrapWithHangingIndent(`  ${'words'.padEnd(10)}`, words)) output.say(output.paint.strong(line));
+  output.say();
+}
+
+/** Lists how the new shares differ from the custodian's own roster. A swapped key would hand a share to an attacker. */
+export function describeRosterChanges(script: object, roster: Roster | undefined): readonly string[] {
+  if (roster === undefined) return [];
+  const custodians = listScriptCustodians(script);
+  const { threshold } = script as { readonly threshold?: number };
+  const added = custodians.filter(({ name }) => findRosterEntryByCustodian(roster, name) === undefined);
+  const rekeyed = custodians.filter(({ name, pgp }) => {
+    const entry = findRosterEntryByCustodian(roster, name);
+    return entry !== undefined && entry.pgp !== pgp?.fingerprint;
+  });
+  const removed = roster.shares.filter(({ holder }) => !custodians.some(({ name }) => name === holder));
+  const describe = (label: string, names: readonly string[]): string[] =>
+    names.length === 0 ? [] : [`${label} ${formatNameList(names)}`];
+  return [
+    ...describe(
+      'new custodians:',
+      added.map(({ name }) => name),
+    ),
+    ...describe(
+      'keys that differ from your roster:',
+      rekeyed.map(({ name }) => name),
+    ),
+    ...describe(
+      'no new share for',
+      removed.map(({ holder }) => holder),
+    ),
+    ...(threshold === roster.threshold ? [] : [`the threshold was ${roster.threshold}`]),
+  ];
+}
+
+/** Finds the script among the reviewed files: beside the custodian's quorate.yaml, or in `ceremonies/` there. */
+async function findReviewedScript(context: CommandContext, script: string): Promise<string | undefined> {
+  const home = (await context.config())?.folder;
+  if (home === undefined) return undefined;
+  // Git on Windows changes the line ends.
+  const normalise = (text: string): string => text.replaceAll('\r\n', '\n');
+  for (const folder of [home, join(home, 'ceremonies')]) {
+    for (const file of await listExchangeFolderFiles(folder, '.yaml', '.yml')) {
+      if (normalise((await readExchangeFolderFile(file)) ?? '') === normalise(script)) return file;
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,289 @@
+import { join, resolve } from 'node:path';
+import { printIndented } from '../../../../cli/terminal/print-indented.ts';
+import { resolveUserEnteredPath } from '../../../../cli/terminal/shell-path.ts';
+import { rethrowUnexpected, QuorateError } from '../../../../core/errors.ts';
+import { readTextFile, replaceFile } from '../../../../core/files/files.ts';
+import { wrapWithHangingIndent, formatRelativePath, wrapLines } from '../../../../core/text-layout.ts';
+import {
+  findCustodianShare,
+  saveLastCeremonyRoster,
+  type StoredCustodianShare,
+} from '../../../custodian/share-store.ts';
+import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
+import { isCustodianInvited } from '../../../remote/joining/share-consent.ts';
+import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
+import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
+import { buildFinalStatusAcknowledgement, CeremonyKvMailbox } from '../../../remote/kv-mailbox.ts';
+import { formatReceiptPeerResponses } from '../../../remote/custodian-receipt.ts';
+import { isFinalStatusMessage, type CeremonyStatusMessage } from '../../../remote/status-message.ts';
+import { ROSTER_FILE } from '../../../roster/save.ts';
+import { renderRoster } from '../../../roster/roster.ts';
+import type { Roster } from '../../../roster/schema.ts';
+import type { ShareSource } from '../../../cli/share-sources.ts';
+import { ShareConsentPrompt } from './share-consent-prompt.ts';
+import { CustodianReceiptDelivery } from './deliver-signed-receipt.ts';
+import { CustodianShareReader } from './read-share.ts';
+import { openCustodianReceiptJournal } from './identify-custodian.ts';
+import { answerCeremonyInvitation, type CeremonyJoinContext } from './answer-invitation.ts';
+
+const POLL_INTERVAL_MS = 1000;
+const RETRY_DELAY_MS = 3000;
+/** A standby may deny a new ticket until it has caught up, and an election takes seconds. */
+const FAILURE_NOTICE_AFTER_MS = 8000;
+/** The errors that pass: a laptop wakes up, the peers elect an active node, a ticket is bound to the next step. */
+const TRANSIENT_ERROR_CODES = new Set<string>([
+  'server-unreachable',
+  'server-timeout',
+  'server-error',
+  'outcome-unknown',
+  'not-ready',
+  'leader-changed',
+  'rate-limited',
+  'sealed',
+  'denied',
+]);
+const SHARE_NOT_NEEDED_MESSAGE = 'Your share is no longer needed for this step. It was not sent.';
+
+type AnswerState = 'new' | 'agreed' | 'declined' | 'done';
+
+/** The invitation that is being answered. */
+interface Answer {
+  readonly invitation: SignedCeremonyInvitation;
+  state: AnswerState;
+  retryAt?: number;
+  lastError?: string;
+}
+
+/** `resumed`: the administrator has started another session, whose words must be compared. */
+export type CeremonyJoinSessionResult =
+  | { readonly kind: 'ended' }
+  | { readonly kind: 'resumed'; readonly next: SignedCeremonyInvitation };
+
+interface SessionOptions {
+  readonly channels: CustodianMessageChannels;
+  readonly ownRoster: Roster | undefined;
+  readonly source: ShareSource | undefined;
+}
+
+/** Answers the invitations of one confirmed session, one after the other, until the ceremony ends. */
+export class CeremonyJoinSession {
+  readonly #setting: CeremonyJoinContext;
+  readonly #channels: CustodianMessageChannels;
+  readonly #first: SignedCeremonyInvitation;
+  readonly #consent: ShareConsentPrompt;
+  readonly #shares: CustodianShareReader;
+  readonly #delivery: CustodianReceiptDelivery;
+  #current: Answer | undefined;
+  /** The invitation whose ticket opens the mailbox. */
+  #ticketOf: SignedCeremonyInvitation | undefined;
+  #failingSince: number | undefined;
+
+  constructor(
+    setting: CeremonyJoinContext,
+    first: SignedCeremonyInvitation,
+    { channels, ownRoster, source }: SessionOptions,
+  ) {
+    this.#setting = setting;
+    this.#channels = channels;
+    this.#first = first;
+    this.#consent = new ShareConsentPrompt(setting, channels, ownRoster);
+    this.#shares = new CustodianShareReader(setting.context, setting.participant, source);
+    this.#delivery = new CustodianReceiptDelivery(setting, channels);
+  }
+
+  /** @throws QuorateError `ceremony-interrupted` if the administrator stops; any error that must stop a custodian. */
+  async run(): Promise<CeremonyJoinSessionResult> {
+    const { inbox } = this.#channels;
+    try {
+      for (;;) {
+        this.#setting.context.prompts.quiet(true);
+        await this.#channels.poll();
+        await this.#delivery.advance();
+        const next = inbox.successor(this.#first);
+        if (next !== undefined) return { kind: 'resumed', next };
+        const status = inbox.status(this.#first);
+        if (status !== undefined && isFinalStatusMessage(status)) return await this.#finish(status);
+        const invitation = inbox.latest(this.#first);
+        if (inbox.isOpen(invitation)) await this.#advance(invitation);
+        await this.#openMailbox(invitation, 'if needed');
+        this.#reportMailboxFailure();
+        if ((await this.#readInput()) === 'stop') return this.#leave();
+      }
+    } finally {
+      this.#shares.wipe();
+    }
+  }
+
+  async #advance(invitation: SignedCeremonyInvitation): Promise<void> {
+    const { context } = this.#setting;
+    if (this.#current?.invitation !== invitation) {
+      this.#current = { invitation, state: 'new' };
+      const { number, title } = invitation.step;
+      context.output.say();
+      for (const line of wrapWithHangingIndent(`Step ${number}: `, title))
+        context.output.say(context.output.paint.strong(line));
+    }
+    const answer = this.#current;
+    if (answer.state === 'new') answer.state = await this.#seekConsent(invitation);
+    if (answer.state === 'agreed' && Date.now() >= (answer.retryAt ?? 0)) answer.state = await this.#respond(answer);
+  }
+
+  async #seekConsent(invitation: SignedCeremonyInvitation): Promise<AnswerState> {
+    const { context, participant } = this.#setting;
+    const { inbox } = this.#channels;
+    if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
+    if (!isCustodianInvited(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
+    const { kind } = await (await openCustodianReceiptJournal(context, participant, invitation, 'home')).read();
+    // With an answer in the journal only the receipt is sent again, and no share.
+    const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
+    if (decision === 'no') {
+      this.#say('Your share was not sent. Type "again" to be asked again, or "stop" to leave.');
+      return 'declined';
+    }
+    if (decision === 'withdrawn') return this.#skip(SHARE_NOT_NEEDED_MESSAGE);
+    await this.#openMailbox(invitation, kind === 'done' ? 'if needed' : 'now');
+    await this.#channels.poll();
+    if (inbox.isOpen(invitation)) return 'agreed';
+    return this.#skip(kind === 'nothing' ? SHARE_NOT_NEEDED_MESSAGE : 'You have answered this step before.');
+  }
+
+  async #respond(answer: Answer): Promise<AnswerState> {
+    const { context, participant } = this.#setting;
+    const { invitation } = answer;
+    const journal = await openCustodianReceiptJournal(context, participant, invitation, 'home');
+    try {
+      const receipt = await answerCeremonyInvitation(this.#setting, invitation, {
+        journal,
+        readShare: (request) => this.#shares.read(request),
+        waitForTurn: () => this.#delivery.waitForTurn(invitation),
+      });
+      if (receipt.body.give === 'proof')
+        this.#say('Your new share was decrypted successfully. It is stored, encrypted to you.');
+      else for (const line of formatReceiptPeerResponses(receipt.body)) this.#say(line);
+      await this.#delivery.start(invitation, journal.file, receipt.line);
+      return 'done';
+    } catch (error) {
+      rethrowUnexpected(error);
+      if (error instanceof StaleInvitationError) return this.#skip(SHARE_NOT_NEEDED_MESSAGE);
+      if (!TRANSIENT_ERROR_CODES.has(error.code)) throw error;
+      answer.retryAt = Date.now() + RETRY_DELAY_MS;
+      if (answer.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
+      answer.lastError = error.code;
+      return 'agreed';
+    }
+  }
+
+  #skip(reason: string): AnswerState {
+    this.#say(reason);
+    return 'done';
+  }
+
+  /** Decrypting the ticket may cost a passphrase, so with a shared folder it waits until a share is given anyway. */
+  async #openMailbox(invitation: SignedCeremonyInvitation, when: 'now' | 'if needed'): Promise<void> {
+    const { login, cluster, participant } = this.#setting;
+    if (this.#ticketOf === invitation || !login.hasEnclosedTicket(invitation)) return;
+    if (when === 'if needed' && this.#ticketOf === undefined && this.#channels.sharesFolder(invitation)) return;
+    this.#ticketOf = invitation;
+    if (when === 'if needed' && participant.keys.needsPassphrase()) {
+      this.#say(
+        'Your passphrase decrypts your ticket (Vault token), which is used to fetch the next steps. No share is sent.',
+      );
+    }
+    try {
+      const token = await login.openEnclosedTicket(invitation);
+      this.#channels.mailbox = new CeremonyKvMailbox(invitation.ceremony, cluster.peers, (peer) =>
+        Promise.resolve(peer.session(token)),
+      );
+    } catch (error) {
+      rethrowUnexpected(error);
+      if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
+      this.#say(
+        `Your ticket (Vault token) cannot be decrypted: ${error.message}. You will need later invitations as files.`,
+      );
+    }
+  }
+
+  /** Without a shared folder the custodian would otherwise wait for an invitation that cannot arrive. */
+  #reportMailboxFailure(): void {
+    const failure = this.#channels.sharesFolder(this.#first) ? undefined : this.#channels.mailbox?.failure;
+    if (failure === undefined) this.#failingSince = undefined;
+    else this.#failingSince ??= Date.now();
+    if (Date.now() - (this.#failingSince ?? Infinity) < FAILURE_NOTICE_AFTER_MS) return;
+    this.#failingSince = Infinity;
+    this.#say(
+      failure === 'denied'
+        ? 'Your ticket (Vault token) no longer works: the ceremony has ended or was stopped.'
+        : 'The cluster is sealed or unreachable, so ceremony invitations cannot be fetched automatically.',
+    );
+    this.#say(
+      'Ask the administrator for the latest invitation, and paste it or the name of its file here. Type "stop" to leave.',
+    );
+  }
+
+  async #readInput(): Promise<'stop' | undefined> {
+    const line = await this.#setting.context.prompts.pasted(POLL_INTERVAL_MS);
+    if (line === undefined) return undefined;
+    const word = line?.replaceAll('"', '').toLowerCase() ?? 'stop';
+    if (word === 'stop') return 'stop';
+    if (word === 'receipt') this.#delivery.print();
+    else if (word === 'again' && this.#current?.state === 'declined') this.#current.state = 'new';
+    else if (!(await this.#addTyped(line ?? ''))) {
+      this.#say('That is not an invitation or an invitation file. You can also type "receipt", "again" or "stop".');
+    }
+    return undefined;
+  }
+
+  /** Takes a pasted invitation, or the name of its file. */
+  async #addTyped(line: string): Promise<boolean> {
+    const { cwd, env } = this.#setting.context;
+    const file = resolveUserEnteredPath(line, cwd, env);
+    const text = file === undefined ? line : await readTextFile(resolve(cwd, file)).catch(() => '');
+    return this.#channels.inbox.add(text);
+  }
+
+  #leave(): CeremonyJoinSessionResult {
+    const { ceremony } = this.#first;
+    this.#setting.context.output.result({ ceremony, state: 'left' }, () => [
+      '',
+      'You have left the ceremony. Run the same command to rejoin it.',
+    ]);
+    return { kind: 'ended' };
+  }
+
+  async #finish({ state, roster, ceremony, session }: CeremonyStatusMessage): Promise<CeremonyJoinSessionResult> {
+    const { context, participant } = this.#setting;
+    const { home, name } = participant;
+    if (state === 'complete' && roster !== undefined) await saveLastCeremonyRoster(home, roster);
+    await this.#channels.mailbox?.submit(buildFinalStatusAcknowledgement(session.key, name));
+    if (state === 'stopped') {
+      throw new QuorateError('ceremony-interrupted', 'the administrator stopped the ceremony before it was complete', {
+        hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',
+      });
+    }
+    await this.#channels.removeUnreadFiles();
+    const live = roster === undefined ? undefined : await findCustodianShare(home, roster, name);
+    const advice =
+      roster !== undefined && live?.ceremony === ceremony
+        ? await this.#describeNewShare(live, roster)
+        : ['Nothing more is needed from you.'];
+    context.output.result({ ceremony, state }, () => ['', 'The ceremony is complete.', ...advice]);
+    return { kind: 'ended' };
+  }
+
+  /** The copy of the roster is for an emergency before the reviewed one arrives: the old roster refuses the new share. */
+  async #describeNewShare({ generation, cluster }: StoredCustodianShare, roster: Roster): Promise<readonly string[]> {
+    const { context, participant } = this.#setting;
+    const copy = join(participant.home, `${cluster.replaceAll('/', '+')}.${ROSTER_FILE}`);
+    await replaceFile(copy, renderRoster(roster));
+    return [
+      ...wrapLines(`Your live share is now generation ${generation} of ${cluster}. Back up this folder:`),
+      `  ${formatRelativePath(context.cwd, participant.home)}`,
+      ...wrapLines('Fetch the new roster when it is reviewed. Until then, an emergency unseal needs this copy of it:'),
+      `  ${formatRelativePath(context.cwd, copy)}`,
+    ];
+  }
+
+  #say(text: string): void {
+    printIndented(this.#setting.context.output, text);
+  }
+}

@@ -1,0 +1,112 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { printIndented } from '../../../../cli/terminal/print-indented.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { formatRelativePath } from '../../../../core/text-layout.ts';
+import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
+import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
+import { hashCustodianReceiptLine } from '../../../remote/custodian-receipt.ts';
+import { StaleInvitationError } from '../../../remote/joining/verify-cluster.ts';
+import {
+  MAX_SUBMISSION_TURN_WAIT_MS,
+  SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
+  buildShareSubmissionTurnRequest,
+} from '../../../remote/share-submission-queue.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
+
+const POLL_INTERVAL_MS = 400;
+/** After this long without a confirmation the custodian is asked to hand over the receipt. */
+const CONFIRMATION_TIMEOUT_MS = 20_000;
+
+interface OutgoingReceipt {
+  readonly invitation: SignedCeremonyInvitation;
+  readonly file: string;
+  readonly line: string;
+  readonly since: number;
+  isSent: boolean;
+  isSettled: boolean;
+  isHandedOver: boolean;
+}
+
+/** Sends the custodian's messages, and reports whether a receipt has arrived. A sent receipt is not a received one. */
+export class CustodianReceiptDelivery {
+  readonly #setting: CeremonyJoinContext;
+  readonly #channels: CustodianMessageChannels;
+  #outgoing: OutgoingReceipt | undefined;
+
+  constructor(setting: CeremonyJoinContext, channels: CustodianMessageChannels) {
+    this.#setting = setting;
+    this.#channels = channels;
+  }
+
+  /** Returns at once if no channel reaches the administrator. @throws StaleInvitationError if others have given enough shares. */
+  async waitForTurn(invitation: SignedCeremonyInvitation): Promise<void> {
+    const { context, participant } = this.#setting;
+    const { inbox } = this.#channels;
+    const line = buildShareSubmissionTurnRequest(invitation, participant.name);
+    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${SUBMISSION_TURN_REQUEST_FILE_SUFFIX}`, line)))
+      return;
+    const deadline = Date.now() + MAX_SUBMISSION_TURN_WAIT_MS;
+    await context.output.progress('  waiting for your turn', async () => {
+      while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {
+        await sleep(POLL_INTERVAL_MS, undefined, { signal: context.signal }).catch(() => {
+          throw new QuorateError('cancelled', 'cancelled; the share was not sent');
+        });
+        await this.#channels.poll();
+      }
+    });
+    if (!inbox.isOpen(invitation)) throw new StaleInvitationError('other custodians have submitted enough shares');
+  }
+
+  async start(invitation: SignedCeremonyInvitation, file: string, line: string): Promise<void> {
+    this.#outgoing = {
+      invitation,
+      file,
+      line,
+      since: Date.now(),
+      isSent: false,
+      isSettled: false,
+      isHandedOver: false,
+    };
+    await this.advance();
+  }
+
+  /** To be called after each poll. */
+  async advance(): Promise<void> {
+    const outgoing = this.#outgoing;
+    if (outgoing === undefined || outgoing.isSettled) return;
+    const { invitation, file, line } = outgoing;
+    const { inbox } = this.#channels;
+    const refusal = inbox.status(invitation)?.refused.find(({ digest }) => digest === hashCustodianReceiptLine(line));
+    outgoing.isSettled = true;
+    if (inbox.hasReceived(invitation, this.#setting.participant.name)) {
+      this.#say('The administrator has your receipt. Leave this window open.');
+    } else if (refusal !== undefined) {
+      this.#say(`The administrator's machine rejected your signed receipt (${refusal.code}). Call the administrator.`);
+    } else if (inbox.isOpen(invitation)) {
+      outgoing.isSettled = false;
+      outgoing.isSent ||= await this.#channels.send(invitation, file, line);
+      const isOverdue = !outgoing.isSent || Date.now() - outgoing.since > CONFIRMATION_TIMEOUT_MS;
+      if (isOverdue && !outgoing.isHandedOver) this.#askToHandOver(outgoing);
+    }
+  }
+
+  print(): void {
+    if (this.#outgoing === undefined) this.#say('You have not signed a receipt for this step yet.');
+    else this.#setting.context.output.say(`\n${this.#outgoing.line}\n`);
+  }
+
+  #askToHandOver(outgoing: OutgoingReceipt): void {
+    const { output, cwd } = this.#setting.context;
+    outgoing.isHandedOver = true;
+    const problem = outgoing.isSent
+      ? 'The administrator has not confirmed your signed receipt.'
+      : 'Your signed receipt cannot be delivered automatically.';
+    this.#say(`${problem} It contains no share. Type "receipt" to print it for a chat, or send this file:`);
+    output.say(formatRelativePath(cwd, outgoing.file));
+    this.#say('Paste the next invitation here, or the name of its file. Type "stop" when the ceremony is over.');
+  }
+
+  #say(text: string): void {
+    printIndented(this.#setting.context.output, text);
+  }
+}

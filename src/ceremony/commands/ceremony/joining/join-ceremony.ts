@@ -1,0 +1,177 @@
+import { statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { CommandContext } from '../../../../cli/command-context.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { readTextFile } from '../../../../core/files/files.ts';
+import { formatRelativePath } from '../../../../core/text-layout.ts';
+import { loadCeremonyScript } from '../../../engine/load-script.ts';
+import { type CeremonyInvitation, parseCeremonyInvitation } from '../../../remote/invitation.ts';
+import { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
+import { isSignedCeremonyInvitation, type SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
+import { type CustodianKeys, openCustodianKeys } from '../../../cli/custodian-keys.ts';
+import { revokeCeremonyToken } from '../runner.ts';
+import { loadRosters, formatClusterOrNamespaceName } from '../resolve-cluster-or-namespace.ts';
+import { CustodianAuthenticator } from './custodian-auth.ts';
+import { joinSingleCeremonyStep, type SingleCeremonyStepOptions } from './join-single-step.ts';
+import { confirmCeremonySession } from './confirm-ceremony-overview.ts';
+import { identifyCustodian, listInvitedCustodians } from './identify-custodian.ts';
+import { CeremonyJoinSession } from './custodian-session.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
+
+const POLL_INTERVAL_MS = 1000;
+
+export interface CeremonyJoinOptions extends SingleCeremonyStepOptions {
+  /** The invitation's file, or the shared folder. */
+  readonly path: string | undefined;
+  /** Whether to answer one invitation and exit. */
+  readonly once: boolean;
+  readonly as: string | undefined;
+  readonly key: string | undefined;
+  readonly ticket: string | undefined;
+}
+
+/** Takes part in a ceremony from this machine, for one invitation or until the ceremony ends. */
+export async function joinCeremony(context: CommandContext, options: CeremonyJoinOptions): Promise<void> {
+  const keys = await openCustodianKeys(context);
+  try {
+    if (keys.identity === undefined && options.key === undefined) {
+      throw new QuorateError('usage', 'this machine has no custodian key, and no SSH key was given with --key', {
+        hint: 'With your own gpg and SSH keys: quorate ceremony join INVITATION --key ~/.ssh/id_ed25519',
+      });
+    }
+    const { path } = options;
+    const isFolder = path !== undefined && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+    const channels = new CustodianMessageChannels(path === undefined ? context.cwd : isFolder ? path : dirname(path));
+    const first = isFolder ? await waitInFolder(context, channels, path, options) : await readInvitation(context, path);
+    if (options.once || !isSignedCeremonyInvitation(first) || first.task.give === 'backup-piece') {
+      await joinOneStep(context, keys, first, options);
+      return;
+    }
+    channels.inbox.addInvitation(first);
+    await channels.poll();
+    let current: SignedCeremonyInvitation | undefined = channels.inbox.successor(first) ?? channels.inbox.latest(first);
+    while (current !== undefined) current = await joinSession(context, keys, current, channels, options);
+  } finally {
+    keys.close();
+  }
+}
+
+async function joinOneStep(
+  context: CommandContext,
+  keys: CustodianKeys,
+  invitation: CeremonyInvitation,
+  options: CeremonyJoinOptions,
+): Promise<void> {
+  const { task } = invitation;
+  if (task.give !== 'backup-piece') {
+    return withJoinContext(context, keys, invitation, options, (setting) =>
+      joinSingleCeremonyStep(setting, invitation, options),
+    );
+  }
+  const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
+  const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
+  return (await import('./submit-backup-passphrase-piece.ts')).joinShareRestoreCeremony(
+    context,
+    { ...options, invitation, participant },
+    loaded,
+    task,
+  );
+}
+
+/** @returns an invitation of the session that has resumed the ceremony, if that is how this session ended. */
+async function joinSession(
+  context: CommandContext,
+  keys: CustodianKeys,
+  invitation: SignedCeremonyInvitation,
+  channels: CustodianMessageChannels,
+  options: CeremonyJoinOptions,
+): Promise<SignedCeremonyInvitation | undefined> {
+  return withJoinContext(context, keys, invitation, options, async (setting) => {
+    const { cluster, namespace } = setting.loaded.script;
+    const { roster: ownRoster } = await loadRosters(context, formatClusterOrNamespaceName(cluster, namespace));
+    assertTakesPart(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
+    context.prompts.quiet(true);
+    await confirmCeremonySession(setting, invitation, ownRoster);
+    channels.mailbox = undefined;
+    const end = await new CeremonyJoinSession(setting, invitation, {
+      channels,
+      ownRoster,
+      source: options.source,
+    }).run();
+    if (end.kind === 'ended') return undefined;
+    context.output.say();
+    context.output.say('The ceremony was resumed, with new verification words.');
+    return end.next;
+  });
+}
+
+async function withJoinContext<T>(
+  context: CommandContext,
+  keys: CustodianKeys,
+  invitation: CeremonyInvitation,
+  options: CeremonyJoinOptions,
+  work: (setting: CeremonyJoinContext) => Promise<T>,
+): Promise<T> {
+  const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
+  const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
+  const cluster = await context.cluster({ cluster: loaded.script.cluster });
+  const login = new CustodianAuthenticator(context, cluster, participant, options.ticket);
+  try {
+    return await work({ context, participant, loaded, cluster, login });
+  } finally {
+    await revokeCeremonyToken(context, login);
+  }
+}
+
+/** Without this check a mistyped name would wait through the whole ceremony. @throws QuorateError `share-owner`. */
+function assertTakesPart(
+  { participant, loaded }: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
+  holders: readonly string[],
+): void {
+  const names = new Set([...listInvitedCustodians(invitation, loaded).map(({ name }) => name), ...holders]);
+  if (names.has(participant.name)) return;
+  throw new QuorateError('share-owner', `${participant.name} is not a custodian in this ceremony`, {
+    hint: `Give your name with --as. The custodians are ${[...names].join(', ')}.`,
+  });
+}
+
+async function waitInFolder(
+  { output, prompts, cwd }: CommandContext,
+  channels: CustodianMessageChannels,
+  folder: string,
+  { once }: CeremonyJoinOptions,
+): Promise<CeremonyInvitation> {
+  if (once) {
+    throw new QuorateError('usage', 'taking part in a single ceremony step requires an invitation file, not a folder', {
+      hint: 'To wait in a folder, run at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
+    });
+  }
+  for (let polls = 0; ; polls += 1) {
+    await channels.poll();
+    const running = channels.inbox.running();
+    if (running !== undefined) return running;
+    if (polls === 0) output.say(`Waiting for an invitation in ${formatRelativePath(cwd, folder)}`);
+    const line = await prompts.pasted(POLL_INTERVAL_MS);
+    if (line === null) throw new QuorateError('cancelled', 'no ceremony invitation arrived');
+    if (line !== undefined) channels.inbox.add(line);
+  }
+}
+
+async function readInvitation(
+  { prompts, output }: CommandContext,
+  file: string | undefined,
+): Promise<CeremonyInvitation> {
+  if (file !== undefined) return parseCeremonyInvitation(await readTextFile(file));
+  if (!prompts.interactive) {
+    throw new QuorateError('terminal-needed', 'cannot prompt for a ceremony invitation without a terminal', {
+      hint: 'Pass the invitation file: quorate ceremony join INVITATION.',
+    });
+  }
+  output.say('Paste the invitation (it is not shown):');
+  for (;;) {
+    const line = await prompts.pasted(60_000);
+    if (line === null) throw new QuorateError('cancelled', 'no ceremony invitation was pasted');
+    if (line !== undefined) return parseCeremonyInvitation(line);
+  }
+}

@@ -1,0 +1,52 @@
+import { replaceFile } from '../../../../core/files/files.ts';
+import { formatRelativePath } from '../../../../core/text-layout.ts';
+import type { CeremonyInvitation } from '../../../remote/invitation.ts';
+import { createCustodianReceiptJournal } from '../../../remote/joining/custodian-receipt-journal.ts';
+import type { ShareSource } from '../../../cli/share-sources.ts';
+import { CustodianShareReader } from './read-share.ts';
+import { openCustodianReceiptJournal } from './identify-custodian.ts';
+import { showCustodianReceipt } from './show-signed-receipt.ts';
+import { confirmVerificationWords, showCeremonyInvitation } from './show-invitation.ts';
+import { answerCeremonyInvitation, type CeremonyJoinContext } from './answer-invitation.ts';
+
+export interface SingleCeremonyStepOptions {
+  readonly source?: ShareSource | undefined;
+  readonly words?: string | undefined;
+  readonly receipt?: string | undefined;
+  readonly keep?: string | undefined;
+}
+
+/** Answers one invitation and prints the receipt, which the custodian hands over. */
+export async function joinSingleCeremonyStep(
+  setting: CeremonyJoinContext,
+  invitation: CeremonyInvitation,
+  options: SingleCeremonyStepOptions,
+): Promise<void> {
+  const { context, participant } = setting;
+  const { source, receipt: file } = options;
+  const journal =
+    file === undefined
+      ? await openCustodianReceiptJournal(context, participant, invitation, 'here')
+      : createCustodianReceiptJournal(file, invitation);
+  const shares = new CustodianShareReader(context, participant);
+  try {
+    const receipt = await answerCeremonyInvitation(setting, invitation, {
+      journal,
+      async review(joining, serverState) {
+        showCeremonyInvitation(context.output, joining, serverState);
+        await confirmVerificationWords(context, invitation, options.words);
+      },
+      readShare: (request) => (source === undefined ? shares.read(request) : shares.readNamed(source, request)),
+      async onNewShare(message) {
+        const kept = options.keep ?? `${journal.file.replace(/\.receipt$/, '')}.pgp`;
+        await replaceFile(kept, message);
+        context.output.say(
+          `  your new share, encrypted to you: ${formatRelativePath(context.cwd, kept)}. Keep it safe.`,
+        );
+      },
+    });
+    showCustodianReceipt(context, journal, receipt.body, receipt.line);
+  } finally {
+    shares.wipe();
+  }
+}

@@ -1,0 +1,96 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { printIndented } from '../../../../cli/terminal/print-indented.ts';
+import { findCustodianShare } from '../../../custodian/share-store.ts';
+import type { CustodianMessageChannels } from '../../../remote/joining/message-channels.ts';
+import {
+  describeShareUse,
+  findOldShareForRejectionTest,
+  isOldShareRejectionTest,
+} from '../../../remote/joining/share-consent.ts';
+import type { SignedCeremonyInvitation } from '../../../remote/joining/invitation-inbox.ts';
+import { RETIRE_OLD_SHARES_STEP } from '../../../remote/custodian-receipt.ts';
+import type { Roster } from '../../../roster/schema.ts';
+import type { CeremonyJoinContext } from './answer-invitation.ts';
+
+const POLL_INTERVAL_MS = 1000;
+/** Input is dropped for this long after a question was withdrawn, so that its answer cannot go to the next question. */
+const WITHDRAWAL_PAUSE_MS = 2000;
+
+export type ShareConsentDecision = 'yes' | 'no' | 'withdrawn';
+
+/** Asks the custodian before each use of a share. */
+export class ShareConsentPrompt {
+  readonly #setting: CeremonyJoinContext;
+  readonly #channels: CustodianMessageChannels;
+  readonly #ownRoster: Roster | undefined;
+  /** The fingerprint of the old share whose test the custodian has agreed to. It is good for one invitation. */
+  #oldShare: string | undefined;
+
+  constructor(setting: CeremonyJoinContext, channels: CustodianMessageChannels, ownRoster: Roster | undefined) {
+    this.#setting = setting;
+    this.#channels = channels;
+    this.#ownRoster = ownRoster;
+  }
+
+  async ask(invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
+    const { loaded, participant } = this.#setting;
+    const { name, keys } = participant;
+    const use = describeShareUse(invitation);
+    if (use === undefined) {
+      this.#say('Your share is decrypted and checked on this machine. It is not sent.');
+      return 'yes';
+    }
+    const agreed = this.#oldShare;
+    this.#oldShare = undefined;
+    if (agreed !== undefined && isOldShareRejectionTest(invitation, name, agreed)) {
+      this.#say(`As you agreed, your old share will be sent to the servers, ${use}.`);
+      return 'yes';
+    }
+    const oldShare = findOldShareForRejectionTest(invitation, loaded, this.#ownRoster, name);
+    this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${use}.`);
+    if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
+    let decision: ShareConsentDecision = 'yes';
+    if (keys.needsPassphrase()) {
+      this.#say('Enter your passphrase to agree, or press Ctrl-C to refuse.');
+      await keys.unlock();
+    } else decision = await this.#confirm(oldShare === undefined ? 'Send it?' : 'Send both?', invitation);
+    if (decision === 'yes') this.#oldShare = oldShare;
+    return decision;
+  }
+
+  /** The share store decides whether the wanted share is the new one: the invitation's own words are not trusted. */
+  async #nameShare({ roster, ceremony, step }: SignedCeremonyInvitation): Promise<string> {
+    const { home, name } = this.#setting.participant;
+    if (roster === undefined) return 'share';
+    if ((await findCustodianShare(home, roster, name))?.ceremony === ceremony) return 'new share';
+    return step.id === RETIRE_OLD_SHARES_STEP ? 'old share' : 'share';
+  }
+
+  /** The question is withdrawn when other custodians have given enough shares. */
+  async #confirm(question: string, invitation: SignedCeremonyInvitation): Promise<ShareConsentDecision> {
+    const { prompts, signal } = this.#setting.context;
+    const [withdrawn, answered] = [new AbortController(), new AbortController()];
+    const watching = (async () => {
+      while (this.#channels.inbox.isOpen(invitation) && this.#channels.inbox.successor(invitation) === undefined) {
+        await sleep(POLL_INTERVAL_MS, undefined, { signal: answered.signal }).catch(() => undefined);
+        if (answered.signal.aborted) return;
+        await this.#channels.poll();
+      }
+      withdrawn.abort();
+    })();
+    try {
+      return (await prompts.confirm(question, { signal: withdrawn.signal })) ? 'yes' : 'no';
+    } catch (error) {
+      if (!withdrawn.signal.aborted || error !== withdrawn.signal.reason) throw error;
+      await sleep(WITHDRAWAL_PAUSE_MS, undefined, { signal }).catch(() => undefined);
+      return 'withdrawn';
+    } finally {
+      answered.abort();
+      await watching;
+    }
+  }
+
+  #say(text: string): void {
+    printIndented(this.#setting.context.output, text);
+  }
+}

@@ -1,0 +1,178 @@
+import { existsSync } from 'node:fs';
+import { mkdtemp, rename, rm, unlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { ensurePrivateFolder } from '../../../core/files/make-folder.ts';
+import { formatRelativePath, wrapLines } from '../../../core/text-layout.ts';
+import type { ExternalPrograms } from '../../../core/programs/external-programs.ts';
+import type { CeremonyEnvironment } from '../../engine/engine.ts';
+import { CeremonyInvitationPublisher } from '../../remote/invitation-publisher.ts';
+import type {
+  CeremonyInvitationProgress,
+  RemoteCustodians,
+  EncryptedCustodianTokens,
+} from '../../remote/remote-custodians-interface.ts';
+import { type CeremonyInvitation, deriveVerificationWords } from '../../remote/invitation.ts';
+import {
+  type CustodianReceipt,
+  RECEIPT_SIGNATURE_NAMESPACE,
+  hashCustodianReceiptLine,
+} from '../../remote/custodian-receipt.ts';
+import { createCeremonySessionSigningKey } from '../../remote/session-signing-key.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile } from '../../remote/exchange-folder.ts';
+import {
+  isShareSubmissionTurnRequest,
+  SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
+} from '../../remote/share-submission-queue.ts';
+import { ROSTER_FILE } from '../../roster/save.ts';
+import { loadRoster } from '../../roster/roster.ts';
+import { revokeManuallyIssuedCustodianTokens, revokeInvitationCustodianTokens } from './revoke-custodian-tokens.ts';
+
+/** What people type in place of a receipt. */
+const STOP_WORDS = new Set(['lost', 'stop']);
+
+interface ExchangeOptions extends Pick<CeremonyEnvironment, 'cluster' | 'login'> {
+  readonly folder: string;
+  /** Milliseconds without a receipt after which `deadline-passed` is thrown; 0: for ever. */
+  readonly longestWaitMs: number;
+}
+
+/**
+ * The administrator's end of the channels to remote custodians. Receipts come from a folder, which people may share,
+ * from the cluster's mailbox, or are pasted at this terminal.
+ */
+export class RemoteCustodianExchange implements RemoteCustodians {
+  readonly key = createCeremonySessionSigningKey();
+  tickets: EncryptedCustodianTokens | undefined;
+  readonly #broadcast: CeremonyInvitationPublisher;
+  readonly #context: CommandContext;
+  readonly #programs: ExternalPrograms;
+  readonly #options: ExchangeOptions;
+  /** Files that were read and could not be renamed. */
+  readonly #readFiles = new Set<string>();
+  /** An open `join` sends each receipt by both channels. */
+  readonly #firstChannel = new Map<string, 'folder' | 'mailbox'>();
+  #quietSince = Date.now();
+
+  private constructor(context: CommandContext, programs: ExternalPrograms, options: ExchangeOptions) {
+    this.#context = context;
+    this.#programs = programs;
+    this.#options = options;
+    this.#broadcast = new CeremonyInvitationPublisher(this.key, options);
+  }
+
+  static async open(
+    context: CommandContext,
+    programs: ExternalPrograms,
+    options: ExchangeOptions,
+  ): Promise<RemoteCustodianExchange> {
+    await ensurePrivateFolder(options.folder);
+    return new RemoteCustodianExchange(context, programs, options);
+  }
+
+  async invite(invitation: CeremonyInvitation, progress: CeremonyInvitationProgress): Promise<void> {
+    this.#quietSince = Date.now();
+    const isFirst = !this.#broadcast.hasInvited;
+    const file = await this.#broadcast.invite(invitation, progress);
+    const { output, cwd } = this.#context;
+    const row = (label: string, text: string, paint: (line: string) => string = String): void => {
+      for (const [index, line] of wrapLines(text, 66).entries()) {
+        output.say(paint(`  ${(index === 0 ? label : '').padEnd(12)}${line}`));
+      }
+    };
+    const folder = `${formatRelativePath(cwd, this.#options.folder)}/`;
+    output.say();
+    output.say(`  invitation  ${formatRelativePath(cwd, file)}`);
+    if (isFirst) {
+      row('', 'send it to each custodian, who runs on their own machine:');
+      row('', 'quorate ceremony join INVITATION');
+    } else if (this.#broadcast.isInMailbox) row('', 'each running "ceremony join" fetches it from the cluster');
+    else row('', `send it to each custodian who cannot read ${folder}`);
+    row('words', deriveVerificationWords(invitation).join(' '), (line) => output.paint.strong(line));
+    if (isFirst) {
+      row('', 'each custodian must see the same words; compare them by telephone');
+      row('receipts', `if a receipt does not arrive, put it in ${folder} or paste it here (hidden)`);
+      row('', 'type "stop" if no more receipts will arrive');
+    }
+    output.say();
+  }
+
+  report(progress: CeremonyInvitationProgress): Promise<void> {
+    return this.#broadcast.report(progress);
+  }
+
+  async next(wait: number): Promise<string | undefined | null> {
+    const { longestWaitMs } = this.#options;
+    const found = (await this.#nextFile()) ?? (await this.#nextInMailbox());
+    const line = found ?? (await this.#context.prompts.pasted(wait));
+    if (line !== undefined) this.#quietSince = Date.now();
+    if (found !== undefined) return found;
+    if (longestWaitMs > 0 && Date.now() - this.#quietSince > longestWaitMs) {
+      throw new QuorateError('deadline-passed', 'timed out waiting for a signed receipt from a remote custodian', {
+        hint: 'Resume the ceremony when the custodians are available. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
+      });
+    }
+    if (line === undefined || line === null) return line;
+    return STOP_WORDS.has(line.trim().replaceAll('"', '').toLowerCase()) ? null : line;
+  }
+
+  async signer({ bytes, signature }: CustodianReceipt): Promise<string | undefined> {
+    const place = await mkdtemp(join(tmpdir(), 'quorate-receipt-'));
+    try {
+      const file = join(place, 'receipt.sig');
+      await writeFile(file, signature, { mode: 0o600 });
+      const request = { namespace: RECEIPT_SIGNATURE_NAMESPACE, signature: file, bytes, signal: this.#context.signal };
+      const found = await this.#programs.sshKeygen.check(request);
+      return found.ok ? found.key : undefined;
+    } finally {
+      await rm(place, { recursive: true, force: true });
+    }
+  }
+
+  /**
+   * Tells the custodians how the ceremony has ended, and revokes their tickets.
+   * @param folder the ceremony's.
+   */
+  async close(folder: string, state: 'complete' | 'stopped'): Promise<void> {
+    const { output, signal } = this.#context;
+    const rosterFile = join(folder, ROSTER_FILE);
+    const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
+    await this.#broadcast.close(state, roster);
+    await revokeInvitationCustodianTokens({ output }, this.#options, folder);
+    // Tickets that were issued by hand are meant to last until a stopped ceremony is resumed.
+    if (state === 'complete')
+      await revokeManuallyIssuedCustodianTokens({ output }, { ...this.#options, signal }, folder);
+  }
+
+  /** A receipt that was read is set aside, so that neither this session nor another ceremony meets it again. */
+  async #nextFile(): Promise<string | undefined> {
+    for (const path of await listExchangeFolderFiles(
+      this.#options.folder,
+      '.receipt',
+      SUBMISSION_TURN_REQUEST_FILE_SUFFIX,
+    )) {
+      const text = this.#readFiles.has(path) ? undefined : await readExchangeFolderFile(path);
+      if (text === undefined) continue;
+      await (isShareSubmissionTurnRequest(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() =>
+        this.#readFiles.add(path),
+      );
+      if (this.#isFirstChannel(text, 'folder')) return text;
+    }
+    return undefined;
+  }
+
+  async #nextInMailbox(): Promise<string | undefined> {
+    for (;;) {
+      const line = await this.#broadcast.nextReceipt();
+      if (line === undefined || this.#isFirstChannel(line, 'mailbox')) return line;
+    }
+  }
+
+  #isFirstChannel(line: string, channel: 'folder' | 'mailbox'): boolean {
+    const digest = hashCustodianReceiptLine(line);
+    if (!this.#firstChannel.has(digest)) this.#firstChannel.set(digest, channel);
+    return this.#firstChannel.get(digest) === channel;
+  }
+}

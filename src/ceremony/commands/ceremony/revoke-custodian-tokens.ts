@@ -1,0 +1,85 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { listSentCeremonyInvitations } from '../../remote/sent-invitations.ts';
+import { requiresCustodianTokens } from '../../remote/create-invitation.ts';
+import {
+  revokeCustodianTokensByAccessor,
+  listCustodianTokenAccessors,
+} from '../../remote/automatic-custodian-tokens.ts';
+import { CUSTODIAN_TOKEN_TTL_SECONDS } from '../../remote/custodian-token-role.ts';
+import { deleteCustodianTokenPolicyAndRoles, createCustodianTokenIssuer } from '../../remote/custodian-tokens.ts';
+import type { CeremonyEnvironment } from '../../engine/engine.ts';
+import { requireClusterLeader, withPeerSession } from '../../cluster/active-node.ts';
+import { RECORD_FILE } from '../../record/folder.ts';
+import { readRecord } from '../../record/read.ts';
+import { upgradeLegacyLine } from '../../record/legacy-events.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { rethrowUnexpected, isQuorateError } from '../../../core/errors.ts';
+
+/** Ends the tickets of a ceremony that is complete, where it had any; says so when it could not. */
+export async function revokeManuallyIssuedCustodianTokens(
+  { output }: Pick<CommandContext, 'output'>,
+  setting: Pick<CeremonyEnvironment, 'cluster' | 'login' | 'signal'>,
+  folder: string,
+): Promise<void> {
+  const { lines } = await readRecord(join(folder, RECORD_FILE));
+  const opened = lines[0];
+  if (opened?.event !== 'ceremony.opened' || !listSentCeremonyInvitations(lines).some(requiresCustodianTokens)) return;
+  const had = lines.some((line) => upgradeLegacyLine(line).event === 'tickets.bound');
+  try {
+    const { home = '' } = setting.cluster;
+    // A ceremony may have left its namespace sealed.
+    const ended = await withPeerSession(setting, await requireClusterLeader(setting), (session) =>
+      deleteCustodianTokenPolicyAndRoles(createCustodianTokenIssuer(session.inNamespace(home), folder), opened.id),
+    );
+    if (ended) output.say("This ceremony's tickets (custodians' Vault tokens) are revoked.");
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    if (!had) return;
+    output.say(
+      `This ceremony's tickets (custodians' Vault tokens) could not be revoked: ${error.message}. They will expire automatically.`,
+    );
+  }
+}
+
+/** Revokes the tickets in a ceremony's invitations. It only warns, so that it never hides the ceremony's own result. */
+export async function revokeInvitationCustodianTokens(
+  { output }: Pick<CommandContext, 'output'>,
+  setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
+  folder: string,
+): Promise<void> {
+  const record = join(folder, RECORD_FILE);
+  if (!existsSync(record)) return;
+  try {
+    const accessors = listCustodianTokenAccessors((await readRecord(record)).lines);
+    const left = await revokeAtAnyPeer(setting, accessors);
+    if (left.length > 0) {
+      const hours = CUSTODIAN_TOKEN_TTL_SECONDS / 3600;
+      output.warn(
+        `these tickets (custodians' Vault tokens) may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`,
+      );
+    } else if (accessors.length > 0) output.say("The custodians' tickets (Vault tokens) are revoked.");
+  } catch (error) {
+    rethrowUnexpected(error);
+    output.warn(`the custodians' tickets (Vault tokens) may stay valid until they expire: ${error.message}`);
+  }
+}
+
+/** Does not wait for an election: after an interruption the command should exit soon. */
+async function revokeAtAnyPeer(
+  setting: Pick<CeremonyEnvironment, 'cluster' | 'login'>,
+  accessors: readonly string[],
+): Promise<readonly string[]> {
+  let left = accessors;
+  for (const peer of setting.cluster.peers) {
+    if (left.length === 0) break;
+    const remaining = left;
+    left = await withPeerSession(setting, peer, (session) => revokeCustodianTokensByAccessor(session, remaining)).catch(
+      (error: unknown) => {
+        rethrowUnexpected(error);
+        return remaining;
+      },
+    );
+  }
+  return left;
+}

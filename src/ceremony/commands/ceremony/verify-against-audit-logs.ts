@@ -1,0 +1,45 @@
+import { dirname, resolve } from 'node:path';
+import type { ClusterSelection } from '../../../cli/connect-cluster.ts';
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { logInToCluster } from '../../../cli/log-in.ts';
+import { openAuditLogArguments } from '../../../vault/audit/read.ts';
+import { RecordedCeremonies } from '../../record/audit/recorded-ceremonies.ts';
+import { type AuditVerificationResult, verifyAgainstAuditLogs } from '../../record/audit/verify.ts';
+import type { RecordLocation } from '../../record/folder.ts';
+import { readRecord } from '../../record/read.ts';
+import { fetchAuditHashes } from '../../../vault/audit/hmacs.ts';
+
+/**
+ * Compares a record with audit logs. The records beside it may explain what else is in them. Where a cluster or a login is
+ * named, it is asked for what the record does not say.
+ * @throws QuorateError as `verifyAgainstAuditLogs`, and as `logInToCluster`.
+ */
+export async function verifyRecordAgainstAuditLogs(
+  context: CommandContext,
+  choice: ClusterSelection,
+  { folder, record }: RecordLocation,
+  logs: readonly string[],
+): Promise<AuditVerificationResult> {
+  const { signal, output } = context;
+  const { lines } = await readRecord(record);
+  const asks = [choice.cluster, choice.address, choice.login, choice.peer].some((one) => one !== undefined);
+  const login = asks ? await logInToCluster(context, choice, { unchecked: false }) : undefined;
+  try {
+    return await output.progress('reading the audit logs', () =>
+      verifyAgainstAuditLogs({
+        lines,
+        logs: openAuditLogArguments(logs, context),
+        others: async () => {
+          const beside = new RecordedCeremonies(dirname(resolve(folder)));
+          await beside.refresh();
+          const [own] = lines;
+          return beside.all().filter(({ id }) => own?.event !== 'ceremony.opened' || id !== own.id);
+        },
+        signal,
+        ...(login === undefined ? {} : { ask: (text: string) => fetchAuditHashes(login.session, text) }),
+      }),
+    );
+  } finally {
+    login?.session.close();
+  }
+}

@@ -1,0 +1,207 @@
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { performManualStep, recordAndShowNote } from '../../engine/manual-steps.ts';
+import { promptUntilManualStepVerified } from '../../cluster/manual-restart.ts';
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { requireActivePeer } from '../../cluster/active-node.ts';
+import { filterRecordLines } from '../../record/events.ts';
+import { waitForSnapshotApplied } from '../../snapshot/wait-for-restore.ts';
+import {
+  type PreRestoreInitialisation,
+  type PreRestoreInitKeys,
+  choosePreRestoreShareCount,
+} from '../../snapshot/init-before-restore.ts';
+import { FORCE_RESTORE_PATH, uploadSnapshot, didUploadTimeOut } from '../../snapshot/upload.ts';
+import { type PeerStatus, fetchClusterStatus, fetchPeerStatus, fetchPeerStatuses } from '../../cluster/peer-status.ts';
+import {
+  selectRestorePeer,
+  isSnapshotRestored,
+  recordRestoreResult,
+  type SnapshotRestorePlan,
+  type SnapshotToRestore,
+} from './snapshot-restore-plan.ts';
+import { pollUntil } from '../../../core/retry.ts';
+
+const OLD_DATA_FIELD = 'where the old data folders are';
+
+/** How often a snapshot is sent to a peer that took it and then did not apply it. */
+const MAX_UPLOADS = 3;
+const REQUEST_TIMEOUT_MS = 5000;
+/** `retry_join` tries every 2 s. */
+const SELF_JOIN_MS = 6000;
+const POLL_INTERVAL_MS = 500;
+
+/** People lay the old data aside and start one peer with none; quorate sees that it is so. */
+export function startEmptyPeerStep(plan: SnapshotRestorePlan): CeremonyStep {
+  return {
+    id: 'empty',
+    title: 'stop the peers that have data, set their data aside, and start one peer with an empty data folder',
+    who: 'administrator',
+    done: async (run) => {
+      if (isSnapshotRestored(run)) return true;
+      return (await whyNotEmpty(run, plan)) === undefined;
+    },
+    async run(run) {
+      const peer = selectRestorePeer(run, plan);
+      const source = await plan.source(run);
+      if (plan.allowsNewServers && (await whyNotEmpty(run, plan)) === undefined) return recordEmpty(run, peer);
+      if (!run.events.some((one) => one.event === 'people' && Object.hasOwn(one.fields, OLD_DATA_FIELD))) {
+        const say =
+          'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +
+          'copy of what was written since the snapshot.';
+        await performManualStep(run, say, { fields: [OLD_DATA_FIELD], task: { action: 'set-data-aside' } });
+      }
+      if (filterRecordLines(run.events, 'request').some(({ request }) => request === 'PUT sys/init')) {
+        run.people.say(`  ${peer.name} holds only temporary data from the interrupted attempt, which can be deleted.`);
+      }
+      await promptUntilManualStepVerified(run, {
+        say:
+          `Start the server of ${peer.name}, and no other, with a new empty data folder. In the listener of its ` +
+          `configuration, set http_read_timeout = "1h": by default, an upload of more than 30 s is cut off, and the ` +
+          `snapshot's size is ${sizeOf(source)}.`,
+        task: { action: 'start-empty', peer: peer.name },
+        why: () => whyNotEmpty(run, plan),
+      });
+      await recordEmpty(run, peer);
+    },
+  };
+}
+
+function recordEmpty(run: CeremonyContext, { name }: Peer): Promise<void> {
+  const finding = `${name} is not initialised, and no other reachable peer has data`;
+  return run.record({ event: 'check', code: 'empty', ok: true, finding });
+}
+
+function sizeOf({ size }: SnapshotToRestore): string {
+  return size < 1e6 ? 'less than 1 MB' : `${Math.round(size / 1e6)} MB`;
+}
+
+/** What is still in the way of an empty cluster of one peer. */
+async function whyNotEmpty(run: CeremonyContext, plan: SnapshotRestorePlan): Promise<string | undefined> {
+  const peer = selectRestorePeer(run, plan);
+  const { opensItself } = await plan.source(run);
+  const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
+  const surveys = await fetchClusterStatus(run, REQUEST_TIMEOUT_MS);
+  const others = surveys.filter((one) => one.peer !== peer && !harmless.includes(one.state));
+  if (others.length > 0) return `${others.map((one) => one.peer.name).join(', ')} is still running`;
+  const own = surveys.find((one) => one.peer === peer);
+  if (own?.state === 'uninitialised') {
+    const wanted = opensItself ? 'auto-unseal' : 'shamir';
+    return (own.seal?.type !== 'shamir') === opensItself
+      ? undefined
+      : `${peer.name} has a different seal type than the snapshot (${wanted})`;
+  }
+  return own?.state === 'unreachable'
+    ? `${peer.name} is unreachable`
+    : `${peer.name} is initialised (${own?.state ?? 'unknown'}): its data folder was not empty`;
+}
+
+/** A cluster that lives for some seconds, so that it can be told to become the old one. */
+export function initialiseEmptyPeerStep(
+  plan: SnapshotRestorePlan,
+  throwaway: PreRestoreInitialisation,
+  check?: (run: CeremonyContext) => Promise<void>,
+): CeremonyStep {
+  return {
+    id: 'initialise',
+    title: 'initialise the empty peer with a temporary key, which is never shown and which the restore replaces',
+    who: 'administrator',
+    done: isSnapshotRestored,
+    async run(run) {
+      const peer = selectRestorePeer(run, plan);
+      const { opensItself, quorum } = await plan.source(run);
+      await check?.(run);
+      const size = choosePreRestoreShareCount(quorum);
+      await throwaway.initialise(run, peer, { size, opensItself });
+      const facts = { status: 200, shares: size };
+      await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
+      if (opensItself) await assertAlone(run, peer);
+    },
+  };
+}
+
+/**
+ * With auto-unseal, empty peers that have `retry_join` join the throwaway cluster by themselves. A restore into such a
+ * cluster left peers behind that never caught up, voters too (OpenBao 2.7.2, Vault 2.0.1).
+ * @throws QuorateError `not-ready`.
+ */
+async function assertAlone(run: CeremonyContext, peer: Peer): Promise<void> {
+  const others = run.cluster.peers.filter((one) => one !== peer);
+  const listAnswering = async (): Promise<readonly PeerStatus[]> => {
+    const surveys = await fetchPeerStatuses(others, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+    return surveys.filter(({ state }) => state !== 'unreachable');
+  };
+  const isSettled = (surveys: readonly PeerStatus[]): boolean => surveys.length === 0 || surveys.some(hasData);
+  const polling = { timeoutMs: SELF_JOIN_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+  const joined = (await pollUntil(listAnswering, isSettled, polling)).find(hasData);
+  if (joined === undefined) return;
+  throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} by itself, before the restore`, {
+    hint: `Nothing is lost. With auto-unseal and retry_join, only ${peer.name} may run at first. Stop all servers, empty their data folders, start ${peer.name}, and resume the ceremony.`,
+  });
+}
+
+const hasData = ({ state }: PeerStatus): boolean => state !== 'uninitialised';
+
+/** The snapshot replaces everything that the peer holds, its seal too. */
+export function forceRestoreStep(plan: SnapshotRestorePlan, throwaway: PreRestoreInitialisation): CeremonyStep {
+  return {
+    id: 'restore',
+    title: 'force-restore the snapshot on the peer, which restores its data, tokens and keys',
+    who: 'administrator',
+    done: isSnapshotRestored,
+    async run(run) {
+      const { held } = throwaway;
+      if (held === undefined)
+        throw new QuorateError('bug', 'no empty peer has been initialised to receive the snapshot');
+      try {
+        const peer = selectRestorePeer(run, plan);
+        const source = await plan.source(run);
+        for (let tries = 1; ; tries += 1) {
+          await send(run, peer, source, held);
+          const title = `waiting until ${peer.name} has applied the snapshot: do not restart it yet`;
+          if (await run.people.progress(title, () => waitForSnapshotApplied(run, peer, held))) break;
+          const finding = `${peer.name} accepted the snapshot but did not apply it: it was restarted too early, or its log shows the reason`;
+          await recordAndShowNote(run, finding);
+          if (tries === MAX_UPLOADS) {
+            throw new QuorateError('not-ready', `${peer.name} has not applied the snapshot`, {
+              hint: "Check the peer's log and free disk space. Then resume the ceremony, which starts again with an empty data folder.",
+            });
+          }
+          await requireActivePeer({ cluster: { name: run.cluster.name, peers: [peer] }, signal: run.signal });
+        }
+        await recordRestoreResult(run, true, `${peer.name} has applied the snapshot of ${source.taken}`);
+      } finally {
+        throwaway.close();
+      }
+    },
+  };
+}
+
+async function send(
+  run: CeremonyContext,
+  peer: Peer,
+  source: SnapshotToRestore,
+  { session }: PreRestoreInitKeys,
+): Promise<void> {
+  const start = Date.now();
+  await run.people.progress(`sending the snapshot to ${peer.name}`, () =>
+    uploadSnapshot(run, session, FORCE_RESTORE_PATH, source).catch(async (error: unknown) => {
+      throw await uploadFailedError(run, peer, error, Date.now() - start);
+    }),
+  );
+  const { digest, size } = source;
+  const request = `POST ${FORCE_RESTORE_PATH}`;
+  await run.record({ event: 'request', peer: peer.name, request, expected: { digest }, actual: { digest, size } });
+}
+
+/** Whatever the server made of it: nothing that anybody needs is on that peer. */
+async function uploadFailedError(run: CeremonyContext, peer: Peer, error: unknown, lasted: number): Promise<unknown> {
+  if (!isQuorateError(error) || ['cancelled', 'bug', 'record-invalid'].includes(error.code)) return error;
+  const { state } = await fetchPeerStatus(peer, { signal: run.signal });
+  const again = `resume the ceremony, which starts again with an empty data folder on ${peer.name}.`;
+  return new QuorateError(error.code, `${error.message}; the peer is ${state}`.slice(0, 390), {
+    hint: didUploadTimeOut(error, lasted)
+      ? `The upload took longer than the listener's http_read_timeout (30s by default). Set http_read_timeout = "1h" in the listener of ${peer.name}, and ${again}`
+      : `Nothing is lost: ${again}`,
+  });
+}

@@ -1,0 +1,22 @@
+import type { CeremonyContext, CeremonyStep } from '../../engine/ceremony-kind.ts';
+import { PreRestoreInitialisation } from '../../snapshot/init-before-restore.ts';
+import { startEmptyPeerStep, initialiseEmptyPeerStep, forceRestoreStep } from './restore-to-empty-peer.ts';
+import type { SnapshotRestorePlan } from './snapshot-restore-plan.ts';
+import { verifyClusterIdStep, restartRestoredPeerStep, unsealRestoredPeerStep } from './restart-and-unseal.ts';
+
+/**
+ * Returns the steps that restore a snapshot into one empty peer, and unseal it.
+ * @param check runs before the peer is initialised, and may refuse.
+ */
+export function restoreToEmptyPeerSteps(
+  plan: SnapshotRestorePlan,
+  check?: (run: CeremonyContext) => Promise<void>,
+): readonly CeremonyStep[] {
+  const throwaway = new PreRestoreInitialisation();
+  const load = [
+    startEmptyPeerStep(plan),
+    initialiseEmptyPeerStep(plan, throwaway, check),
+    forceRestoreStep(plan, throwaway),
+  ];
+  return [...load, restartRestoredPeerStep(plan, load), unsealRestoredPeerStep(plan), verifyClusterIdStep(plan)];
+}

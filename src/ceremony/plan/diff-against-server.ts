@@ -1,0 +1,157 @@
+import { diffLines, matchesServerField } from '../../core/documents/diff.ts';
+import { isQuorateError } from '../../core/errors.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { flattenMountConfig, readBackApiPath } from './script-api-writes.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
+import { summarisePemCertificates } from './summarise-certificates.ts';
+import { findMissingPlanPrerequisite } from './action-prerequisites.ts';
+import { type RootTokenPlanAction, formatPlanActionTitle, type RootTokenPlan } from './root-token-plan-schema.ts';
+import { type PreflightFinding, passedCheck } from '../preflight/findings.ts';
+
+const MAX_LINE_CHARS = 200;
+const MAX_DIFF_LINES = 80;
+
+type PathState =
+  | { readonly kind: 'there'; readonly fields: Readonly<Record<string, unknown>> }
+  | { readonly kind: 'absent' | 'unreadable' };
+
+/**
+ * The plan against the live server, as findings that people read before anybody gives a share; also `check --live`
+ * shows them. It changes nothing. What the ceremony login may not read is said to be `not readable before`.
+ * @param isDone of actions that are over: the server need not be as they wanted it.
+ */
+export async function diffPlanAgainstServer(
+  session: PeerSession,
+  plan: RootTokenPlan,
+  isDone: (index: number) => boolean = () => false,
+): Promise<readonly PreflightFinding[]> {
+  const findings: PreflightFinding[] = [];
+  for (const [index, one] of plan.entries()) {
+    if (isDone(index)) {
+      findings.push(passedCheck('plan', printable(`${formatPlanActionTitle(one, index)}: already applied`)));
+      continue;
+    }
+    const there = await readPathState(session, one);
+    const written = plan.slice(0, index).some(({ action, path }) => action === 'write' && path === one.path);
+    const missing =
+      (await findMissingPlanPrerequisite(session, plan, index)) ?? (written ? undefined : contradiction(one, there));
+    const ok = missing === undefined;
+    const [said = '', ...lines] = describe(one, there);
+    const head = missing ?? said;
+    const title = `${formatPlanActionTitle(one, index)}: ${head}`;
+    findings.push({
+      code: 'plan',
+      severity: ok ? 'ok' : 'error',
+      message: printable(title),
+      ...(ok
+        ? {}
+        : {
+            fix: 'This action of the plan would fail after the shares were submitted. Correct the plan or the server.',
+          }),
+    });
+    for (const line of lines) findings.push(passedCheck('plan', printable(`    ${line}`)));
+  }
+  return findings;
+}
+
+/** Why an action must fail, by what is there now. */
+function contradiction(one: RootTokenPlanAction, there: PathState): string | undefined {
+  if (one.action === 'read' && one.expect !== undefined) {
+    if (there.kind === 'absent') return 'expected, but does not exist';
+    if (there.kind === 'there' && !hasExpectedFields(one.expect, there.fields)) return 'exists, but not as expected';
+  }
+  const enables = one.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(one.path);
+  if (!enables || there.kind !== 'there') return undefined;
+  const different = Object.entries(one.data).flatMap(([key, value]) =>
+    key in there.fields && !matchesServerField(key, value, there.fields) ? [key] : [],
+  );
+  return different.length === 0
+    ? undefined
+    : `already enabled with a different ${different.join(', ')}: the path is in use`;
+}
+
+/** Whether what was expected is there; more may be. */
+export function hasExpectedFields(
+  expected: Readonly<Record<string, unknown>>,
+  fields: Readonly<Record<string, unknown>>,
+): boolean {
+  return Object.entries(expected).every(([key, value]) => key in fields && matchesServerField(key, value, fields));
+}
+
+async function readPathState(session: PeerSession, { path }: RootTokenPlanAction): Promise<PathState> {
+  try {
+    const found = await readBackApiPath(session, path);
+    if (found === null || found === undefined) return { kind: 'absent' };
+    if (typeof found !== 'object' || Array.isArray(found)) return { kind: 'unreadable' };
+    return { kind: 'there', fields: flattenMountConfig(found as Readonly<Record<string, unknown>>) };
+  } catch (error) {
+    if (isQuorateError(error, 'denied') || isQuorateError(error, 'server-error')) return { kind: 'unreadable' };
+    throw error;
+  }
+}
+
+function describe(one: RootTokenPlanAction, there: PathState): readonly string[] {
+  const state =
+    there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
+  if (one.action === 'delete') return [there.kind === 'there' ? 'exists, will be deleted' : state];
+  if (one.action === 'read') {
+    if (there.kind !== 'there') return [state];
+    if (one.expect === undefined) return [`exists (${Object.keys(there.fields).sort().join(', ')})`];
+    return [hasExpectedFields(one.expect, there.fields) ? 'exists, as expected' : 'exists, but not as expected'];
+  }
+  if (there.kind !== 'there') {
+    const all = Object.entries(one.data).flatMap(([key, value]) => asAdded(key, value));
+    return [there.kind === 'absent' ? 'new' : state, ...capped(all)];
+  }
+  const different = Object.entries(one.data).filter(([key, value]) => !matchesServerField(key, value, there.fields));
+  if (different.length === 0) return ['no change'];
+  const may = showsValues(one.path);
+  return [
+    `changes ${different.map(([key]) => key).join(', ')}`,
+    ...capped(different.flatMap(([key, value]) => asChanged(key, value, there.fields, may))),
+  ];
+}
+
+function asChanged(
+  key: string,
+  value: unknown,
+  fields: Readonly<Record<string, unknown>>,
+  mayShow: boolean,
+): readonly string[] {
+  if (!(key in fields)) return asAdded(key, value);
+  if (!mayShow) return [`- ${key}: (current value not shown)`, ...asAdded(key, value)];
+  const before = text(fields[key]);
+  const after = text(value);
+  if (!before.includes('\n') && !after.includes('\n')) return [`- ${key}: ${before}`, `+ ${key}: ${after}`];
+  return diffLines(before, after);
+}
+
+function asAdded(key: string, value: unknown): readonly string[] {
+  const [first = '', ...rest] = text(value).trimEnd().split('\n');
+  return rest.length === 0 ? [`+ ${key}: ${first}`] : [`+ ${key}:`, ...[first, ...rest].map((line) => `+   ${line}`)];
+}
+
+/** What secret engines hold is nobody's to see here; the server's own settings are no secrets. */
+function showsValues(path: string): boolean {
+  return /^(sys|auth|identity)\//.test(path);
+}
+
+function text(value: unknown): string {
+  return typeof value === 'string' ? summarisePemCertificates(value) : JSON.stringify(value);
+}
+
+function capped(lines: readonly string[]): readonly string[] {
+  if (lines.length <= MAX_DIFF_LINES) return lines;
+  return [...lines.slice(0, MAX_DIFF_LINES), `... and ${lines.length - MAX_DIFF_LINES} more lines`];
+}
+
+/** One line that a record takes and that drives no terminal. */
+function printable(line: string): string {
+  const clean = line.replaceAll(/[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]+/gu, ' ');
+  if (mayContainSecret(clean))
+    return `${clean.slice(0, 6).trimEnd()} [a line that looks like a secret is not shown]`.replace(
+      /^\s*(?=\[)/,
+      '    ',
+    );
+  return clean.length > MAX_LINE_CHARS ? `${clean.slice(0, MAX_LINE_CHARS - 1)}…` : clean;
+}

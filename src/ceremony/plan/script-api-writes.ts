@@ -1,0 +1,122 @@
+import * as v from 'valibot';
+import { matchesServerField } from '../../core/documents/diff.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { readPath } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { mayContainSecret } from '../../core/secret-detection.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
+import { waitUntilChangeVisible } from '../../vault/setup/wait-until-visible.ts';
+
+/** One reviewed write to the server's API. */
+export const apiWriteSchema = v.strictObject({
+  path: v.pipe(
+    v.string(),
+    v.maxLength(300),
+    v.regex(/^[A-Za-z0-9_.~@+-]+(\/[A-Za-z0-9_.~@+-]+)*$/, 'an API path without /v1/, such as sys/policies/acl/NAME'),
+    v.check(
+      (path) => !path.split('/').some((part) => part === '.' || part === '..'),
+      'a path without . or .. segments',
+    ),
+    // As the record will name it: found out after the write, it would be too late.
+    v.check((path) => !mayContainSecret(`POST ${path}`), 'this path looks like a share or a token'),
+  ),
+  data: v.optional(v.record(v.string(), v.unknown()), {}),
+});
+
+export type ApiWrite = v.InferOutput<typeof apiWriteSchema>;
+
+/**
+ * Applies reviewed writes one after another and reads each back. A write whose effect is there already is left out,
+ * so that a resumed ceremony does not fail on "path is already in use". What this ceremony has written and somebody
+ * has changed since, to mend what stopped it, stays as it is once that was confirmed; the record says so.
+ * @throws QuorateError `server-error`, `denied`; `server-response` when what is read back is not what was written;
+ *   `outcome-unknown` when it is still what was there before.
+ */
+export async function applyScriptApiWrites(
+  run: CeremonyContext,
+  session: PeerSession,
+  writes: readonly ApiWrite[],
+): Promise<void> {
+  for (const { path, data } of writes) {
+    const before = await findDifferingFields(session, path, data);
+    if (before === 'none') {
+      await run.record({ event: 'note', text: `POST ${path}: skipped, the server already matches the script` });
+      continue;
+    }
+    if (before !== 'unreadable' && wasWritten(run, path) && (await confirmKeepManualFix(run, path, before))) continue;
+    await session.write(path, data, { signal: run.signal });
+    await run.record({
+      event: 'write',
+      peer: session.peer.name,
+      request: `POST ${path}`,
+      fields: Object.keys(data).sort(),
+      status: 200,
+    });
+    const look = (): Promise<string> => findDifferingFields(session, path, data);
+    // What could not be read before may be a thing that was not there.
+    const isOld = (now: string): boolean => now === before && now !== 'unreadable';
+    const after = await waitUntilChangeVisible(path, look, isOld, { signal: run.signal });
+    if (after !== 'none' && after !== 'unreadable') {
+      throw new QuorateError('server-response', `${path} differs from what was just written, in: ${after}`, {
+        hint: 'Correct the value on the server, resume the ceremony, and confirm that your correction is kept.',
+      });
+    }
+  }
+}
+
+function wasWritten(run: CeremonyContext, path: string): boolean {
+  return run.events.some((one) => one.event === 'write' && one.request === `POST ${path}`);
+}
+
+async function confirmKeepManualFix(run: CeremonyContext, path: string, fields: string): Promise<boolean> {
+  const happened = `${path} has changed since the script wrote it: ${fields}`.slice(0, 390);
+  run.people.say(`${happened}.`);
+  if (!(await run.people.acceptException("Keep the server's current values, and skip this write.", 'fixed'))) {
+    return false;
+  }
+  await run.record({
+    event: 'exception',
+    expected: 'the server matches what the script wrote',
+    happened,
+    decision: "kept the server's values after a typed confirmation",
+    by: 'administrator',
+  });
+  return true;
+}
+
+/**
+ * The names of fields that differ between `data` and what the server has at `path`; `none`; or `unreadable` for a path
+ * that cannot be read. Fields that the server does not give back (a password) count as different only when nothing
+ * else can be compared.
+ */
+async function findDifferingFields(
+  session: PeerSession,
+  path: string,
+  data: Readonly<Record<string, unknown>>,
+): Promise<string> {
+  const found = await readBackApiPath(session, path).catch((error: unknown) => {
+    if (isQuorateError(error, 'server-error') || isQuorateError(error, 'denied')) return undefined;
+    throw error;
+  });
+  if (!isRecord(found)) return 'unreadable';
+  const there = flattenMountConfig(found);
+  const comparable = Object.entries(data).filter(([key]) => key in there);
+  if (comparable.length === 0 && Object.keys(data).length > 0) return 'unreadable';
+  const different = comparable.filter(([key, value]) => !matchesServerField(key, value, there)).map(([key]) => key);
+  return different.length === 0 ? 'none' : different.join(', ');
+}
+
+/** Mounts answer with `config` nested; fields of a write may be in either place. */
+export function flattenMountConfig(found: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  const config = found['config'];
+  return isRecord(config) ? { ...config, ...found } : found;
+}
+
+/** An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all. */
+export async function readBackApiPath(session: PeerSession, path: string): Promise<unknown> {
+  const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
+  if (device === undefined) return session.read(path);
+  const list = await session.read(readPath('audits'));
+  return isRecord(list) ? list[`${device}/`] : undefined;
+}

@@ -1,0 +1,75 @@
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { RemoteCustodians } from '../remote/remote-custodians-interface.ts';
+import { collectRemoteShares, type ShareCollectionStatus } from '../remote/collect-shares.ts';
+import { mayCountTowardThreshold, type CustodianReceiptBody } from '../remote/custodian-receipt.ts';
+import {
+  type ShareCollectionResult,
+  type ShareCollectionOptions,
+  formatShareProgress,
+  throwKeyOperationNotInProgress,
+  throwTooFewShares,
+  createWrongSharesError,
+} from './share-collection-options.ts';
+import type { QuorumOperation } from './quorum-operation-types.ts';
+import type { ShareSet } from './share-set.ts';
+
+/**
+ * As `collectShares`, for custodians who give their shares to the servers themselves. The server's state decides; a
+ * receipt brings what the server told one custodian alone.
+ */
+export async function collectSharesRemotely(
+  run: CeremonyContext,
+  remote: RemoteCustodians,
+  operation: QuorumOperation,
+  set: ShareSet,
+  { task, awaits, last, refusalIsAnswer = false }: ShareCollectionOptions,
+): Promise<ShareCollectionResult> {
+  const { peer, knowsShares, vanishes } = operation;
+  for (;;) {
+    await last?.prepare?.();
+    const { state, nonce, required } = await operation.status(run.signal);
+    if (state === 'gone') throwKeyOperationNotInProgress(operation);
+    await last?.sending();
+    const look = async (held: readonly CustodianReceiptBody[]): Promise<ShareCollectionStatus> => {
+      const now = await operation.status(run.signal);
+      if (now.state === 'gone' && !vanishes) throwKeyOperationNotInProgress(operation);
+      const over = now.state !== 'collecting';
+      const given = held.filter(mayCountTowardThreshold).length;
+      // Whether an unclear share was one of those that count nobody can tell: somebody else may have been the last.
+      const wanting = over && awaits !== undefined && held.every((one) => one[awaits] === undefined);
+      const more = wanting ? Math.min(given + 1, set.roster?.shares.length ?? 0) : 0;
+      const counted = over ? Math.max(required, more) : now.progress;
+      const status = formatShareProgress(over ? required : counted, required);
+      return {
+        counted,
+        needed: required,
+        over,
+        fell: !over && now.nonce !== nonce,
+        // Each of these receipts was signed before this look.
+        lost: !knowsShares && !over && now.nonce === nonce && now.progress < given,
+        peers: [{ name: peer, status: wanting ? `${status}, but no receipt contains the result yet` : status }],
+      };
+    };
+    const { kind, receipts } = await collectRemoteShares(run, remote, { task: task(nonce), set, look });
+    if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further receipt arrived');
+    if (kind === 'over') {
+      const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
+      if (last?.decides === true && !yes)
+        return { kind: 'open', why: "no custodian's signed receipt confirms the last share" };
+      const { issued, encoded } = receipts.find((one) => one.issued !== undefined || one.encoded !== undefined) ?? {};
+      return { kind: 'complete', made: { issued, encoded }, givers: receipts.map(({ custodian }) => custodian) };
+    }
+    if (kind === 'lost') {
+      // A new share that may have arrived is never given again, for it could count twice. With another nonce all can be
+      // given, and one that is still on its way is refused.
+      const finding = `${peer} counted fewer new shares than the custodians reported submitting: a share never arrived`;
+      await run.record({ event: 'note', text: `${finding}; the verification was restarted` });
+      run.people.say(`  ${finding}. Submit all shares again.`);
+      await operation.cancel(nonce);
+      continue;
+    }
+    await run.record({ event: 'share.refused', reason: 'shares-wrong', peer });
+    if (refusalIsAnswer) return { kind: 'wrong set' };
+    run.people.say(`  ${createWrongSharesError(peer).message}. Submit all shares again.`);
+  }
+}

@@ -1,0 +1,160 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import type { VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { findAutoUnsealError } from '../../vault/responses/auto-unseal-error.ts';
+import type { ShareSubmissionResponse, QuorumOperationResult } from './quorum-operation-types.ts';
+
+/**
+ * What servers answer to rotations and to generations of root tokens, told apart by text and status together: the status
+ * alone does not say whose fault it is, and the texts carry artefacts of Go, so they are matched in part (observed on
+ * OpenBao 2.7.2, Vault 1.14.0).
+ */
+
+/** An operation under way, or idle (`started` false, `nonce` empty). */
+export interface KeyOperationStatus {
+  readonly started: boolean;
+  readonly nonce: string;
+  /** Of the new shares. */
+  readonly shares: number;
+  readonly threshold: number;
+  readonly progress: number;
+  /** How many shares it takes. */
+  readonly required: number;
+  /** Not empty once today's shares were complete: the new ones wait to be verified. */
+  readonly verificationNonce: string;
+}
+
+const NO_OPERATION_ERRORS = [
+  'no rotation in progress',
+  'no rotation configuration found',
+  'no barrier rekey in progress',
+  'no recovery rekey in progress',
+  'no rekey in progress',
+  'no rekey configuration found',
+  'no root generation in progress',
+];
+const WRONG_SHARES_ERRORS = [
+  'message authentication failed',
+  'duplicate part detected',
+  'all parts must be the same length',
+  'does not match submitted values',
+  'incorrect key shares supplied',
+  'root key does not match',
+  'invalid key',
+  'root generation aborted',
+];
+
+export function parseKeyOperationStatus(reply: VaultResponse): KeyOperationStatus {
+  const it = getResponseData(reply);
+  return {
+    started: it['started'] === true,
+    nonce: text(it['nonce']),
+    shares: whole(it['n']),
+    threshold: whole(it['t']),
+    progress: whole(it['progress']),
+    // A verification takes as many as will be needed from then on.
+    required: whole(it['required'] ?? it['t']),
+    verificationNonce: text(it['verification_nonce']),
+  };
+}
+
+/**
+ * Asks for the operation that `path` tells of.
+ * @returns undefined where the server says that there is none.
+ * @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares).
+ */
+export async function fetchKeyOperationStatus(
+  session: PeerSession,
+  path: string,
+  timeout?: number,
+): Promise<KeyOperationStatus | undefined> {
+  const reply = await session.request('GET', path, undefined, omitUndefined({ timeout }));
+  if (reply.status === 400 && hasErrorText(reply, NO_OPERATION_ERRORS)) return undefined;
+  if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
+  const status = parseKeyOperationStatus(reply);
+  return status.started ? status : undefined;
+}
+
+/** The reply to the start of an operation. It holds no secret, as quorate always supplies the OTP. */
+export interface KeyOperationStartResponse extends VaultResponse {
+  /** The body, byte for byte, for `recordResponseAuditHmacs`. */
+  readonly text: string;
+}
+
+/** @throws QuorateError as `Session.request`. */
+export async function requestKeyOperationStart(
+  session: PeerSession,
+  path: string,
+  body: unknown,
+): Promise<KeyOperationStartResponse> {
+  let text = '';
+  const onRaw = (bytes: Uint8Array): void => {
+    text = new TextDecoder().decode(bytes);
+  };
+  return { ...(await session.request('PUT', path, body, { onRaw })), text };
+}
+
+/** Whether a start was refused because another operation is under way; HashiCorp Vault: `rekey already in progress`. */
+export function isKeyOperationAlreadyInProgress(reply: VaultResponse): boolean {
+  return reply.status === 400 && hasErrorText(reply, ['already in progress']);
+}
+
+/** @throws QuorateError `denied`: then nothing was counted. A `AutoUnsealError`: then the operation has had no effect. */
+export function parseShareResponse(peer: string, reply: VaultResponse): ShareSubmissionResponse {
+  const { status } = reply;
+  if (status === 200) {
+    const it = getResponseData(reply);
+    return it['complete'] === true
+      ? { kind: 'complete', made: parseOperationResult(it) }
+      : { kind: 'counted', progress: whole(it['progress']) };
+  }
+  if (status === 403) throw toResponseError(peer, 'the share submission', reply);
+  const sealFailure = findAutoUnsealError(peer, reply);
+  if (sealFailure !== undefined) throw sealFailure;
+  // Both servers mix 400 and 500 for what callers do wrong.
+  if (status === 400 || status === 500) {
+    if (hasErrorText(reply, ['already been provided'])) return { kind: 'again' };
+    if (hasErrorText(reply, ['verification must be performed'])) return { kind: 'ended' };
+    if (hasErrorText(reply, NO_OPERATION_ERRORS) || hasErrorText(reply, ['incorrect nonce supplied']))
+      return { kind: 'gone' };
+    if (hasErrorText(reply, WRONG_SHARES_ERRORS)) return { kind: 'wrong set' };
+  }
+  return {
+    kind: 'unclear',
+    code: status === 503 ? 'sealed' : 'server-error',
+    why: `status ${status}${formatServerErrors(reply)}`,
+  };
+}
+
+function parseOperationResult(it: Readonly<Record<string, unknown>>): QuorumOperationResult {
+  const encoded = text(it['encoded_token']) || text(it['encoded_root_token']);
+  if (encoded !== '') return { encoded };
+  return {
+    issued: {
+      shares: texts(it['keys_base64']),
+      fingerprints: texts(it['pgp_fingerprints']).map((one) => one.toLowerCase()),
+      verificationNonce: text(it['verification_nonce']),
+    },
+  };
+}
+
+function formatServerErrors({ errors }: VaultResponse): string {
+  return errors.length === 0 ? '' : `: ${errors.join('; ')}`;
+}
+
+function hasErrorText(reply: VaultResponse, parts: readonly string[]): boolean {
+  return reply.errors.some((line) => parts.some((part) => line.toLowerCase().includes(part)));
+}
+
+function whole(value: unknown): number {
+  return typeof value === 'number' && Number.isInteger(value) ? value : 0;
+}
+
+function text(value: unknown): string {
+  return typeof value === 'string' ? value : '';
+}
+
+function texts(value: unknown): readonly string[] {
+  return Array.isArray(value) ? value.map(text) : [];
+}

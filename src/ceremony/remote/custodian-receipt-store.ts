@@ -1,0 +1,106 @@
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { readFileWithLimit, replaceFile } from '../../core/files/files.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { sha256 } from '../record/line-format.ts';
+import { toSignatureFileStem } from '../record/participants.ts';
+import { countRejectedShareSets } from './create-invitation.ts';
+import { isExpectedOldShareRejection, type CustodianReceipt, type CustodianReceiptBody } from './custodian-receipt.ts';
+
+/** Below the ceremony's folder. */
+const RECEIPTS_FOLDER = 'receipts';
+
+/** Puts a checked receipt and its signature beside the record, as they were handed over, and records what it says. */
+export async function saveCustodianReceipt(
+  run: CeremonyContext,
+  receipt: CustodianReceipt,
+  ssh: string,
+): Promise<void> {
+  const { body } = receipt;
+  await writeReceipt(run, receipt, ssh, summariseResponses(body));
+  for (const { peer, request, answer, progress, nonce } of body.said) {
+    if (!['counted', 'again', 'complete', 'opening'].includes(answer)) continue;
+    await run.record({
+      event: 'share.accepted',
+      who: body.custodian,
+      x: body.x,
+      fingerprint: body.fingerprint,
+      peer,
+      request,
+      expected: { receipt: true },
+      actual: { answer, ...omitUndefined({ progress }) },
+      nonce: nonce === '' ? undefined : nonce,
+    });
+  }
+}
+
+/** The same for one that counts no more. */
+export async function saveLateCustodianReceipt(
+  run: CeremonyContext,
+  receipt: CustodianReceipt,
+  ssh: string,
+): Promise<void> {
+  await writeReceipt(run, receipt, ssh, `late; ${summariseResponses(receipt.body)}`);
+}
+
+async function writeReceipt(
+  run: CeremonyContext,
+  { body, bytes, signature }: CustodianReceipt,
+  ssh: string,
+  answer: string,
+): Promise<void> {
+  const number = run.events.filter(({ event }) => event === 'receipt').length + 1;
+  const file = `${RECEIPTS_FOLDER}/${number.toString().padStart(3, '0')}-${toSignatureFileStem(body.custodian)}.json`;
+  await mkdir(join(run.folder, RECEIPTS_FOLDER), { recursive: true, mode: 0o700 });
+  await replaceFile(join(run.folder, `${file}.sig`), signature);
+  await replaceFile(join(run.folder, file), bytes);
+  await run.record({ event: 'receipt', who: body.custodian, ssh, file, digest: sha256(bytes), answer });
+}
+
+/** What this ceremony has taken so far, sessions before an interruption included. @throws QuorateError `record-invalid`. */
+export async function loadCustodianReceiptsFromRecord(
+  run: Pick<CeremonyContext, 'events' | 'folder'>,
+): Promise<readonly CustodianReceiptBody[]> {
+  const kept: CustodianReceiptBody[] = [];
+  for (const one of run.events) {
+    if (one.event !== 'receipt') continue;
+    const bytes = await readFileWithLimit(join(run.folder, one.file));
+    if (sha256(bytes) !== one.digest) {
+      throw new QuorateError(
+        'record-invalid',
+        `the custodian's signed receipt ${one.file} does not match its hash in the record`,
+        {
+          hint: "Restore the ceremony's folder from an unmodified copy.",
+        },
+      );
+    }
+    // It was checked when it was taken.
+    kept.push(JSON.parse(new TextDecoder().decode(bytes)) as CustodianReceiptBody);
+  }
+  return kept;
+}
+
+/**
+ * The receipts for shares given to this rotation since its set last turned out wrong, of all sessions.
+ * @throws QuorateError `record-invalid`.
+ */
+export async function loadCustodianReceiptsForRotation(
+  run: CeremonyContext,
+  nonce: string,
+): Promise<readonly CustodianReceiptBody[]> {
+  const round = countRejectedShareSets(run);
+  const kept = await loadCustodianReceiptsFromRecord(run);
+  return kept.filter((one) => one.give === 'rotation' && one.nonce === nonce && one.round === round);
+}
+
+function summariseResponses(body: CustodianReceiptBody): string {
+  return body.said
+    .map(({ peer, answer, progress }) => {
+      const word = isExpectedOldShareRejection(body, answer) ? 'refused, as expected' : answer;
+      return `${peer}: ${word}${progress === undefined ? '' : ` ${progress}`}`;
+    })
+    .join(', ')
+    .slice(0, 390);
+}

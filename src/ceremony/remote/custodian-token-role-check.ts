@@ -1,0 +1,64 @@
+import { matchesServerField } from '../../core/documents/diff.ts';
+import { endpointPath } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import type { PolicyRule } from '../../vault/setup/resource.ts';
+import { CEREMONY_LOCK_LOCATION } from '../cluster/ceremony-lock.ts';
+import { fetchMissingCapabilities } from '../../vault/auth/capabilities.ts';
+import { REMOTE_CEREMONY_POLICY, CUSTODIAN_TOKEN_ROLE, buildCustodianTokenRoleWrites } from './custodian-token-role.ts';
+
+export const CUSTODIAN_TOKEN_SETUP_HINT =
+  'To set up tickets (Vault tokens for custodians), run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
+  '`quorate ceremony new remote-custodians` writes.';
+
+export interface CustodianTokenSetupProblem {
+  readonly problem: string;
+  readonly fix: string;
+}
+
+/**
+ * Checks that the ticket role and its policy are as quorate writes them, and that the session's token may use them.
+ * @returns undefined if tickets can be issued.
+ * @throws QuorateError `denied`, `server-error`, or as a request does.
+ */
+export async function findCustodianTokenRoleProblem(
+  login: PeerSession,
+  signal: AbortSignal,
+): Promise<CustodianTokenSetupProblem | undefined> {
+  const session = login.inNamespace('');
+  const { mount } = CEREMONY_LOCK_LOCATION;
+  const rules: readonly PolicyRule[] = [
+    [endpointPath('tokenCreateRole', { role_name: CUSTODIAN_TOKEN_ROLE }), 'update'],
+    [endpointPath('getTokenRole', { role_name: CUSTODIAN_TOKEN_ROLE }), 'read'],
+    [`${mount}/data/remote/ceremony/invitation`, 'create', 'read', 'update'],
+    [`${mount}/metadata/remote/ceremony/receipts/`, 'list', 'read', 'delete'],
+  ];
+  const isAllowed = (await fetchMissingCapabilities(session, rules, { reading: false, signal })).length === 0;
+  // The login's capabilities are checked instead of its policy, which may have any name.
+  for (const { path, data } of buildCustodianTokenRoleWrites(mount).filter((one) =>
+    one.path.endsWith(`/${CUSTODIAN_TOKEN_ROLE}`),
+  )) {
+    const reply = await session.request('GET', path, undefined, { signal });
+    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: CUSTODIAN_TOKEN_SETUP_HINT };
+    if (reply.status === 403 && !isAllowed) break;
+    if (reply.status !== 200) throw toResponseError(session.peer.name, `GET ${path}`, reply);
+    const different = listDifferences(data, getResponseData(reply)).join(', ');
+    if (different !== '')
+      return {
+        problem: `${path} differs from the expected definition in ${different}`,
+        fix: CUSTODIAN_TOKEN_SETUP_HINT,
+      };
+  }
+  return isAllowed
+    ? undefined
+    : { problem: `the ceremony's token lacks the policy ${REMOTE_CEREMONY_POLICY}`, fix: CUSTODIAN_TOKEN_SETUP_HINT };
+}
+
+function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {
+  return Object.entries(wanted).flatMap(([key, value]) => {
+    // An empty list is read back as null.
+    const isSame = matchesServerField(key, value, { ...found, [key]: found[key] ?? [] });
+    return isSame ? [] : [key];
+  });
+}

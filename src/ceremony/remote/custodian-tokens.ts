@@ -1,0 +1,306 @@
+import { createHash } from 'node:crypto';
+import { dirname } from 'node:path';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { writeSetupChangeRecord } from '../../vault/setup/setup-change-records.ts';
+import { slugifyPersonName } from '../engine/script-schema.ts';
+import type { CeremonyInvitation } from './invitation.ts';
+import { getCustodianTaskPurpose } from './custodian-task.ts';
+import { isLegacyEndpoint } from '../../vault/cluster/server-product.ts';
+
+/**
+ * Tickets: tokens for the length of a ceremony, one a custodian, that can do nothing but look at one operation and give
+ * a share to it. All of a ceremony's tickets have one policy, which names the operation's nonce and is written anew for
+ * each nonce and phase; that acts on tokens that live. OpenBao wants a token for rotations and root tokens, and for
+ * all that concerns the seal of a namespace; HashiCorp Vault from 2.0 on for the former. Where people log in, tickets are
+ * made.
+ */
+
+interface TicketTerms {
+  readonly ceremony: string;
+  readonly holder: string;
+  /** From where it may be used. */
+  readonly cidrs: readonly string[];
+  /** Seconds that the ticket lives, and that its wrapping can be opened. */
+  readonly ttl: number;
+  readonly wrapTtl: number;
+}
+
+/** What the custodian gets: it is opened once, by their own machine. */
+export interface WrappedCustodianToken {
+  readonly ceremony: string;
+  readonly holder: string;
+  /** Good for one opening. */
+  readonly wrapped: string;
+  /** Where a genuine one was made; a wrapping token that somebody else made says another path. */
+  readonly path: string;
+}
+
+/** The login that writes the policy and the roles of tickets. */
+export interface CustodianTokenIssuer {
+  readonly session: PeerSession;
+  /** Tells `quorate watch` the paths that are about to change, so that it raises no alert for them. */
+  announce(paths: readonly string[]): Promise<void>;
+}
+
+/** For a ceremony, whose record is in `folder`. An announcement that fails costs an alert, and stops nothing. */
+export const createCustodianTokenIssuer = (session: PeerSession, folder: string): CustodianTokenIssuer => ({
+  session,
+  async announce(paths) {
+    await writeSetupChangeRecord(dirname(folder), session, { command: 'quorate ceremony', paths: [...paths] }).catch(
+      rethrowUnexpected,
+    );
+  },
+});
+
+/** A refused call costs a use as well (OpenBao 2.7.2), and a phase takes about six calls. */
+const MAX_TICKET_USES = 200;
+
+const policyName = (ceremony: string): string => `quorate-ticket-${ceremony}`;
+export const buildCustodianTokenRoleName = (ceremony: string, holder: string): string =>
+  `quorate-ticket-${ceremony}-${toAsciiRoleName(holder)}`;
+
+/**
+ * The server takes ASCII alone in the name of a token role (OpenBao 2.7.2: 404 `unsupported path` for others). Names that lose something
+ * by that are told apart by a hash.
+ */
+export function toAsciiRoleName(holder: string): string {
+  const name = slugifyPersonName(holder);
+  const plain = name.replace(/[^a-z0-9]+/g, '-').replace(/^-+|-+$/g, '');
+  if (plain === name) return name;
+  const hash = createHash('sha256').update(name).digest('hex').slice(0, 16);
+  return plain === '' ? hash : `${plain}-${hash}`;
+}
+
+/**
+ * The policy while this invitation counts; without one the tickets open nothing.
+ * @param home the namespace that the tickets are of, from the root on; its policies name paths from there on.
+ * @param endpoint where this server has the operation.
+ * @throws QuorateError `usage` where the invitation is to a namespace that is not in `home`.
+ */
+export function renderCustodianTokenPolicy(
+  ceremony: string,
+  invitation?: Pick<CeremonyInvitation, 'task' | 'step' | 'namespace'>,
+  home = '',
+  endpoint = '',
+): string {
+  const rules = invitation === undefined ? [] : buildTicketRules(invitation, home, endpoint);
+  const what = invitation === undefined ? 'nothing yet' : `step ${invitation.step.id}`;
+  return [
+    `# Tickets of custodians in ${ceremony}: ${what}. Written by quorate, and deleted at the end.`,
+    ...rules,
+  ].join('\n');
+}
+
+function buildTicketRules(
+  { task, namespace }: Pick<CeremonyInvitation, 'task' | 'namespace'>,
+  home: string,
+  endpoint: string,
+): readonly string[] {
+  const inside = namespace === undefined ? '' : `${toRelativeNamespace(namespace, home)}/`;
+  const seal = namespace === undefined ? undefined : sealPath(inside);
+  // A namespace does not even tell whether it is sealed without a token; a cluster does.
+  const looking = seal === undefined ? [] : [renderReadRule(seal), renderReadRule(`${seal}/seal-status`)];
+  const operation = `${inside}${endpoint}`;
+  const update = { read: false, required: !isLegacyEndpoint(endpoint) };
+  switch (task.give) {
+    case 'rotation':
+      return [
+        ...looking,
+        renderReadRule(`${operation}/init`),
+        renderSubmitRule(`${operation}/update`, task.nonce, update),
+      ];
+    case 'verification':
+      return [...looking, renderSubmitRule(`${operation}/verify`, task.nonce, { read: true, required: false })];
+    case 'root-token':
+      return [
+        ...looking,
+        renderReadRule(`${operation}/attempt`),
+        renderSubmitRule(`${operation}/update`, task.nonce, update),
+      ];
+    case 'unseal':
+      return seal === undefined ? [] : [...looking, renderUnsealRule(`${seal}/unseal`)];
+    case 'nothing':
+    case 'proof':
+    case 'backup-piece':
+      return looking;
+  }
+}
+
+function toRelativeNamespace(namespace: string, home: string): string {
+  if (home === '') return namespace;
+  if (namespace.startsWith(`${home}/`)) return namespace.slice(home.length + 1);
+  throw new QuorateError(
+    'usage',
+    `tickets (Vault tokens) issued in the namespace ${home} are not valid in ${namespace}`,
+    {
+      hint: "Set `namespace` in quorate.yaml to a parent of the ceremony's namespace.",
+    },
+  );
+}
+
+/** Where the parent keeps the seal of `team/a/`: `team/sys/namespaces/a`. */
+function sealPath(inside: string): string {
+  const names = inside.split('/').slice(0, -1);
+  const own = names.pop() ?? '';
+  return [...names, endpointPath('listNamespaces'), own].join('/');
+}
+
+function renderReadRule(path: string): string {
+  return `path "${path}" { capabilities = ["read"] }`;
+}
+
+/**
+ * Vault 2 shows policies no parameter of these calls: `required_parameters` would deny every share, and
+ * `allowed_parameters` denies none. A ticket is bound to the kind of operation there, and not to its nonce.
+ */
+function renderSubmitRule(
+  path: string,
+  nonce: string,
+  { read, required }: { readonly read: boolean; readonly required: boolean },
+): string {
+  return (
+    `path "${path}" {\n  capabilities = [${read ? '"read", ' : ''}"update"]\n` +
+    (required ? '  required_parameters = ["key", "nonce"]\n' : '') +
+    `  allowed_parameters = { "key" = [], "nonce" = ["${nonce}"] }\n}`
+  );
+}
+
+/** Takes a share, and no call that drops those given so far. */
+function renderUnsealRule(path: string): string {
+  return (
+    `path "${path}" {\n  capabilities = ["update"]\n  required_parameters = ["key"]\n` +
+    '  allowed_parameters = { "key" = [] }\n}'
+  );
+}
+
+/**
+ * Binds the tickets of a ceremony to what an invitation asks for, where there are any.
+ * @returns whether there are; undefined when this login may not look.
+ * @throws QuorateError `denied` when there are tickets and this login may not bind them.
+ */
+export async function restrictCustodianTokensToInvitation(
+  login: CustodianTokenIssuer,
+  invitation: CeremonyInvitation,
+  home: string,
+): Promise<boolean | undefined> {
+  const { ceremony } = invitation;
+  const found = await login.session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
+  if (found.status === 403) return undefined;
+  if (found.status === 404) return false;
+  await writeCustodianTokenPolicy(login, ceremony, invitation, home);
+  return true;
+}
+
+/** @throws QuorateError `denied`, `server-error`. */
+export async function writeCustodianTokenPolicy(
+  login: CustodianTokenIssuer,
+  ceremony: string,
+  invitation: CeremonyInvitation | undefined,
+  home: string,
+): Promise<void> {
+  const name = policyName(ceremony);
+  const [method, path] = apiCall('putAclPolicy', { name });
+  const { session } = login;
+  const purpose = invitation === undefined ? undefined : getCustodianTaskPurpose(invitation.task);
+  const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
+  const policy = renderCustodianTokenPolicy(ceremony, invitation, home, endpoint);
+  await login.announce([path]);
+  await requestOrThrow(session, method, path, { policy });
+  const written = (await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null;
+  if (written?.policy === policy) return;
+  throw new QuorateError(
+    'server-response',
+    `the ACL policy for custodians' tickets read back from ${session.peer.name} differs from the one written`,
+  );
+}
+
+/**
+ * Issues one ticket, wrapped. A token's own creation ignores `bound_cidrs` (OpenBao 2.7.2), so that each custodian has
+ * a token role of their own, which names their networks.
+ * @throws QuorateError `denied`, `server-error`, `server-response`.
+ */
+export async function issueWrappedCustodianToken(
+  login: CustodianTokenIssuer,
+  terms: TicketTerms,
+): Promise<WrappedCustodianToken> {
+  const { session } = login;
+  const { ceremony, holder, cidrs, ttl, wrapTtl } = terms;
+  const role = buildCustodianTokenRoleName(ceremony, holder);
+  const [roleMethod, rolePath] = apiCall('addTokenRole', { role_name: role });
+  await login.announce([rolePath]);
+  await requestOrThrow(session, roleMethod, rolePath, {
+    allowed_policies: [policyName(ceremony)],
+    token_no_default_policy: true,
+    token_bound_cidrs: cidrs,
+    token_explicit_max_ttl: ttl,
+    token_num_uses: MAX_TICKET_USES,
+    token_type: 'service',
+    // It must outlive the login that issues it.
+    orphan: true,
+    renewable: false,
+  });
+  const kept = (await session.read(rolePath)) as { token_bound_cidrs?: unknown; token_no_default_policy?: unknown };
+  const bound = Array.isArray(kept.token_bound_cidrs) ? kept.token_bound_cidrs.length : 0;
+  if (bound !== cidrs.length || kept.token_no_default_policy !== true) {
+    throw new QuorateError(
+      'server-response',
+      `the token role for custodians' tickets read back from ${session.peer.name} lacks the requested restrictions`,
+    );
+  }
+  const [method, path] = apiCall('tokenCreateRole', { role_name: role });
+  const body = {
+    policies: [policyName(ceremony)],
+    ttl: `${ttl}s`,
+    display_name: toAsciiRoleName(holder),
+    meta: { ceremony, custodian: holder },
+  };
+  const reply = await requestOrThrow(session, method, path, body, wrapTtl);
+  const wrap = (reply.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
+  if (typeof wrap?.token !== 'string' || wrap.creation_path !== path) {
+    throw new QuorateError(
+      'server-response',
+      `${session.peer.name} did not return the custodian's token as a wrapped response`,
+    );
+  }
+  return { ceremony, holder, wrapped: wrap.token, path };
+}
+
+/**
+ * Ends all tickets of a ceremony: without the policy they open nothing, and no role makes another.
+ * @returns whether there were any, as far as this login may look.
+ */
+export async function deleteCustodianTokenPolicyAndRoles(
+  login: CustodianTokenIssuer,
+  ceremony: string,
+): Promise<boolean> {
+  const { session } = login;
+  const [method, path] = apiCall('deleteAclPolicy', { name: policyName(ceremony) });
+  const found = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
+  if (found.status !== 200) return false;
+  await login.announce([path]);
+  await requestOrThrow(session, method, path);
+  const roles = (await session.list(listPath('listTokenRoles')))
+    .filter((role) => role.startsWith(`${policyName(ceremony)}-`))
+    .map((role) => deletePath('removeTokenRole', { role_name: role }));
+  await login.announce(roles);
+  for (const role of roles) await requestOrThrow(session, 'DELETE', role);
+  return true;
+}
+
+async function requestOrThrow(
+  session: PeerSession,
+  method: 'PUT' | 'POST' | 'DELETE',
+  path: string,
+  body?: unknown,
+  wrapTtl?: number,
+): ReturnType<PeerSession['request']> {
+  const reply = await session.request(method, path, body, { wrapTtl });
+  if (reply.status < 300) return reply;
+  if (reply.status !== 403) throw toResponseError(session.peer.name, `${method} ${path}`, reply);
+  throw new QuorateError('denied', `${session.peer.name} denied ${method} ${path}`, {
+    hint: 'Grant your token the policy ceremony-tickets, which ceremonies/init.yaml defines.',
+  });
+}

@@ -1,0 +1,113 @@
+import { QuorateError } from '../../../core/errors.ts';
+import { type ShareRosterMatch, validateShareAgainstRoster } from '../../roster/validate-share.ts';
+import { parseRoster, renderRoster } from '../../roster/roster.ts';
+import type { Roster } from '../../roster/schema.ts';
+import { fingerprintShare, type Share } from '../../shares/share.ts';
+import { hashCeremonyInvitation, hashInvitationScript } from '../invitation.ts';
+import type { CustodianReceiptBody } from '../custodian-receipt.ts';
+import type { CustodianTask } from '../custodian-task.ts';
+import type { ShareSubmissionResponses } from './submit-share.ts';
+import type { InvitationWithLocalCluster } from './verify-cluster.ts';
+import { sha256 } from '../../record/line-format.ts';
+
+/** The message that was issued to this custodian. @throws QuorateError `share-owner` when none was. */
+export function findOwnEncryptedShare(
+  joining: InvitationWithLocalCluster,
+): Extract<CustodianTask, { give: 'proof' }>['messages'][number] {
+  const { task } = joining.invitation;
+  const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
+  if (own !== undefined) return own;
+  throw new QuorateError('share-owner', `no share was issued to ${joining.custodian}, or it is already verified`, {
+    hint: 'Check that your name matches the script. If it does, nothing is needed from you now.',
+  });
+}
+
+/**
+ * The roster that a share is checked by: the invitation's, which must be the custodian's own where that is of the same
+ * generation. Without the custodian's own the invitation's alone finds slips; it opens nothing to anybody.
+ * @throws QuorateError `roster-invalid`, `share-owner`.
+ */
+export function validateInvitationRoster(
+  { invitation, custodian }: InvitationWithLocalCluster,
+  own: Roster | undefined,
+): Roster {
+  const { roster } = invitation;
+  if (roster === undefined)
+    throw new QuorateError('roster-invalid', 'the ceremony invitation has no roster to check shares against');
+  if (own?.generation === roster.generation && own.cluster === roster.cluster && !sameShares(own, roster)) {
+    throw new QuorateError(
+      'roster-invalid',
+      "your roster differs from the administrator's roster of the same share generation",
+      { hint: 'Do not send your share. Find out which roster was reviewed.' },
+    );
+  }
+  if (!roster.shares.some(({ holder }) => holder === custodian)) {
+    const names = roster.shares.map(({ holder }) => holder).join(', ');
+    throw new QuorateError(
+      'share-owner',
+      `${custodian} is not a custodian of ${invitation.wanted}; the custodians are ${names}`,
+      {
+        hint: 'Give your name as it appears in the roster.',
+      },
+    );
+  }
+  return roster;
+}
+
+function sameShares(one: Roster, other: Roster): boolean {
+  const core = ({ shares, threshold, seal }: Roster): string =>
+    JSON.stringify([threshold, seal, shares.map(({ holder, x, fingerprint }) => [holder, x, fingerprint.sha256])]);
+  return core(parseRoster(renderRoster(one), 'yours')) === core(parseRoster(renderRoster(other), 'theirs'));
+}
+
+/** Whose share it is, by the roster. @throws QuorateError as `validateShareAgainstRoster`: then nothing was sent. */
+export function validateOwnShare(
+  { custodian }: InvitationWithLocalCluster,
+  share: Share,
+  roster: Roster,
+  others: readonly Roster[],
+): ShareRosterMatch & { readonly fingerprint: string } {
+  const admission = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
+  if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share in the roster has no fingerprint');
+  return { ...admission, fingerprint: admission.fingerprint };
+}
+
+/** What the custodian signs, of a share that was given or shown. */
+export function buildShareSubmissionReceipt(
+  joining: Pick<InvitationWithLocalCluster, 'invitation' | 'custodian'>,
+  x: string,
+  fingerprint: string,
+  answers: ShareSubmissionResponses,
+): CustodianReceiptBody {
+  const { invitation, custodian } = joining;
+  const { ceremony, step, task, round } = invitation;
+  return {
+    receipt: 1,
+    ceremony,
+    script: hashInvitationScript(invitation),
+    invitation: hashCeremonyInvitation(invitation),
+    step: step.id,
+    give: task.give,
+    nonce: task.nonce,
+    round,
+    custodian,
+    x,
+    fingerprint: `sha256:${fingerprint}`,
+    time: new Date().toISOString(),
+    ...answers,
+  };
+}
+
+/** What the custodian signs, of an issued share that they have decrypted. */
+export function buildShareDecryptionReceipt(
+  joining: InvitationWithLocalCluster,
+  share: Share,
+  message: Uint8Array,
+  answers: ShareSubmissionResponses,
+): CustodianReceiptBody {
+  const { salt, sha256: fingerprint } = fingerprintShare(share);
+  return {
+    ...buildShareSubmissionReceipt(joining, share.x, fingerprint, answers),
+    proof: { salt, ciphertext: sha256(message) },
+  };
+}

@@ -1,0 +1,61 @@
+import { unlink } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { rethrowUnexpected } from '../../../core/errors.ts';
+import type { CeremonyKvMailbox } from '../kv-mailbox.ts';
+import { listExchangeFolderFiles, readExchangeFolderFile, writeExchangeFolderFile } from '../exchange-folder.ts';
+import { parseStatusMessage } from '../status-message.ts';
+import { CeremonyInvitationInbox, type SignedCeremonyInvitation } from './invitation-inbox.ts';
+
+/** A custodian's end of the channels to the administrator: a folder, and the cluster's mailbox. */
+export class CustodianMessageChannels {
+  readonly inbox = new CeremonyInvitationInbox();
+  /** Set once the custodian's ticket is decrypted. */
+  mailbox: CeremonyKvMailbox | undefined;
+  readonly #folder: string;
+  readonly #readInvitations = new Set<string>();
+  /** The keys of the sessions that write their status to the folder. */
+  readonly #folderSessions = new Set<string>();
+  readonly #written = new Set<string>();
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /** Whether the administrator writes to this folder, as opposed to one into which an invitation was only saved. */
+  sharesFolder({ session }: SignedCeremonyInvitation): boolean {
+    return this.#folderSessions.has(session.key);
+  }
+
+  async poll(): Promise<void> {
+    for (const path of await listExchangeFolderFiles(this.#folder, '.invitation', '.status')) {
+      const text = this.#readInvitations.has(path) ? undefined : await readExchangeFolderFile(path);
+      if (text === undefined || !this.inbox.add(text)) continue;
+      const status = parseStatusMessage(text);
+      if (status === undefined) this.#readInvitations.add(path);
+      else this.#folderSessions.add(status.session.key);
+    }
+    for (const line of (await this.mailbox?.readPublished()) ?? []) this.inbox.add(line);
+  }
+
+  /** Sends a receipt or a request for a turn by every channel. @returns whether a channel took it. */
+  async send(invitation: SignedCeremonyInvitation, file: string, line: string): Promise<boolean> {
+    const isInFolder = this.sharesFolder(invitation) && (await this.#write(basename(file), line));
+    const isInMailbox = (await this.mailbox?.submit(line)) === true;
+    return isInFolder || isInMailbox;
+  }
+
+  /** Removes the files that the administrator has not set aside, which the next ceremony would have to refuse. */
+  async removeUnreadFiles(): Promise<void> {
+    for (const path of this.#written) await unlink(path).catch(() => undefined);
+  }
+
+  async #write(name: string, line: string): Promise<boolean> {
+    try {
+      this.#written.add(await writeExchangeFolderFile(this.#folder, name, line));
+      return true;
+    } catch (error) {
+      rethrowUnexpected(error);
+      return false;
+    }
+  }
+}

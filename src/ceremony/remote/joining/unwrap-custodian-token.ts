@@ -1,0 +1,125 @@
+import * as v from 'valibot';
+import { QuorateError } from '../../../core/errors.ts';
+import { readSecretFile, replaceFile } from '../../../core/files/files.ts';
+import { Secret } from '../../../core/secret.ts';
+import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
+import type { Peer } from '../../../vault/cluster/peer.ts';
+import { getResponseData } from '../../../vault/responses/parse.ts';
+import { decodePasteableMessage, parseJsonOrUndefined, encodePasteableMessage } from '../pasteable-message-encoding.ts';
+import { buildCustodianTokenRoleName, type WrappedCustodianToken } from '../custodian-tokens.ts';
+
+/** A ticket's file: as it was handed over, and after its opening with the token itself. Mode 0600 in both. */
+
+const KIND = 'quorate-ticket';
+
+const wrapped = v.strictObject({ ceremony: v.string(), holder: v.string(), wrapped: v.string(), path: v.string() });
+const opened = v.strictObject({ ceremony: v.string(), holder: v.string(), token: v.string() });
+
+/** The file's one line. */
+export function renderWrappedCustodianToken(ticket: WrappedCustodianToken): string {
+  return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
+}
+
+/** The line of a ticket that needs no unwrapping. */
+export function renderUnwrappedCustodianToken(ticket: v.InferOutput<typeof opened>): string {
+  return `${encodePasteableMessage(KIND, JSON.stringify(ticket))}\n`;
+}
+
+/**
+ * Returns the token in a decrypted ticket, and wipes the plaintext. The form is checked because an invitation could
+ * pass off any message to this custodian as a ticket, such as their share, and a token is sent to the servers.
+ * @throws QuorateError `invitation-invalid`.
+ */
+export function parseUnwrappedCustodianToken(plaintext: Secret, ceremony: string, custodian: string): Secret {
+  const found = parseJsonOrUndefined(decodePasteableMessage(KIND, plaintext.exposeText()));
+  plaintext.wipe();
+  if (v.is(opened, found) && found.ceremony === ceremony && found.holder === custodian) {
+    return Secret.fromText(found.token);
+  }
+  throw new QuorateError(
+    'invitation-invalid',
+    'the encrypted message in the invitation is not your ticket (Vault token) for this ceremony',
+    {
+      hint: 'Do not send your share. Call the administrator.',
+    },
+  );
+}
+
+/**
+ * The token of a ticket. The first time it is unwrapped, after a look at where the wrapping was made, and the file then
+ * holds the token itself.
+ * @throws QuorateError `ticket-opened` when somebody else has opened it, or it is not one that quorate has issued for
+ *   this custodian and ceremony; `file-invalid`, `file-mode`.
+ */
+export async function unwrapCustodianTokenFile(
+  peer: Peer,
+  file: string,
+  whose: { readonly ceremony: string; readonly custodian: string },
+): Promise<Secret> {
+  const text = await readSecretFile(file);
+  let found: unknown;
+  try {
+    found = parseJsonOrUndefined(decodePasteableMessage(KIND, text.exposeText()));
+  } finally {
+    text.wipe();
+  }
+  if (!v.is(wrapped, found) && !v.is(opened, found)) {
+    throw new QuorateError('file-invalid', `${file} is not a ticket (wrapped Vault token) file`, {
+      hint: 'Ask the administrator for a file from quorate custodian ticket.',
+    });
+  }
+  if (found.ceremony !== whose.ceremony || found.holder !== whose.custodian) {
+    throw new QuorateError(
+      'file-invalid',
+      `this ticket (Vault token) was issued to ${found.holder}, for the ceremony ${found.ceremony}`,
+      {
+        hint: 'Ask the administrator for your own ticket (Vault token) for this ceremony.',
+      },
+    );
+  }
+  if ('token' in found) return Secret.fromText(found.token);
+  const token = await unwrap(peer, found);
+  const { ceremony, holder } = found;
+  try {
+    await replaceFile(file, renderUnwrappedCustodianToken({ ceremony, holder, token: token.exposeText() }));
+    return token;
+  } catch (error) {
+    token.wipe();
+    throw error;
+  }
+}
+
+/** A look first: it tells who made the wrapping, and does not open it. */
+async function unwrap(peer: Peer, ticket: WrappedCustodianToken): Promise<Secret> {
+  const anonymous = peer.session();
+  const wrapping = Secret.fromText(ticket.wrapped);
+  try {
+    const look = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrapping });
+    if (look.status !== 200) throw createTicketUnwrapError('the response-wrapping token is no longer valid');
+    const expected = endpointPath('tokenCreateRole', {
+      role_name: buildCustodianTokenRoleName(ticket.ceremony, ticket.holder),
+    });
+    if (getResponseData(look)['creation_path'] !== expected || ticket.path !== expected) {
+      throw createTicketUnwrapError('the wrapped token was not issued to you for this ceremony');
+    }
+    const session = peer.session(wrapping);
+    try {
+      const reply = await session.request(...apiCall('unwrap'));
+      const { auth } = (reply.body ?? {}) as { auth?: { client_token?: unknown } };
+      if (reply.status !== 200) throw createTicketUnwrapError('another client has just unwrapped the token');
+      if (typeof auth?.client_token !== 'string')
+        throw createTicketUnwrapError('the wrapped response does not contain a token');
+      return Secret.fromText(auth.client_token);
+    } finally {
+      session.close();
+    }
+  } finally {
+    wrapping.wipe();
+  }
+}
+
+function createTicketUnwrapError(why: string): QuorateError {
+  return new QuorateError('ticket-opened', `this ticket (Vault token) cannot be unwrapped: ${why}`, {
+    hint: 'Unless the ticket (Vault token) has expired, another person has used it. Ask the administrator immediately to revoke all tickets and issue new ones.',
+  });
+}

@@ -1,0 +1,113 @@
+import { QuorateError } from '../../../core/errors.ts';
+import { apiCall } from '../../../vault/api/commands.ts';
+import type { PeerSession } from '../../../vault/cluster/peer.ts';
+import { withActivePeerSession } from '../../cluster/active-node.ts';
+import { listScriptCustodians } from '../../engine/load-script.ts';
+import { readRootGenerationStatus } from '../../root-generation/attempt.ts';
+import { RotationOperation } from '../../rotation/rotation-api.ts';
+import { getResponseData } from '../../../vault/responses/parse.ts';
+import { describePeerState, type PeerStatus } from '../../cluster/peer-status.ts';
+import type { CustodianTask } from '../custodian-task.ts';
+import { type InvitationWithLocalCluster, StaleInvitationError } from './verify-cluster.ts';
+
+/**
+ * What the servers say of the operation that a custodian is invited to, compared with the script that they read.
+ * @returns lines for the custodian.
+ * @throws QuorateError `not-ready` when there is no such operation; `invitation-invalid` when it is not the script's.
+ */
+export async function verifyKeyOperationMatchesScript(
+  joining: InvitationWithLocalCluster,
+  surveys: readonly PeerStatus[],
+): Promise<readonly string[]> {
+  const { task } = joining.invitation;
+  switch (task.give) {
+    case 'unseal':
+      return surveys
+        .filter(({ peer }) => peer.namespace !== '' || task.peers.includes(peer.name))
+        .map((survey) => `${survey.peer.name}   ${describePeerState(survey)}`);
+    case 'rotation':
+      return withActivePeerSession(joining, (session) => checkRotation(joining, task, session));
+    case 'verification':
+      return withActivePeerSession(joining, (session) => checkVerification(joining, task, session));
+    case 'root-token':
+      return withActivePeerSession(joining, (session) => checkRootGeneration(task, session));
+    case 'nothing':
+      return ['nothing is sent: your share is compared with the roster on this machine'];
+    case 'proof':
+      return ['nothing is sent: your new share is decrypted on this machine'];
+    case 'backup-piece':
+      return [];
+  }
+}
+
+async function checkRotation(
+  { loaded }: InvitationWithLocalCluster,
+  task: Extract<CustodianTask, { give: 'rotation' }>,
+  session: PeerSession,
+): Promise<readonly string[]> {
+  const operation = await RotationOperation.on(session, task.purpose);
+  const status = await operation.status();
+  if (!status.started || status.nonce !== task.nonce) {
+    throw new StaleInvitationError(`${operation.peer} has no key operation in progress with nonce ${task.nonce}`);
+  }
+  const raw = getResponseData(await session.request(...apiCall('readRotationStatus', { operation: operation.path })));
+  const { shares, threshold, seal } = loaded.script as { shares?: number; threshold?: number; seal?: string };
+  const size = `${status.threshold} of ${status.shares}`;
+  const counted = `${operation.peer} has ${status.progress} of ${status.required} shares`;
+  const issues = task.use === 'drill' || seal !== 'auto';
+  if (issues && raw['verification_required'] !== true)
+    throw createScriptMismatchError('the new shares would take effect without verification');
+  if (task.use === 'drill') {
+    if (size !== '1 of 1')
+      throw createScriptMismatchError(
+        `the rotation would issue ${size} shares, but a drill issues one throwaway share`,
+      );
+    return [`a drill: it issues one throwaway share, and is then cancelled; ${counted}`];
+  }
+  if (!issues) return [`a new root key, which issues no shares; ${counted}`];
+  if (status.shares !== shares || status.threshold !== threshold) {
+    throw createScriptMismatchError(`the rotation would issue ${size} shares`);
+  }
+  const keys = Array.isArray(raw['pgp_fingerprints']) ? raw['pgp_fingerprints'].map((one) => String(one)) : [];
+  const expected = listScriptCustodians(loaded.script).map(({ pgp }) => pgp?.fingerprint ?? '');
+  if (keys.join().toUpperCase() !== expected.join().toUpperCase()) {
+    throw createScriptMismatchError('the rotation would encrypt the new shares to different keys');
+  }
+  return [`new shares, ${size}, encrypted to the keys in the script; ${counted}`];
+}
+
+async function checkVerification(
+  { loaded }: InvitationWithLocalCluster,
+  task: Extract<CustodianTask, { give: 'verification' }>,
+  session: PeerSession,
+): Promise<readonly string[]> {
+  const operation = await RotationOperation.on(session, task.purpose);
+  const status = await operation.verification();
+  if (status?.nonce !== task.nonce) {
+    throw new StaleInvitationError(`${operation.peer} has no verification in progress with nonce ${task.nonce}`);
+  }
+  const { shares, threshold } = loaded.script as { shares?: number; threshold?: number };
+  if (status.shares !== shares || status.threshold !== threshold) {
+    throw createScriptMismatchError(`the verification is for ${status.threshold} of ${status.shares} shares`);
+  }
+  return [
+    `the new shares take effect once ${status.threshold} are submitted; ` + `${operation.peer} has ${status.progress}`,
+  ];
+}
+
+async function checkRootGeneration(
+  task: Extract<CustodianTask, { give: 'root-token' }>,
+  session: PeerSession,
+): Promise<readonly string[]> {
+  const { started, nonce, progress, required } = await readRootGenerationStatus(session);
+  const { name } = session.peer;
+  if (!started || nonce !== task.nonce)
+    throw new StaleInvitationError(`${name} has no root token generation in progress with nonce ${task.nonce}`);
+  return [`a root token, for the plan in the script; ${name} has ${progress} of ${required} shares`];
+}
+
+function createScriptMismatchError(why: string): QuorateError {
+  return new QuorateError('invitation-invalid', `the key operation in progress does not match the script: ${why}`, {
+    hint: 'Do not send your share. Warn the other custodians that an unapproved operation was started.',
+  });
+}

@@ -1,0 +1,149 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type ErrorCode, QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import type { RecordLine } from '../record/events.ts';
+import { fetchKeyOperationStatus } from '../quorum/key-operation-responses.ts';
+import { formatCancelCommand, cancelKeyOperation } from '../quorum/server-key-operation.ts';
+import { wasKeyOperationStartedByCeremony } from '../quorum/started-key-operations.ts';
+import {
+  type PendingOperationScan,
+  OPERATION_STATUS_TIMEOUT_MS,
+  findPendingOperations,
+  type PendingKeyOperation,
+  withRotationSession,
+} from './pending-key-operations.ts';
+
+const MAX_CHECK_ATTEMPTS = 4;
+const RETRY_DELAY_MS = 1000;
+
+interface SweepOptions {
+  /** Nonces that stay. */
+  readonly keep?: ReadonlySet<string>;
+  /** Without this, a peer that cannot be asked stops the ceremony. */
+  readonly tolerate?: boolean;
+  /** Leaves alone what this ceremony has not started, and asks nobody. */
+  readonly ownOnly?: boolean;
+}
+
+/**
+ * Leaves no operation under way on any peer. Those that this ceremony started are cancelled, others only after asking.
+ * @returns the peers that could not be asked, with `tolerate`.
+ * @throws QuorateError `ceremony-locked` when one stays; `not-ready` when a peer cannot be asked.
+ */
+export async function cancelStaleKeyOperations(
+  run: CeremonyContext,
+  options: SweepOptions = {},
+): Promise<readonly string[]> {
+  const { underWay, unknown } = await lookUntilAllAnswer(run);
+  for (const one of underWay) {
+    if (options.keep?.has(one.nonce) === true) continue;
+    if (options.ownOnly === true && !wasKeyOperationStartedByCeremony(run.events, one.nonce, one.progress)) continue;
+    await cancelOne(run, one);
+  }
+  if (unknown.length === 0) return [];
+  const why = unknown.map(({ peer, why: reason }) => `${peer}: ${reason}`).join('; ');
+  if (options.tolerate !== true) {
+    throw new QuorateError('not-ready', `cannot check every peer for key operations in progress: ${why}`, {
+      hint: 'An unchecked peer may have a pending operation that resumes later. Fix the peer, then resume. If no shares unseal it, remove it from Raft, wipe its data and let it join again.',
+    });
+  }
+  await run.record({
+    event: 'exception',
+    expected: 'every peer reports its key operations in progress',
+    happened: why.slice(0, 390),
+    decision: 'continued; the peers are checked again later',
+    by: 'quorate',
+  });
+  return unknown.map(({ peer }) => peer);
+}
+
+/** What a peer answers for a moment during an election, and when it was just unsealed: then it sends a login elsewhere. */
+const TRANSIENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
+  'server-error',
+  'not-ready',
+  'denied',
+  'server-redirect',
+]);
+
+async function lookUntilAllAnswer(run: CeremonyContext): Promise<PendingOperationScan> {
+  for (let looks = 1; ; looks += 1) {
+    const look = await findPendingOperations(run);
+    const passing = look.unknown.some(({ code }) => TRANSIENT_ERROR_CODES.has(code));
+    if (!passing || looks === MAX_CHECK_ATTEMPTS) return look;
+    await sleep(RETRY_DELAY_MS, undefined, { signal: run.signal });
+  }
+}
+
+async function cancelOne(run: CeremonyContext, one: PendingKeyOperation): Promise<void> {
+  const own = wasKeyOperationStartedByCeremony(run.events, one.nonce, one.progress);
+  if (!own && !(await confirmCancelOperation(run, one))) {
+    throw new QuorateError(
+      'ceremony-locked',
+      `${one.peer.name} has ${one.what} in progress that this ceremony did not start`,
+      {
+        hint: `Find out who started it. To cancel it: ${formatCancelCommand(one.peer, one.path, one.nonce)}`,
+      },
+    );
+  }
+  await cancel(run, one, own ? 'own' : 'agreed');
+}
+
+/** Whether somebody says that nobody is at it. */
+export function confirmCancelOperation(
+  { people }: Pick<CeremonyContext, 'people'>,
+  { peer, what, nonce, progress }: Omit<PendingKeyOperation, 'path'>,
+): Promise<boolean> {
+  const question = `${peer.name} has ${what} in progress (nonce ${nonce}, progress ${progress}) that this ceremony did not start. Cancel it only if it is abandoned.`;
+  return people.acceptException(question, 'cancel');
+}
+
+/** Why an operation is cancelled, as the record says it. */
+const WHY = {
+  own: { whose: 'started by this ceremony', decision: 'cancelled', by: 'quorate' },
+  agreed: { whose: 'started outside this ceremony', decision: 'cancelled after confirmation', by: 'administrator' },
+  left: { whose: 'left by a ceremony that was killed', decision: 'cancelled', by: 'quorate' },
+} as const;
+
+/** Cancels that operation and no other, and sees that it is gone. */
+async function cancel(
+  run: CeremonyContext,
+  { peer, what, path, nonce }: PendingKeyOperation,
+  why: keyof typeof WHY,
+): Promise<void> {
+  const cancelled = await withRotationSession(run, peer, async (session) => {
+    if ((await cancelKeyOperation(session, path, nonce, OPERATION_STATUS_TIMEOUT_MS)) !== undefined) return true;
+    if ((await fetchKeyOperationStatus(session, path, OPERATION_STATUS_TIMEOUT_MS)) === undefined) return false;
+    throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${peer.name}`, {
+      hint: 'That operation was not cancelled. Find out who started it, and run the ceremony again when it has finished.',
+    });
+  });
+  if (!cancelled) return;
+  await run.record({
+    event: 'exception',
+    expected: `no key operation in progress on ${peer.name}`,
+    happened: `${what} with nonce ${nonce}, ${WHY[why].whose}`,
+    decision: WHY[why].decision,
+    by: WHY[why].by,
+  });
+}
+
+/** Cancels what another ceremony left, by its record, without asking. */
+export async function cancelRecordedKeyOperations(run: CeremonyContext, events: readonly RecordLine[]): Promise<void> {
+  const { underWay } = await findPendingOperations(run);
+  for (const one of underWay)
+    if (wasKeyOperationStartedByCeremony(events, one.nonce, one.progress)) await cancel(run, one, 'left');
+}
+
+/**
+ * Offers to cancel what peers hold before a ceremony begins, one by one; those of earlier ceremonies too, which lie in
+ * the memory of a peer that lost the leadership in one.
+ * @returns whether all of it was cancelled. @throws QuorateError `ceremony-locked` when something new was started.
+ */
+export async function offerToCancelKeyOperations(run: CeremonyContext): Promise<boolean> {
+  const { underWay } = await findPendingOperations(run);
+  for (const one of underWay) {
+    if (!(await confirmCancelOperation(run, one))) return false;
+    await cancel(run, one, 'agreed');
+  }
+  return true;
+}

@@ -1,0 +1,256 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { rethrowUnexpected, type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
+import { apiCall, endpointPath, readPath } from '../../vault/api/commands.ts';
+import type { Peer, PeerSession } from '../../vault/cluster/peer.ts';
+import { isNoActiveNodeResponse, toResponseError } from '../../vault/responses/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { tryFetchSealStatus, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import { parseKeyOperationStatus } from '../quorum/key-operation-responses.ts';
+import { formatCancelCommand } from '../quorum/server-key-operation.ts';
+import { failedCheck, type PreflightFinding, passedCheck } from '../preflight/findings.ts';
+import { getActiveDurationMs, LEADER_STABILITY_MS, withPeerSession } from '../cluster/active-node.ts';
+import { pollUntil } from '../../core/retry.ts';
+
+export const OPERATION_STATUS_TIMEOUT_MS = 5000;
+const LOCAL_RESPONSE_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 200;
+/** ms after which a peer is asked once more where a leader is new. */
+const RECHECK_DELAY_MS = 500;
+
+/** An operation that a peer holds in its memory. */
+export interface PendingKeyOperation {
+  readonly peer: Peer;
+  readonly what: string;
+  readonly path: string;
+  readonly nonce: string;
+  readonly progress: number;
+}
+
+export interface PendingOperationScan {
+  readonly underWay: readonly PendingKeyOperation[];
+  /** Peers that could not be asked, and why: what they hold is unknown. */
+  readonly unknown: readonly { readonly peer: string; readonly code: ErrorCode; readonly why: string }[];
+}
+
+const KINDS = [
+  { purpose: 'rotate-root-key', what: 'a root key rotation', command: 'readRotationStatus' },
+  { purpose: 'rotate-recovery-key', what: 'a recovery key rotation', command: 'readRotationStatus' },
+  { purpose: 'generate-root', what: 'a root token generation', command: 'readRootAttempt' },
+] as const;
+
+/** The old paths, which are a second, independent state machine where an OpenBao listener enables them. */
+const LEGACY = [{ path: endpointPath('readRekeyStatus'), what: 'a legacy rekey' }] as const;
+
+/**
+ * Asks every peer what it holds. Each peer's rotations are its own: one that stepped down keeps them in its memory,
+ * and they come alive when it leads again (OpenBao 2.7.2). Changes nothing.
+ */
+export async function findPendingOperations(
+  run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
+): Promise<PendingOperationScan> {
+  const underWay: PendingKeyOperation[] = [];
+  const unknown: PendingOperationScan['unknown'][number][] = [];
+  const hasNewLeader = await hasRecentLeaderChange(run.cluster.peers);
+  await Promise.all(
+    run.cluster.peers.map(async (peer) => {
+      // No login is possible there, and none is needed.
+      if (
+        peer.namespace === '' &&
+        (await tryFetchSealStatus(peer, { signal: run.signal, timeout: OPERATION_STATUS_TIMEOUT_MS }))?.sealed === true
+      )
+        return;
+      try {
+        const look = (): Promise<readonly PendingKeyOperation[]> =>
+          withRotationSession(run, peer, (session) => listPeerOperations(session, hasNewLeader));
+        underWay.push(...(await retryWhileRedirected(look, run.signal)));
+      } catch (error) {
+        rethrowUnexpected(error);
+        unknown.push({ peer: peer.name, code: error.code, why: error.message });
+      }
+    }),
+  );
+  return { underWay: await eachOnce(run, underWay), unknown };
+}
+
+const FORWARDING_TIMEOUT_MS = 10_000;
+
+/** Just after an unseal or an election, a standby of Vault can redirect a login that it otherwise forwards (2.0.1). */
+export async function retryWhileRedirected<T>(request: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  const deadline = Date.now() + FORWARDING_TIMEOUT_MS;
+  for (;;) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!isQuorateError(error, 'server-redirect') || signal.aborted || Date.now() > deadline) throw error;
+      await sleep(POLL_INTERVAL_MS);
+    }
+  }
+}
+
+/** Generations of root tokens are passed on to the active peer: every peer tells of the same one, and it counts there. */
+async function eachOnce(
+  run: Pick<CeremonyContext, 'cluster' | 'signal'>,
+  underWay: readonly PendingKeyOperation[],
+): Promise<PendingKeyOperation[]> {
+  if (underWay.length < 2) return [...underWay];
+  const surveys = await fetchClusterStatus(run);
+  const leader = surveys.find(({ state }) => state === 'active')?.peer.name;
+  const leaderLast = [
+    ...underWay.filter(({ peer }) => peer.name !== leader),
+    ...underWay.filter(({ peer }) => peer.name === leader),
+  ];
+  return [...new Map(leaderLast.map((one) => [`${one.what} ${one.nonce}`, one])).values()];
+}
+
+/** Whether a peer may have lost the leadership a moment ago. */
+async function hasRecentLeaderChange(peers: readonly Peer[]): Promise<boolean> {
+  if (peers.length === 1) return false;
+  const age = Math.min(...(await Promise.all(peers.map(ageOf))));
+  return age < LEADER_STABILITY_MS || age === Infinity;
+}
+
+/** For how many ms a peer has been leading; Infinity for others. */
+async function ageOf(peer: Peer): Promise<number> {
+  try {
+    const { isSelf, activeTime } = await peer.leader({ timeout: OPERATION_STATUS_TIMEOUT_MS });
+    return isSelf ? getActiveDurationMs(activeTime) : Infinity;
+  } catch (error) {
+    rethrowUnexpected(error);
+    return Infinity;
+  }
+}
+
+async function listPeerOperations(
+  session: PeerSession,
+  hasNewLeader: boolean,
+): Promise<readonly PendingKeyOperation[]> {
+  const { flavour, sealed, initialised } = await session.peer.sealStatus({ timeout: OPERATION_STATUS_TIMEOUT_MS });
+  // Nothing outlives the sealing of a peer: it is all in memory. What is under way in a namespace does outlive its
+  // sealing, and answers 503 until it is unsealed (OpenBao 2.7.2).
+  if (!initialised || (sealed && session.peer.namespace === '')) return [];
+  if (flavour !== 'openbao') return ask(session, false);
+  const deadline = Date.now() + LOCAL_RESPONSE_TIMEOUT_MS;
+  // One that led a moment ago says that it answers for itself some hundredths of a second before it does (OpenBao 2.7.2).
+  let isSure = !hasNewLeader;
+  for (;;) {
+    // Before and after: a peer may step down between two questions.
+    const before = await answersForItself(session);
+    const list = before ? await ask(session, true) : [];
+    if (before && (await answersForItself(session))) {
+      if (isSure || list.length > 0) return list;
+      isSure = true;
+      await sleep(RECHECK_DELAY_MS);
+      continue;
+    }
+    if (Date.now() > deadline) {
+      throw new QuorateError(
+        'not-ready',
+        `${session.peer.name} forwards requests to the active node, so its own state cannot be read`,
+      );
+    }
+    await sleep(POLL_INTERVAL_MS);
+  }
+}
+
+async function ask(session: PeerSession, legacy: boolean): Promise<readonly PendingKeyOperation[]> {
+  const { peer } = session;
+  const questions: { path: string; what: string; optional: boolean }[] = [];
+  for (const { purpose, what, command } of KINDS) {
+    questions.push({
+      path: readPath(command, { operation: await peer.endpoint(purpose) }),
+      what,
+      optional: purpose === 'rotate-recovery-key',
+    });
+  }
+  if (legacy) questions.push(...LEGACY.map((one) => ({ ...one, optional: true })));
+  const list: PendingKeyOperation[] = [];
+  for (const { path, what, optional } of questions) {
+    const status = await statusOf(session, path, optional);
+    if (status?.started !== true) continue;
+    const phase = status.verificationNonce === '' ? '' : ' (awaiting verification)';
+    list.push({ peer, what: `${what}${phase}`, path, nonce: status.nonce, progress: status.progress });
+  }
+  return list;
+}
+
+/**
+ * A peer that has just stepped down passes requests on to the leader for some tenths of a second, and what it holds
+ * itself cannot be seen, nor cancelled: until it serves reads, `replication_performance_mode` of its health says
+ * `unknown` (OpenBao 2.7.2).
+ */
+async function answersForItself(session: PeerSession): Promise<boolean> {
+  const health = await session
+    .inNamespace('')
+    .request(...apiCall('health'), undefined, { timeout: OPERATION_STATUS_TIMEOUT_MS });
+  return getResponseData(health)['replication_performance_mode'] !== 'unknown';
+}
+
+async function statusOf(
+  session: PeerSession,
+  path: string,
+  optional: boolean,
+): Promise<ReturnType<typeof parseKeyOperationStatus> | undefined> {
+  let reply;
+  try {
+    // A standby forwards this request, and may not know the new active node yet.
+    reply = await pollUntil(
+      () => session.request('GET', path, undefined, { timeout: OPERATION_STATUS_TIMEOUT_MS }),
+      (response) => !isNoActiveNodeResponse(response),
+      { timeoutMs: LOCAL_RESPONSE_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS },
+    );
+  } catch (error) {
+    // A standby of Vault sends on to the active node. It forgets a rekey at step-down; for root tokens see `reportStaleRootGenerations`.
+    if (isQuorateError(error, 'server-redirect')) return undefined;
+    throw error;
+  }
+  if (reply.status === 200) return parseKeyOperationStatus(reply);
+  if (optional && [400, 404, 405].includes(reply.status)) return undefined;
+  throw toResponseError(session.peer.name, `GET ${path}`, reply);
+}
+
+export const PENDING_OPERATION_CHECK_CODE = 'under-way';
+
+/** No rotation, rekey or root generation on any peer, as a preflight finds it. Changes nothing. */
+export async function checkNoPendingOperations(
+  run: Pick<CeremonyContext, 'cluster' | 'login' | 'signal'>,
+): Promise<PreflightFinding[]> {
+  const { underWay, unknown } = await findPendingOperations(run);
+  const busy = underWay.map(({ peer, what, nonce, path }) =>
+    failedCheck(
+      PENDING_OPERATION_CHECK_CODE,
+      `${peer.name} has ${what} in progress (nonce ${nonce})`,
+      `Find out who started it. If it is abandoned, run quorate at a terminal, which offers to cancel it, or cancel it manually: ${formatCancelCommand(peer, path, nonce)}`,
+    ),
+  );
+  const mute = unknown.map(({ peer, why }) =>
+    failedCheck(
+      'idle',
+      `cannot check ${peer} for key operations in progress: ${why}`,
+      'Make sure that the ceremony can log in on every peer. A pending operation on an unchecked peer resumes when that peer becomes active.',
+    ),
+  );
+  if (busy.length + mute.length > 0) return [...busy, ...mute];
+  return [passedCheck(PENDING_OPERATION_CHECK_CODE, 'no key operation is in progress on any peer')];
+}
+
+const TOKEN_REPLICATION_TIMEOUT_MS = 3000;
+
+/** A login on one peer, closed at the end. A token that was made on the leader reaches its standbys a moment later. */
+export async function withRotationSession<T>(
+  run: Pick<CeremonyContext, 'login' | 'signal'>,
+  peer: Peer,
+  work: (session: PeerSession) => Promise<T>,
+): Promise<T> {
+  return withPeerSession(run, peer, async (session) => {
+    const deadline = Date.now() + TOKEN_REPLICATION_TIMEOUT_MS;
+    for (;;) {
+      try {
+        return await work(session);
+      } catch (error) {
+        if (!isQuorateError(error, 'denied') || Date.now() > deadline) throw error;
+        await sleep(POLL_INTERVAL_MS);
+      }
+    }
+  });
+}

@@ -1,0 +1,228 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { ActiveNodeSession, FAILOVER_ERROR_CODES } from '../cluster/active-node.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { VALID_SHARES_CHECK_CODE } from '../record/issued-shares.ts';
+import { getCurrentRotationAttempt, type ValidShareSet, recordNoValidShares } from './attempt-state.ts';
+import { findValidShareSet, type RunOnActiveNode, createNoValidSharesError } from './find-valid-shares.ts';
+import { RotationOperation } from './rotation-api.ts';
+import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
+import { areEnoughPeersUnsealed, tryShareSetsOnSealedPeers, unsealAfterCrash } from './unseal-after-crash.ts';
+import { getCurrentShareSet } from '../quorum/share-set.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { collectNewShares } from './collect-shares.ts';
+import { recordAndShowNote } from '../engine/manual-steps.ts';
+
+const LEADER_TIMEOUT_MS = 600_000;
+const POLL_INTERVAL_MS = 1000;
+const MAX_ATTEMPTS = 20;
+/** A peer that opens and stops as often as this has a partly written root key, and does it again. */
+const MAX_CRASHES_AFTER_UNSEAL = 2;
+
+/** While these last, the cluster is finding itself; everything is looked at again. */
+const TRANSIENT_ERROR_CODES = new Set([
+  ...FAILOVER_ERROR_CODES,
+  'server-error',
+  'server-response',
+  'rate-limited',
+  'token-missing',
+]);
+
+/** What happened is told by the server's 200 alone; without it, by looking, and then it is repaired. */
+export function createResolveRotationOutcomeStep(plan: RotationPlan): CeremonyStep {
+  return {
+    id: 'settle',
+    title: 'determine which shares are valid, and repair the cluster if neither set is',
+    who: 'administrator, custodians',
+    done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
+    run: (run) => settle(run, plan),
+  };
+}
+
+export async function recordValidShareSet(run: CeremonyContext, live: ValidShareSet, finding: string): Promise<void> {
+  await run.record({
+    event: 'check',
+    code: VALID_SHARES_CHECK_CODE,
+    ok: true,
+    finding,
+    facts: { set: live.set, by: live.by },
+  });
+}
+
+async function settle(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const attempt = requireRotationAttempt(run);
+  if (attempt.live !== undefined) return;
+  warnRotationOutcomeUnknown(run, attempt.events);
+  const live = await repair(run, plan);
+  const away = new Set(await cancelStaleKeyOperations(run, { tolerate: true }));
+  for (const name of await leftSealed(run, plan, live)) away.add(name);
+  for (const peer of away) {
+    const text = `${peer} is unavailable, and may need either the old or the new shares. If it accepts neither, remove it from Raft (remove-peer), wipe its data and let it join again.`;
+    await recordAndShowNote(run, text);
+  }
+  if (live.set === 'new') {
+    run.people.say('  repaired: the NEW shares are valid');
+    await recordValidShareSet(run, live, `the NEW shares are valid, confirmed by ${live.by}`);
+    return;
+  }
+  // Before it counts as void: what is left of it must not be taken for something that could still be used.
+  await runWhenLeaderElected(run, async (leadership) => {
+    await (await RotationOperation.on(leadership.session, plan.purpose)).deleteBackup();
+  });
+  await recordValidShareSet(run, live, `the OLD shares are valid, confirmed by ${live.by}; the new shares are invalid`);
+  run.people.say('  repaired: the OLD shares are valid, as before the ceremony; the new shares are invalid.');
+  throw new QuorateError('ceremony-interrupted', 'the rotation did not take effect: the OLD shares are still valid', {
+    hint: 'Nothing is lost. Find the cause, then resume to start the rotation again. The invalid new shares can be destroyed.',
+  });
+}
+
+/** Those that went down and are up again get the shares that they want, while all who hold some are there. */
+async function leftSealed(run: CeremonyContext, plan: RotationPlan, live: ValidShareSet): Promise<readonly string[]> {
+  if (plan.purpose !== 'rotate-root-key' || plan.namespace !== undefined) return [];
+  const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
+  await tryShareSetsOnSealedPeers(run, live.set === 'new' ? sets : sets.reverse());
+  const surveys = await fetchClusterStatus(run);
+  return surveys.flatMap(({ peer, state }) => (state === 'sealed' ? [peer.name] : []));
+}
+
+/**
+ * Looks, and repairs what can be repaired, until it is known what the last call has done.
+ * @param look undefined where it must begin anew.
+ * @param again what is said after a fault that passes, and what the record says.
+ */
+export async function retryUntilRotationOutcomeKnown<T>(
+  run: CeremonyContext,
+  look: () => Promise<T | undefined>,
+  again: { readonly say: string; readonly note: string },
+): Promise<T> {
+  for (let tries = 1; ; tries += 1) {
+    try {
+      const found = await look();
+      if (found !== undefined) return found;
+    } catch (error) {
+      if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || tries >= MAX_ATTEMPTS) throw error;
+      run.people.say(`  ${error.message}. ${again.say}`);
+      await run.record({
+        event: 'note',
+        text: `cannot determine the rotation's outcome yet: ${error.code}; ${again.note}`,
+      });
+      await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
+    }
+  }
+}
+
+export function warnRotationOutcomeUnknown(
+  run: CeremonyContext,
+  events: ReturnType<typeof requireRotationAttempt>['events'],
+): void {
+  const lost = events.findLast((event) => event.event === 'request' && event.actual['said'] !== undefined);
+  const why = lost?.event === 'request' ? String(lost.actual['said']) : 'quorate was interrupted';
+  const where = lost?.event === 'request' ? ` on ${lost.peer}` : '';
+  run.people.say('');
+  run.people.say(`!!  The outcome of the rotation's final request${where} is unknown (${why}).`);
+  run.people.say(`!!  Do not restart, seal or upgrade any peer of ${run.cluster.name} until this is resolved.`);
+  run.people.say('');
+}
+
+/** Says which set is live. Each outcome is recorded as it comes. */
+function repair(run: CeremonyContext, plan: RotationPlan): Promise<ValidShareSet> {
+  const opened = { without: 0 };
+  const leading: RunOnActiveNode = (work) => runWhenLeaderElected(run, work, () => openAgain(run, plan, opened));
+  let isJustResumed =
+    run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
+  const look = async (): Promise<ValidShareSet> => {
+    // After a crash of all peers there is no election to wait for.
+    const isAllDown = isJustResumed && !(await areEnoughPeersUnsealed(run, 'one'));
+    isJustResumed = false;
+    if (isAllDown) await openAgain(run, plan, opened);
+    const given = await leading((leadership) => {
+      opened.without = 0;
+      return giveAgain(run, plan, leadership);
+    });
+    return given ?? findValidShareSet(run, plan, leading);
+  };
+  return retryUntilRotationOutcomeKnown(run, look, {
+    say: 'Checking again; nothing was cancelled.',
+    note: 'checking again',
+  });
+}
+
+/** Repair 1: where the leader still holds the verification, the new shares given there again settle everything. */
+async function giveAgain(
+  run: CeremonyContext,
+  plan: RotationPlan,
+  leadership: ActiveNodeSession,
+): Promise<ValidShareSet | undefined> {
+  const operation = await RotationOperation.on(leadership.session, plan.purpose);
+  const held = (await operation.holds(requireRotationAttempt(run).nonce)) ? await operation.verification() : undefined;
+  if (held === undefined) return undefined;
+  const count = `${held.progress} of ${held.threshold}`;
+  run.people.say(
+    `  ${operation.peer} is active and still has the pending verification (${count}). Nothing was cancelled.`,
+  );
+  run.people.say(
+    `  Submit ${held.threshold} new shares again to complete the rotation on ${operation.peer}, whatever the lost request did.`,
+  );
+  await run.record({
+    event: 'note',
+    text: `${operation.peer} still has the pending verification (${count}); nothing was cancelled`,
+  });
+  const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan));
+  if (outcome.kind === 'complete') return { set: 'new', by: 'giving the new shares again' };
+  const why = outcome.kind === 'open' ? outcome.why : outcome.kind;
+  throw new QuorateError(
+    'leader-changed',
+    `the new shares were submitted again, but the server did not confirm the rotation: ${why}`,
+  );
+}
+
+/**
+ * Whether shares opened a peer, where too few were open to elect a leader. The new ones come first: whoever holds them
+ * is there.
+ */
+async function openAgain(run: CeremonyContext, plan: RotationPlan, opened: { without: number }): Promise<boolean> {
+  if (opened.without >= MAX_CRASHES_AFTER_UNSEAL && !(await areEnoughPeersUnsealed(run, 'a majority'))) {
+    run.people.say(
+      '!!  The peers unseal, but stop as soon as they become active: the root key was only partly written.',
+    );
+    await recordNoValidShares(run, `the peers of ${run.cluster.name} unseal, but stop as soon as they become active`);
+    throw createNoValidSharesError(run);
+  }
+  const sets = [getNewShareSet(run, plan), getCurrentShareSet(run, 'the old shares')];
+  const outcome = await unsealAfterCrash(run, plan.purpose === 'rotate-root-key' ? sets : [], 'a majority');
+  if (outcome === 'refused' && !(await areEnoughPeersUnsealed(run, 'one'))) throw createNoValidSharesError(run);
+  if (outcome === 'opened') opened.without += 1;
+  return outcome === 'opened';
+}
+
+/**
+ * Waits for a leader, as long as people do.
+ * @param openAgain called when none leads; true when it has changed that.
+ */
+export async function runWhenLeaderElected<T>(
+  run: CeremonyContext,
+  work: (leadership: ActiveNodeSession) => Promise<T>,
+  openAgain: () => Promise<boolean> = () => Promise.resolve(false),
+): Promise<T> {
+  const deadline = Date.now() + LEADER_TIMEOUT_MS;
+  let told = false;
+  for (;;) {
+    let leadership: ActiveNodeSession | undefined;
+    try {
+      leadership = await ActiveNodeSession.find(run);
+    } catch (error) {
+      if (!isQuorateError(error) || !TRANSIENT_ERROR_CODES.has(error.code) || Date.now() > deadline) throw error;
+      if (!told) run.people.say('  Waiting for an active node; nothing was cancelled.');
+      told = true;
+      if (error.code === 'not-ready' && (await openAgain())) continue;
+      await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
+      continue;
+    }
+    try {
+      return await work(leadership);
+    } finally {
+      leadership.close();
+    }
+  }
+}

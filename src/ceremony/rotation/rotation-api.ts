@@ -1,0 +1,134 @@
+import { QuorateError } from '../../core/errors.ts';
+import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
+import type { HttpMethod, VaultResponse, PeerSession } from '../../vault/cluster/peer.ts';
+import { toResponseError } from '../../vault/responses/errors.ts';
+import { getResponseData } from '../../vault/responses/parse.ts';
+import {
+  isKeyOperationAlreadyInProgress,
+  fetchKeyOperationStatus,
+  type KeyOperationStatus,
+  parseKeyOperationStatus,
+  requestKeyOperationStart,
+} from '../quorum/key-operation-responses.ts';
+import { cancelKeyOperation } from '../quorum/server-key-operation.ts';
+
+export type KeyRotationKind = 'rotate-root-key' | 'rotate-recovery-key';
+
+export interface RotationRequest {
+  readonly shares: number;
+  readonly threshold: number;
+  /** Base64 of binary OpenPGP public keys, one a share, in order. */
+  readonly pgpKeys: readonly string[];
+  /** Whether the server keeps a copy of the encrypted shares until it is deleted. */
+  readonly backup: boolean;
+  /** The root key under an auto-unseal seal: no share is issued, and verification is refused (OpenBao 2.7.2: 400). */
+  readonly issuesNothing?: boolean;
+}
+
+/** The server's copy of the encrypted shares: base64 of OpenPGP messages, by lower-case key fingerprint. */
+interface Backup {
+  /** Of the rotation that they are of; a cancelled one leaves dead shares behind. */
+  readonly nonce: string;
+  readonly shares: ReadonlyMap<string, readonly string[]>;
+}
+
+/**
+ * A rotation of the root key or the recovery key on one server: `rotate/*` of OpenBao, `rekey/*` of Vault. All of its
+ * state is in that one server's memory. Wherever shares are issued, verification is required.
+ */
+export class RotationOperation {
+  readonly session: PeerSession;
+  readonly purpose: KeyRotationKind;
+  readonly path: string;
+
+  private constructor(session: PeerSession, purpose: KeyRotationKind, path: string) {
+    this.purpose = purpose;
+    this.session = session;
+    this.path = path;
+  }
+
+  static async on(session: PeerSession, purpose: KeyRotationKind): Promise<RotationOperation> {
+    return new RotationOperation(session, purpose, await session.peer.endpoint(purpose));
+  }
+
+  get peer(): string {
+    return this.session.peer.name;
+  }
+
+  /** @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares). */
+  async status(): Promise<KeyOperationStatus> {
+    return parseKeyOperationStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
+  }
+
+  /**
+   * @throws QuorateError as `status`, and what a lost reply throws: then `status` tells; `ceremony-locked` where one is
+   *   under way already, and nothing was started.
+   */
+  async start(request: RotationRequest): Promise<KeyOperationStatus & { readonly replyText: string }> {
+    const { shares, threshold, pgpKeys, backup, issuesNothing } = request;
+    const issuing = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
+    const body = { secret_shares: shares, secret_threshold: threshold, ...issuing };
+    const path = readPath('readRotationStatus', { operation: this.path });
+    const reply = await requestKeyOperationStart(this.session, path, body);
+    if (isKeyOperationAlreadyInProgress(reply)) {
+      throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${this.peer}`, {
+        hint: 'That operation was not cancelled. Find out who started it, and resume the ceremony when it has finished.',
+      });
+    }
+    return { ...parseKeyOperationStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
+  }
+
+  /** As `cancelKeyOperation`, its verification included; the old shares stay valid. */
+  cancel(nonce: string): Promise<KeyOperationStatus | undefined> {
+    return cancelKeyOperation(this.session, readPath('readRotationStatus', { operation: this.path }), nonce);
+  }
+
+  /** Whether it is the rotation with this nonce, and waits for its new shares. */
+  async holds(nonce: string): Promise<boolean> {
+    const status = await this.status();
+    return status.started && status.nonce === nonce && status.verificationNonce !== '';
+  }
+
+  /** The verification under way, or undefined where the server holds none. */
+  verification(): Promise<KeyOperationStatus | undefined> {
+    return fetchKeyOperationStatus(this.session, readPath('readVerificationStatus', { operation: this.path }));
+  }
+
+  /** Undefined where there is none. */
+  async backup(): Promise<Backup | undefined> {
+    const [method, path] = this.#backupCalls().read;
+    const reply = await this.session.request(method, path);
+    const none = reply.errors.some((line) => line.includes('no backed-up keys'));
+    if (reply.status === 404 || none) return undefined;
+    if (reply.status !== 200) throw toResponseError(this.peer, `GET ${path}`, reply);
+    const { nonce, keys_base64: keys } = getResponseData(reply);
+    const entries = typeof keys === 'object' && keys !== null ? Object.entries(keys) : [];
+    return {
+      nonce: typeof nonce === 'string' ? nonce : '',
+      shares: new Map(
+        entries.map(([fingerprint, list]) => [fingerprint.toLowerCase(), Array.isArray(list) ? list.map(String) : []]),
+      ),
+    };
+  }
+
+  async deleteBackup(): Promise<void> {
+    await this.#must(...this.#backupCalls().delete);
+  }
+
+  #backupCalls(): { readonly read: ApiCall<'GET'>; readonly delete: ApiCall<'DELETE'> } {
+    const at = { operation: this.path };
+    // Vault has them beside the operation: sys/rekey/backup, sys/rekey/recovery-key-backup.
+    return this.path === 'sys/rekey-recovery-key'
+      ? { read: apiCall('readRecoveryShareBackup'), delete: apiCall('deleteRecoveryShareBackup') }
+      : { read: apiCall('readShareBackup', at), delete: apiCall('deleteShareBackup', at) };
+  }
+
+  async #must(method: HttpMethod, path: string, body?: unknown): Promise<VaultResponse> {
+    return this.#accepted(method, path, await this.session.request(method, path, body));
+  }
+
+  #accepted(method: HttpMethod, path: string, reply: VaultResponse): VaultResponse {
+    if (reply.status >= 200 && reply.status < 300) return reply;
+    throw toResponseError(this.peer, `${method} ${path}`, reply);
+  }
+}

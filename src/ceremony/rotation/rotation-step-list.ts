@@ -1,0 +1,77 @@
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import {
+  withLockReleaseOnError,
+  listPeersWithKeyOperations,
+  acquireAndRecordLock,
+  releaseLockStep,
+} from '../cluster/ceremony-lock-steps.ts';
+import { fetchClusterStatus } from '../cluster/peer-status.ts';
+import { getCurrentRotationAttempt } from './attempt-state.ts';
+import { createRestartCheckStep, createNewShareDrillStep, unsealPeersWithNewShares } from './verify-by-restart.ts';
+import { createNamespaceUnsealCheckStep } from './namespace-unseal-check.ts';
+import { createCollectSharesStep, createSaveSharesStep, createDecryptionCheckStep } from './issue-shares.ts';
+import type { RotationPlan } from './plan.ts';
+import { createRetireOldSharesStep } from './retire-old-shares.ts';
+import { createResolveRotationOutcomeStep } from './resolve-unknown-outcome.ts';
+import { createRotationSnapshotStep } from './pre-rotation-snapshot.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { createVerifyNewSharesStep } from './verify-new-shares.ts';
+
+/** The steps of a rotation that issues shares, in the order in which they are printed and run. */
+export function createRotationSteps(plan: RotationPlan): readonly CeremonyStep[] {
+  const steps = [
+    createRotationLockStep(plan),
+    createCollectSharesStep(plan),
+    createSaveSharesStep(plan),
+    createDecryptionCheckStep(plan),
+    createRotationSnapshotStep(plan),
+    createVerifyNewSharesStep(plan),
+    createResolveRotationOutcomeStep(plan),
+    proofStep(plan),
+    createRetireOldSharesStep(plan),
+  ];
+  return withLockReleaseOnFailure(steps);
+}
+
+function proofStep(plan: RotationPlan): CeremonyStep {
+  if (plan.purpose !== 'rotate-root-key') return createNewShareDrillStep(plan);
+  return plan.namespace === undefined
+    ? createRestartCheckStep(plan)
+    : createNamespaceUnsealCheckStep(plan, plan.namespace);
+}
+
+/** The steps with the lock around them, freed where one fails and leaves nothing. */
+export function withLockReleaseOnFailure(steps: readonly CeremonyStep[]): readonly CeremonyStep[] {
+  return [...steps.map((step) => withLockReleaseOnError(step, leavesNothing)), releaseLockStep];
+}
+
+/** Whether others may run a ceremony before this one is resumed. */
+async function leavesNothing(run: CeremonyContext): Promise<boolean> {
+  return (
+    getCurrentRotationAttempt(run.events)?.keepsLock !== true && (await listPeersWithKeyOperations(run)).length === 0
+  );
+}
+
+async function isClusterSealed(run: CeremonyContext): Promise<boolean> {
+  const surveys = await fetchClusterStatus(run);
+  return surveys.some(({ state }) => state === 'sealed') && surveys.every(({ state }) => state !== 'active');
+}
+
+export function createRotationLockStep(plan?: RotationPlan): CeremonyStep {
+  return {
+    id: 'open',
+    title: 'take the ceremony lock, and check that no key operation is in progress on any peer',
+    who: 'administrator',
+    done: () => false,
+    async run(run) {
+      const attempt = getCurrentRotationAttempt(run.events);
+      if (attempt?.isUnsettled === true) return;
+      if (attempt?.live?.set === 'new' && plan?.purpose === 'rotate-root-key')
+        await unsealPeersWithNewShares(run, plan);
+      // Sealed for its proof by a session that was interrupted, and locked still: the proof opens it.
+      if (run.cluster.namespace !== undefined && attempt?.live !== undefined && (await isClusterSealed(run))) return;
+      await acquireAndRecordLock(run);
+      await cancelStaleKeyOperations(run, attempt === undefined ? {} : { keep: new Set([attempt.nonce]) });
+    },
+  };
+}

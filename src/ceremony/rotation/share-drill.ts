@@ -1,0 +1,46 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext } from '../engine/ceremony-kind.ts';
+import { collectCurrentShares, type StartedRotation } from './collect-shares.ts';
+import type { KeyRotationKind } from './rotation-api.ts';
+import type { ShareSet } from '../quorum/share-set.ts';
+import { cancelStaleKeyOperations } from './cancel-stale-key-operations.ts';
+import { withRotationOperation } from './start-and-cancel-rotation.ts';
+
+interface DrillResult {
+  readonly opens: boolean;
+  /** Whose shares did, as far as a roster knows. */
+  readonly givers: readonly string[];
+}
+
+/**
+ * Finds out whether a set of shares opens the cluster, and changes nothing: a 1-of-1 rotation with verification, which
+ * is cancelled once the server has said that the shares are right. Its one void share is encrypted to a key that
+ * nobody holds, so that not even a stale operation on another peer can be brought alive.
+ */
+export async function runShareDrill(
+  run: CeremonyContext,
+  purpose: KeyRotationKind,
+  set: ShareSet,
+  options: { readonly refusalIsAnswer?: boolean; readonly tolerate?: boolean } = {},
+): Promise<DrillResult> {
+  const { binaryBase64 } = await run.tools.discardedKey();
+  const request = { shares: 1, threshold: 1, pgpKeys: [binaryBase64], backup: false };
+  const attempt = async (started: StartedRotation): Promise<DrillResult> => {
+    const outcome = await collectCurrentShares(run, started, set, {
+      refusalIsAnswer: options.refusalIsAnswer ?? false,
+    });
+    const { operation, nonce } = started;
+    const issued = outcome.kind === 'complete' ? outcome.made.issued : undefined;
+    if (issued !== undefined && issued.fingerprints.length !== 1) {
+      throw new QuorateError('server-response', `${operation.peer} returned the drill's throwaway share unencrypted`, {
+        hint: "The drill was cancelled, so that share is not valid. Check the server's version.",
+      });
+    }
+    await operation.cancel(nonce);
+    return { opens: outcome.kind === 'complete', givers: outcome.kind === 'complete' ? outcome.givers : [] };
+  };
+  const tolerate = options.tolerate ?? false;
+  const drilled = await withRotationOperation(run, purpose, 'drill', request, attempt, { tolerate });
+  await cancelStaleKeyOperations(run, { tolerate });
+  return drilled;
+}

@@ -1,0 +1,107 @@
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { CeremonyContext, CeremonyStep } from '../engine/ceremony-kind.ts';
+import { type ActiveNodeSession, withActiveNodeChangeDetection } from '../cluster/active-node.ts';
+import { isPeerUnsealed, fetchClusterStatus } from '../cluster/peer-status.ts';
+import { getCurrentRotationAttempt } from './attempt-state.ts';
+import { requestNewShares, fetchSharesFromBackup, verifyCustodiansCanDecrypt } from './issue-shares.ts';
+import { RotationOperation } from './rotation-api.ts';
+import { requireRotationAttempt, getNewShareSet, type RotationPlan } from './plan.ts';
+import { recordValidShareSet } from './resolve-unknown-outcome.ts';
+import { ensureRecentSnapshot, takeCeremonySnapshot } from './pre-rotation-snapshot.ts';
+import { collectNewShares } from './collect-shares.ts';
+import { checkRaftVoters } from './raft-voters.ts';
+import { readAcceptedFindings, failedCheck, toErrorDetails, serialisePreflightFinding } from '../preflight/findings.ts';
+import { isErrorFinding } from '../../core/finding.ts';
+
+const MAX_ATTEMPTS = 3;
+const ROTATION_PENDING_HINT =
+  'Nothing has taken effect, and the rotation is pending on the active node. Fix these problems and resume the ceremony.';
+
+/** New shares make the rotation take effect. */
+export function createVerifyNewSharesStep(plan: RotationPlan): CeremonyStep {
+  return {
+    id: 'verify',
+    title: `submit ${plan.threshold} new shares to make the rotation take effect`,
+    who: 'custodians',
+    done: (run) => getCurrentRotationAttempt(run.events)?.lastCallSent === true,
+    async run(run) {
+      for (let tries = 1; ; tries += 1) {
+        try {
+          await verify(run, plan);
+          return;
+        } catch (error) {
+          const sent = getCurrentRotationAttempt(run.events)?.lastCallSent === true;
+          if (sent || !isQuorateError(error, 'leader-changed') || tries === MAX_ATTEMPTS) throw error;
+          // Nothing has taken effect, and what was issued is void: all of it once more.
+          run.people.say(`${error.message}. The rotation starts again from the old shares.`);
+          await requestNewShares(run, plan);
+          await fetchSharesFromBackup(run, plan);
+          await verifyCustodiansCanDecrypt(run, plan);
+          await takeCeremonySnapshot(run, plan);
+        }
+      }
+    },
+  };
+}
+
+async function verify(run: CeremonyContext, plan: RotationPlan): Promise<void> {
+  const { nonce } = requireRotationAttempt(run);
+  return withActiveNodeChangeDetection(run, async (leadership) => {
+    const operation = await RotationOperation.on(leadership.session, plan.purpose);
+    if (!(await operation.holds(nonce))) {
+      throw new QuorateError(
+        'leader-changed',
+        `${operation.peer} is now the active node, and has no state for this rotation`,
+      );
+    }
+    // Remote custodians may give the last share from their invitation on: it is looked at right before that.
+    if (run.remote === undefined) await assertReadyToCompleteRotation(run, leadership, ROTATION_PENDING_HINT);
+    const outcome = await collectNewShares(run, plan.purpose, leadership, getNewShareSet(run, plan), async () => {
+      await assertReadyToCompleteRotation(run, leadership, ROTATION_PENDING_HINT);
+      await ensureRecentSnapshot(run, plan);
+    });
+    if (outcome.kind === 'complete') {
+      await recordValidShareSet(
+        run,
+        { set: 'new', by: 'the reply' },
+        'the server accepted the last share (200): the NEW shares are valid',
+      );
+    }
+    // Anything else is for the next step, which looks before it does anything.
+  });
+}
+
+/**
+ * What the preflight saw must still be so: with a quorum lost in the last call, only a part may be written (OpenBao 2.7.2).
+ * @param hint what becomes of the rotation otherwise, and what people do.
+ * @throws QuorateError `preflight-failed`; `leader-changed` where another peer leads, whatever else there is.
+ */
+export async function assertReadyToCompleteRotation(
+  run: CeremonyContext,
+  leadership: ActiveNodeSession,
+  hint: string,
+): Promise<void> {
+  await leadership.check(run);
+  const surveys = await fetchClusterStatus(run);
+  const sealed = surveys
+    .filter((one) => !isPeerUnsealed(one))
+    .map(({ peer, state }) =>
+      failedCheck('unsealed', `${peer.name} is ${state}`, 'Start and unseal every peer, then resume.'),
+    );
+  const voters = sealed.length > 0 ? [] : await checkRaftVoters(run, leadership.session);
+  for (const finding of [...sealed, ...voters]) {
+    await run.record({ event: 'check', ...serialisePreflightFinding(finding) });
+  }
+  const accepted = readAcceptedFindings(run.events);
+  const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
+  if (unfit.length === 0) return;
+  await leadership.check(run);
+  throw new QuorateError(
+    'preflight-failed',
+    'the cluster is not healthy, so the final request of the rotation was not sent',
+    {
+      faults: toErrorDetails(unfit),
+      hint,
+    },
+  );
+}

@@ -1,0 +1,48 @@
+import type { JobCredential } from './credential.ts';
+import type { CredentialReplacementPolicy, ReplaceableCredential } from './replaceable-credential.ts';
+
+/** The least time between SIGTERM and SIGKILL. */
+export const MIN_KILL_DELAY_MS = 1_000;
+/** The time to exit for a program whose credential ended without notice. */
+const REVOKED_GRACE_MS = 5_000;
+
+/** Announces each credential that ends without a replacement, and decides whether the program has to stop. */
+export class CredentialExpiryMonitor {
+  readonly #onExpiry: CredentialReplacementPolicy['onExpiry'];
+  readonly #warn: (text: string) => void;
+  readonly #announced = new WeakMap<JobCredential, 'ending' | 'overdue' | 'ended'>();
+
+  constructor({ onExpiry }: CredentialReplacementPolicy, warn: (text: string) => void) {
+    this.#onExpiry = onExpiry;
+    this.#warn = warn;
+  }
+
+  /** @returns the time at which to kill the program, if it has to be terminated now. */
+  check(slot: ReplaceableCredential, now: number): number | undefined {
+    const { credential, replacement, expiresAt } = slot;
+    if (now < slot.drainsAt) {
+      // A renewal may have succeeded after an announcement.
+      this.#announced.delete(credential);
+      return undefined;
+    }
+    if (replacement !== undefined && !slot.isReplacementFailing) {
+      // The attempt has just begun, or waits behind another one. It may succeed, so the program is not terminated yet.
+      if (now < expiresAt || this.#announced.get(credential) === 'overdue') return undefined;
+      this.#announced.set(credential, 'overdue');
+      this.#warn(`${slot.describe()}, and its replacement is not ready yet`);
+      return undefined;
+    }
+    const stage = now < expiresAt ? 'ending' : 'ended';
+    const state = `${slot.describe()}${stage === 'ending' ? ' and cannot be renewed' : ''}`;
+    if (replacement === undefined ? this.#onExpiry !== 'ignore' : this.#onExpiry === 'term') {
+      this.#warn(`${state}: asking the program to terminate`);
+      return stage === 'ending' ? Math.max(expiresAt, now + MIN_KILL_DELAY_MS) : now + REVOKED_GRACE_MS;
+    }
+    // Until the expiry, a failed replacement's own warning is enough.
+    if (this.#announced.get(credential) === stage || (replacement !== undefined && stage === 'ending'))
+      return undefined;
+    this.#announced.set(credential, stage);
+    this.#warn(`${state}; the program continues without it`);
+    return undefined;
+  }
+}

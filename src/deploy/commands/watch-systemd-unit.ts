@@ -1,0 +1,64 @@
+import type { CommandContext } from '../../cli/command-context.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { SYSTEMD_HARDENING_DIRECTIVES, quoteSystemdArgument } from '../systemd.ts';
+
+/** What a unit with ProtectHome and PrivateTmp cannot read. */
+const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
+
+/**
+ * The systemd unit of `quorate watch`.
+ * @param quorate its absolute path
+ * @param words what it is given besides the `quorate.yaml` that is used here
+ * @throws QuorateError `usage`.
+ */
+export async function renderWatchSystemdUnit(
+  context: CommandContext,
+  user: string,
+  quorate: string,
+  words: readonly string[],
+): Promise<readonly string[]> {
+  if (!/^[a-z_][a-z0-9_-]{0,31}$/.test(user)) throw new QuorateError('usage', '--watch must be a valid user name');
+  const config = await context.config();
+  if (words.length === 0 && (config?.watch.logs ?? []).length === 0) {
+    throw new QuorateError('usage', 'no audit log was specified', {
+      hint: 'Pass the audit log files after --, or list them in quorate.yaml under watch: logs.',
+    });
+  }
+  const given = [...(config === undefined ? [] : ['--config', config.file]), ...words];
+  const login = Object.values(config?.watch.auth ?? {}).filter((one) => one !== undefined);
+  for (const path of [...given, ...login].filter((word) => HIDDEN.test(word))) {
+    context.output.warn(
+      `the systemd unit cannot read ${path}: move it to a folder such as /etc/quorate, and use the new path`,
+    );
+  }
+  if (login.length === 0 && !words.some((word) => /^--login(?:=|$)/.test(word))) {
+    context.output.say(
+      'The service will not check the expiry of API keys (secret ids): to enable that, set watch: auth in quorate.yaml',
+    );
+  }
+  return [
+    '[Unit]',
+    'Description=Audit log monitoring and alerts (quorate watch)',
+    'Wants=network-online.target',
+    'After=network-online.target',
+    '',
+    '[Service]',
+    'Type=exec',
+    `ExecStart=${[quorate, 'watch', '--format', 'json', ...given].map((word) => quoteSystemdArgument(word)).join(' ')}`,
+    '# This user must be able to read the logs, quorate.yaml, the records, and the files in watch: auth.',
+    `User=${user}`,
+    '# Stores the read positions in the logs, and the baseline.',
+    'StateDirectory=quorate-watch',
+    'StateDirectoryMode=0700',
+    'Restart=always',
+    'RestartSec=5',
+    '# Leaves CPU and memory for the server on the same machine.',
+    'Nice=10',
+    'MemoryMax=1G',
+    '',
+    ...SYSTEMD_HARDENING_DIRECTIVES,
+    '',
+    '[Install]',
+    'WantedBy=multi-user.target',
+  ];
+}

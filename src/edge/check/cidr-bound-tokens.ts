@@ -1,0 +1,182 @@
+import { randomBytes } from 'node:crypto';
+import { isIP } from 'node:net';
+import { rethrowUnexpected, QuorateError } from '../../core/errors.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../../core/finding.ts';
+import { retry } from '../../core/retry.ts';
+import { Secret } from '../../core/secret.ts';
+import { apiCall, readPath, writePath } from '../../vault/api/commands.ts';
+import type { VaultResponse } from '../../vault/cluster/peer.ts';
+import { parseAuthResponse } from '../../vault/responses/parse.ts';
+import { getVaultCliName } from '../../vault/cluster/cli-name.ts';
+import { checkLoggedAddress } from './audit-log.ts';
+import { describeFrontendResponse, hasHttpStatus } from './frontend-client.ts';
+import { type EdgeCheckContext, isRunningOnProxy, type ReachableFrontend } from './edge-check-inputs.ts';
+import { HAPROXY_CONFIG_DRIFT_HINT, type EdgeCheckReport } from './report.ts';
+
+const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };
+const BOUND_TOKEN_CHECK = { code: 'bound-token', subject: 'bound token' };
+
+/** An address that no machine has (RFC 5737). */
+const FOREIGN_ADDRESS = '192.0.2.1';
+const TEST_TOKEN_TTL = '60s';
+/** The temporary quota admits the creation of the two bound tokens, and no third one. */
+const QUOTA_REQUESTS = 2;
+/** A standby rejects a new token until it has applied the active node's write. */
+const REPLICATION_TIMEOUT_MS = 5_000;
+
+export const EDGE_CHECK_CAPABILITIES_HINT =
+  'The token needs create, update, read and delete on auth/token/roles/*, auth/token/create/* and sys/quotas/*: quorate edge check --login ...';
+
+/**
+ * Checks that the servers see the client's address through every route, and that they enforce quotas. It creates a
+ * token role, a quota for that role alone and two tokens, and deletes them.
+ */
+export async function checkBoundTokens(
+  context: EdgeCheckContext,
+  routes: readonly ReachableFrontend[],
+): Promise<EdgeCheckReport> {
+  const { ownAddress, auditLogs, send } = context;
+  const name = `quorate-edge-check-${randomBytes(4).toString('hex')}`;
+  const rolePath = writePath('addTokenRole', { role_name: name });
+  const quotaPath = writePath('writeRateLimitQuota', { name });
+  const createPath = writePath('tokenCreateRole', { role_name: name });
+  const tokens: { readonly token: Secret; readonly accessor: string }[] = [];
+  const write = async (path: string, body: unknown): Promise<void> => {
+    const reply = await send('POST', path, body);
+    if (reply.status >= 300) throw writeRefused(path, reply);
+  };
+  const createToken = async (): Promise<Secret | VaultResponse> => {
+    const reply = await send('POST', createPath, { ttl: TEST_TOKEN_TTL, policies: ['default'] });
+    const auth = reply.status === 200 ? parseAuthResponse(reply.body) : undefined;
+    if (auth === undefined) return reply;
+    const token = Secret.fromText(auth.token);
+    tokens.push({ token, accessor: auth.accessor });
+    return token;
+  };
+  const createBoundToken = async (address: string): Promise<Secret> => {
+    const cidr = `${address}/${isIP(address) === 6 ? '128' : '32'}`;
+    await write(rolePath, { allowed_policies: ['default'], token_bound_cidrs: [cidr], token_type: 'service' });
+    const token = await createToken();
+    if (token instanceof Secret) return token;
+    throw writeRefused(createPath, token);
+  };
+  const findings: Finding[] = [];
+  try {
+    await write(quotaPath, { path: createPath, rate: QUOTA_REQUESTS, interval: TEST_TOKEN_TTL });
+    const [own, foreign] = [await createBoundToken(ownAddress), await createBoundToken(FOREIGN_ADDRESS)];
+    const third = await createToken();
+    findings.push(
+      ...(await checkAddresses(context, routes, own, foreign)),
+      !(third instanceof Secret) && third.status === 429
+        ? okFinding('limit', `a rate limit quota of ${QUOTA_REQUESTS} requests rejects the third request`)
+        : errorFinding('limit', 'a rate limit quota allows more requests than its rate', HAPROXY_CONFIG_DRIFT_HINT),
+    );
+    if (auditLogs.length > 0) findings.push(await checkLoggedAddress(auditLogs, rolePath, ownAddress));
+  } catch (error) {
+    rethrowUnexpected(error);
+    findings.push(
+      errorFinding(
+        'login',
+        `cannot verify bound CIDRs and rate limits: ${error.message}`,
+        EDGE_CHECK_CAPABILITIES_HINT,
+      ),
+    );
+  } finally {
+    // The token for another address cannot revoke itself. If this fails, both expire after a minute.
+    for (const { token, accessor } of tokens) {
+      token.wipe();
+      await send(...apiCall('tokenRevokeAccessor'), { accessor }).catch(() => undefined);
+    }
+    const deletions = [apiCall('deleteRateLimitQuota', { name }), apiCall('removeTokenRole', { role_name: name })];
+    for (const [method, path] of deletions) {
+      const reply = await send(method, path).catch(() => undefined);
+      if (reply === undefined || reply.status >= 300) {
+        findings.push(
+          warningFinding(
+            'remains',
+            `could not confirm that ${path} was deleted`,
+            `${getVaultCliName()} delete ${path}`,
+          ),
+        );
+      }
+    }
+  }
+  if (!isRunningOnProxy(context)) return { findings };
+  // Here the servers see the same address whether or not the proxy passes on the client's.
+  const isVacuous = ({ severity, code }: Finding): boolean =>
+    severity === 'ok' && ['client-address', 'audit-log'].includes(code);
+  return {
+    findings: findings.filter((finding) => !isVacuous(finding)),
+    untested: [
+      {
+        code: 'client-address',
+        text: "whether the servers see a client's address rather than the proxy's: this machine is a proxy",
+        hint: 'Run quorate edge check also from a machine that is not a proxy.',
+      },
+    ],
+  };
+}
+
+const writeRefused = (path: string, reply: VaultResponse): QuorateError =>
+  new QuorateError('denied', `POST ${path} failed with ${describeFrontendResponse(reply)}`);
+
+async function checkAddresses(
+  { ownAddress, signal }: EdgeCheckContext,
+  routes: readonly ReachableFrontend[],
+  own: Secret,
+  foreign: Secret,
+): Promise<readonly Finding[]> {
+  const rejections = await Promise.all(
+    routes.map(async (route): Promise<readonly Finding[]> => {
+      const reply = await retry(() => lookUpToken(route, own), {
+        timeoutMs: route.reachesActive ? 0 : REPLICATION_TIMEOUT_MS,
+        firstDelayMs: 100,
+        maxDelayMs: 2_000,
+        retryResult: (result) => !hasHttpStatus(result, 200),
+        signal,
+      });
+      if (hasHttpStatus(reply, 200)) return [];
+      const settings = route.terminatesTls
+        ? "X-Forwarded-For in haproxy.cfg, and the listener's x_forwarded_for_authorized_addrs"
+        : "send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs";
+      const text = `a token bound to this machine's address, ${ownAddress}, does not work through ${route.client.name}: ${describeFrontendResponse(reply)}`;
+      return [
+        errorFinding(CLIENT_ADDRESS_CHECK, text, `Check ${settings}. Behind NAT, give the public address with --from.`),
+      ];
+    }),
+  );
+  const findings = rejections.flat();
+  const isAddressSeen = findings.length === 0 && routes.length > 0;
+  if (isAddressSeen) {
+    const through = routes.length === 1 ? 'one frontend' : `${routes.length} frontends`;
+    findings.push(
+      okFinding(CLIENT_ADDRESS_CHECK, `the servers see the client address ${ownAddress} through ${through}`),
+    );
+  }
+  // Each refusal is an audit entry, so one route of each kind is enough.
+  const samples = [false, true].flatMap(
+    (terminatesTls) => routes.find((route) => route.reachesActive && route.terminatesTls === terminatesTls) ?? [],
+  );
+  for (const route of samples) {
+    const reply = await lookUpToken(route, foreign);
+    if (hasHttpStatus(reply, 403)) continue;
+    const text = `a token bound to another network is not refused through ${route.client.name}: ${describeFrontendResponse(reply)}`;
+    return [...findings, errorFinding(BOUND_TOKEN_CHECK, text, HAPROXY_CONFIG_DRIFT_HINT)];
+  }
+  return [
+    ...findings,
+    isAddressSeen && samples.length > 0
+      ? okFinding(BOUND_TOKEN_CHECK, 'a token bound to another network is refused')
+      : warningFinding(BOUND_TOKEN_CHECK, 'cannot be tested until the errors above are fixed'),
+  ];
+}
+
+/** Where HAProxy terminates TLS, the request claims to come from the foreign address. The servers must not believe it. */
+const lookUpToken = (
+  { client, terminatesTls }: ReachableFrontend,
+  token: Secret,
+): Promise<VaultResponse | QuorateError> =>
+  client.send(readPath('tokenLookupSelf'), {
+    token,
+    headers: terminatesTls ? { 'X-Forwarded-For': FOREIGN_ADDRESS } : {},
+  });

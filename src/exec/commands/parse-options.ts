@@ -1,0 +1,189 @@
+import { resolve } from 'node:path';
+import type { CommandContext } from '../../cli/command-context.ts';
+import { parseReloadSignal } from '../../cli/reload-signal.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { KvSecretProviderSpec } from '../../credentials/providers/kv.ts';
+import {
+  parseRoleOption,
+  readRoleSetting,
+  readVariableNameSetting,
+  type SecretsEngineRoleRequest,
+} from '../../credentials/parse-role-option.ts';
+import {
+  expandPathVariables,
+  parseSecretSelector,
+  parseVariableTemplate,
+  type SecretSelector,
+  type VariableTemplate,
+  stripQueryString,
+} from '../../credentials/secret-selector.ts';
+import type { CredentialReplacementPolicy } from '../../credentials/replaceable-credential.ts';
+import type { DatabaseCredentialOptions } from '../../database/cli/prepare-credential-provider.ts';
+import { execOptions, type ExecOptionValues } from './options.ts';
+
+/** The credentials that a command line asks for, checked before the login. */
+export interface ExecSpec extends Pick<CredentialReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
+  readonly kv: KvSecretProviderSpec | undefined;
+  readonly certificates: readonly SecretsEngineRoleRequest[];
+  readonly ssh: readonly SecretsEngineRoleRequest[];
+  readonly transit: readonly SecretsEngineRoleRequest[];
+  readonly kubernetes: readonly SecretsEngineRoleRequest[];
+  readonly databases: readonly (SecretsEngineRoleRequest & { readonly options: DatabaseCredentialOptions })[];
+  readonly reads: readonly SecretSelector[];
+  readonly writes: readonly SecretSelector[];
+  /** The variables of env files that refer to no secret. */
+  readonly plain: ReadonlyMap<string, string>;
+}
+
+const ROLE_OPTIONS = {
+  db: {
+    mount: 'database',
+    example: 'app-read, or team/database/reports,prefix=REPORTS_',
+    settings: ['prefix', 'target', 'preset', 'env', 'file', 'database-ca', 'prove-at'],
+    lists: ['preset', 'env'],
+  },
+  cert: {
+    mount: 'pki',
+    example: 'web,common-name=app.internal',
+    settings: ['common-name', 'alt-name', 'ip', 'uri', 'ttl', 'as', 'certificate', 'key', 'ca'],
+    lists: ['alt-name', 'ip', 'uri'],
+  },
+  ssh: {
+    mount: 'ssh',
+    example: 'admin,principal=root',
+    settings: ['principal', 'ttl', 'extension', 'key-type'],
+    lists: ['principal', 'extension'],
+  },
+  kubernetes: {
+    mount: 'kubernetes',
+    example: 'deploy,namespace=apps',
+    settings: ['namespace', 'ttl', 'server', 'ca', 'cluster-role-binding', 'config'],
+  },
+  transit: { mount: 'transit', example: 'payments', settings: ['token'] },
+} as const;
+
+/** @throws QuorateError `usage`, `document-invalid`, `file-missing`. */
+export async function parseExecSpec(context: CommandContext, values: ExecOptionValues): Promise<ExecSpec> {
+  const { warn } = context.output;
+  const roles = (name: keyof typeof ROLE_OPTIONS): readonly SecretsEngineRoleRequest[] =>
+    (values[name] ?? []).map((text) => parseRoleOption(text, { option: `--${name}`, ...ROLE_OPTIONS[name] }, warn));
+  const { plain, templates, expand } = await readVariables(context, values['env-file'] ?? []);
+  const selectors = (name: 'kv' | 'kv-file' | 'read' | 'write'): readonly SecretSelector[] =>
+    (values[name] ?? []).map((text) => expand(parseSecretSelector(text, `--${name}`)));
+
+  const isWatched = values.watch === true;
+  const kvSelectors = [...selectors('kv'), ...selectors('kv-file').map((one) => ({ ...one, isFile: true as const }))];
+  const reloadSignal = values.reload === undefined ? undefined : parseReloadSignal(values.reload);
+  const onExpiry = execOptions['on-expiry'].choices.find((choice) => choice === values['on-expiry']);
+  const spec: ExecSpec = {
+    kv: kvSelectors.length + templates.size === 0 ? undefined : { selectors: kvSelectors, templates, isWatched },
+    certificates: roles('cert'),
+    ssh: roles('ssh'),
+    transit: roles('transit'),
+    kubernetes: roles('kubernetes'),
+    databases: roles('db').map((role) => ({ ...role, options: readDatabaseOptions(role, values) })),
+    reads: selectors('read'),
+    writes: selectors('write'),
+    plain,
+    reloadSignal,
+    onExpiry: onExpiry ?? (reloadSignal !== undefined ? 'replace' : isWatched ? 'restart' : 'term'),
+  };
+  assertConsistent(spec, values);
+  for (const warning of listIneffectiveOptions(spec, values)) warn(warning);
+  return spec;
+}
+
+/** A database's settings win over the options, which apply to every database. */
+function readDatabaseOptions(role: SecretsEngineRoleRequest, values: ExecOptionValues): DatabaseCredentialOptions {
+  const settings: Record<string, string | readonly string[]> = {};
+  for (const [name, given] of role.settings) {
+    const { choices } = (name === 'preset' || name === 'file' ? execOptions[name] : {}) as {
+      choices?: readonly string[];
+    };
+    if (choices !== undefined && !given.every((value) => choices.includes(value))) {
+      throw new QuorateError('usage', `the setting ${name} of --db must be one of ${choices.join(', ')}`);
+    }
+    settings[name] = name === 'preset' || name === 'env' ? given : (readRoleSetting(role, name) ?? '');
+  }
+  return { ...values, ...settings, prefix: readVariableNameSetting(role, 'prefix') ?? '' };
+}
+
+function assertConsistent(spec: ExecSpec, values: ExecOptionValues): void {
+  const { kv, certificates, ssh, transit, kubernetes, databases, reads, writes, plain } = spec;
+  const roles = [certificates, ssh, transit, kubernetes, databases, reads, writes].flat();
+  if (values.watch === true && kv === undefined && reads.length === 0) {
+    throw new QuorateError('usage', '--watch needs a secret to check: --kv, --kv-file, --env-file or --read');
+  }
+  const hasFiles =
+    certificates.length + ssh.length > 0 ||
+    databases.some((database) => database.options.file !== undefined) ||
+    [...reads, ...writes].some(({ isFile }) => isFile);
+  if (!hasFiles && values.watch !== true && (spec.reloadSignal !== undefined || spec.onExpiry === 'replace')) {
+    const option = spec.reloadSignal === undefined ? '--on-expiry replace' : '--reload';
+    throw new QuorateError(
+      'usage',
+      `${option} needs a credential in replaceable files: --cert, --db with --file, as=file, or --watch`,
+      {
+        hint: 'For a program that reads environment variables, use --on-expiry restart.',
+      },
+    );
+  }
+  if (transit.length > 0 && values['keep-token'] === true) {
+    throw new QuorateError('usage', '--keep-token and --transit cannot be combined: the program gets one token');
+  }
+  if (kv === undefined && roles.length === 0 && plain.size === 0) {
+    throw new QuorateError('usage', 'no credential or variable was requested for the program', {
+      hint: 'Request one with --db, --kv, --env-file or a similar option. See quorate help exec.',
+    });
+  }
+}
+
+function listIneffectiveOptions(spec: ExecSpec, values: ExecOptionValues): readonly string[] {
+  const { certificates, ssh, transit, kubernetes, databases, reads, writes } = spec;
+  const tokens = [transit, kubernetes, databases, reads, writes].flat();
+  const requirements = [
+    [['preset', 'env', 'target', 'database-ca', 'file', 'prove', 'prove-at'], databases.length, '--db'],
+    [['token-ttl'], tokens.length, 'a credential that has a lease or a token'],
+    [['idempotency-key', 'drain'], tokens.length + certificates.length + ssh.length, 'a credential that expires'],
+    [['watch-interval'], tokens.length + certificates.length + Number(values.watch === true), '--watch'],
+  ] as const;
+  return requirements.flatMap(([names, count, requirement]) =>
+    names
+      .filter((name) => count === 0 && values[name] !== undefined)
+      .map((name) => `--${name} has no effect without ${requirement}`),
+  );
+}
+
+interface Variables extends Pick<ExecSpec, 'plain'>, Pick<KvSecretProviderSpec, 'templates'> {
+  /** Replaces variables in a path. */
+  readonly expand: <S extends SecretSelector>(selector: S) => S;
+}
+
+/** Reads the environment and env files; a later file wins. @throws QuorateError `document-invalid`, `file-missing`. */
+async function readVariables(context: CommandContext, files: readonly string[]): Promise<Variables> {
+  const { warn } = context.output;
+  const fromFiles = new Map<string, string>();
+  for (const file of files) {
+    const { readEnvFile } = await import('../env-file.ts');
+    for (const [name, value] of await readEnvFile(resolve(context.cwd, file), warn)) fromFiles.set(name, value);
+  }
+  const all = new Map([...Object.entries(await context.programEnvironment()), ...fromFiles]);
+  const reported = new Set<string>();
+  const expand: Variables['expand'] = (selector) =>
+    expandPathVariables(selector, all, (name) => {
+      if (!reported.has(name))
+        warn(`${name} is not set, so the path ${stripQueryString(selector.path)} is used literally`);
+      reported.add(name);
+    });
+  const templates = new Map<string, VariableTemplate>();
+  for (const [name, value] of all) {
+    // Only files have references within a text.
+    const template = fromFiles.has(name) || value.startsWith('kv://') ? parseVariableTemplate(name, value) : undefined;
+    if (template !== undefined)
+      templates.set(
+        name,
+        template.map((part) => (typeof part === 'string' ? part : expand(part))),
+      );
+  }
+  return { plain: new Map([...fromFiles].filter(([name]) => !templates.has(name))), templates, expand };
+}

@@ -1,0 +1,201 @@
+import { rethrowUnexpected } from '../core/errors.ts';
+import type { PinSource, HsmTokenSettings } from './kms/configuration.ts';
+import { isSystemdCredential } from './kms/pin.ts';
+import type { IsolatedPkcs11Library } from './pkcs11/isolated-library.ts';
+import type { HsmToken } from './pkcs11/token.ts';
+import type { IsolatedPkcs11Session } from './pkcs11/ipc-messages.ts';
+import { readFilePermissions, hasFilePermission, type ServerUser } from './file-permissions.ts';
+import { findHsmKey, type EvaluatedHsmKey } from './seal-keys.ts';
+import {
+  errorFinding,
+  type Finding,
+  okFinding,
+  warningFinding,
+  createNamedCheckId,
+  type CheckId,
+} from '../core/finding.ts';
+import { checkPinLockout } from './login.ts';
+import {
+  logInAndFindHsmSealKey,
+  findConfiguredHsmToken,
+  readConfiguredHsmPin,
+  type HsmTokenAccess,
+} from './configured-hsm-token.ts';
+import type { BuiltInSealFeatures } from './server-config.ts';
+import { testSealKey } from './key-self-test.ts';
+
+const PIN_CHECK = { code: 'pin', subject: 'PIN' };
+
+export interface HsmTokenCheckOptions extends HsmTokenAccess {
+  /** The user that the server runs as, where it was told. */
+  readonly user: ServerUser | undefined;
+}
+
+const ROUNDS = 3;
+
+/**
+ * Looks at one token of a seal as the server will need it: library, token, PIN, key, and a few round trips. The PIN is
+ * tried once, and not at all on the last try; after a PIN that was refused the server must not be started.
+ * @param own what there is to it where the seal is one that the server brings.
+ * @returns what was found, in the order of the look.
+ */
+export async function checkHsmTokenForSeal(
+  settings: HsmTokenSettings,
+  tools: HsmTokenCheckOptions,
+  own?: BuiltInSealFeatures,
+): Promise<readonly Finding[]> {
+  const about = createNamedCheckId('token', settings.name);
+  const findings: Finding[] = [];
+  try {
+    findings.push(...(await checkFileReadable('library', settings.lib, tools)));
+    const library = await tools.open(settings.lib);
+    try {
+      const { manufacturer, version } = await library.info();
+      findings.push(okFinding('library', `${settings.lib} (${manufacturer} ${version})`));
+      const { label, serial } = settings;
+      const token = await findConfiguredHsmToken(library, settings);
+      findings.push(okFinding(about, `serial ${token.serial}, ${token.model}, firmware ${token.firmware}`));
+      if (serial === undefined && label === undefined) {
+        findings.push(
+          warningFinding(
+            about,
+            'the HSM token is identified by its slot number, which can change',
+            'Use token_label instead, ideally with serial.',
+          ),
+        );
+      }
+      findings.push(...(await checkPinSource(settings.pin, tools, own)));
+      const near = checkPinLockout(token, { lastTry: false });
+      if (near !== undefined) findings.push(warningFinding(about, near));
+      findings.push(...(await checkSealKey(library, token, settings, tools, own)));
+    } finally {
+      library.close();
+    }
+  } catch (error) {
+    rethrowUnexpected(error);
+    const { user } = tools;
+    const as = user === undefined ? '' : `for ${user.name}: `;
+    // A library shows no tokens to somebody who may not open their files or devices, or does not start.
+    const isHidden = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
+    const rights = isHidden
+      ? ` If it works as your user, check that ${user.name} can access the HSM token's files and devices.`
+      : '';
+    const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
+    const toCome = isToCome ? ' A new server creates the key when it is initialised (generate_key).' : '';
+    findings.push({
+      ...errorFinding(
+        about,
+        `${as}${error.message} [${error.code}]`,
+        `${error.hint ?? ''}${rights}${toCome}` || undefined,
+      ),
+      error: error.code,
+    });
+  }
+  return findings;
+}
+
+async function checkFileReadable(about: CheckId, path: string, { user }: HsmTokenCheckOptions): Promise<Finding[]> {
+  const file = await readFilePermissions(path);
+  if (file === undefined || user === undefined || hasFilePermission('read', file, user)) return [];
+  return [
+    errorFinding(
+      about,
+      `${user.name} cannot read ${path}`,
+      `Give the user read access, or add the user to the file's group.`,
+    ),
+  ];
+}
+
+async function checkPinSource(
+  source: PinSource,
+  { user, env }: HsmTokenCheckOptions,
+  own: BuiltInSealFeatures | undefined,
+): Promise<Finding[]> {
+  if (source.kind !== 'file') {
+    const where =
+      source.kind === 'environment' ? `the server's environment (${source.name})` : 'the configuration, or BAO_HSM_PIN';
+    // Such a server reads no file; of a PIN in its configuration the check of that has warned.
+    if (own !== undefined) return source.kind === 'environment' ? [okFinding(PIN_CHECK, `read from ${where}`)] : [];
+    return [
+      warningFinding(
+        PIN_CHECK,
+        `read from ${where}`,
+        'Use pin_file, preferably with a systemd credential: a file is safer.',
+      ),
+    ];
+  }
+  const file = await readFilePermissions(source.path);
+  // Whoever reads the PIN next says so where there is none.
+  if (isSystemdCredential(source.path, env))
+    return file === undefined ? [] : [okFinding(PIN_CHECK, `${source.path}, a systemd credential`)];
+  if (file === undefined) {
+    return [
+      errorFinding(
+        PIN_CHECK,
+        `${source.path} does not exist, or is not visible to you`,
+        "Run this as root, or as the server's user.",
+      ),
+    ];
+  }
+  if ((file.mode & 0o007) !== 0)
+    return [errorFinding(PIN_CHECK, `${source.path} is world-readable`, `chmod 600 ${source.path}`)];
+  if (user !== undefined && !hasFilePermission('read', file, user)) {
+    return [errorFinding(PIN_CHECK, `${user.name} cannot read ${source.path}`, `chown ${user.name} ${source.path}`)];
+  }
+  return [okFinding(PIN_CHECK, `${source.path} (mode ${(file.mode & 0o777).toString(8)})`)];
+}
+
+async function checkSealKey(
+  library: IsolatedPkcs11Library,
+  token: HsmToken,
+  settings: HsmTokenSettings,
+  tools: HsmTokenCheckOptions,
+  own: BuiltInSealFeatures | undefined,
+): Promise<Finding[]> {
+  const { oaepHash, mechanism, allowExtractable, encryptOnToken } = settings;
+  const pin = readConfiguredHsmPin(settings, tools);
+  try {
+    return await library.withSession(token, {}, async (session) => {
+      const key = await logInAndFindHsmSealKey(library, session, token, pin, settings);
+      const about = createNamedCheckId('key', key.label);
+      const findings = key.faults
+        .filter(({ severity }) => severity === 'warning' || allowExtractable)
+        .map(({ text }) => warningFinding(about, text));
+      if (key.mechanisms.length === 0 && allowExtractable) return findings;
+      if (own?.untried !== undefined) return [...findings, ...(await checkUntestableKey(session, key, own))];
+      if (mechanism !== undefined && key.mechanisms.length > 0 && !key.mechanisms.includes(mechanism)) {
+        return [...findings, errorFinding(about, `the HSM key is an ${key.type} key, but the seal needs ${mechanism}`)];
+      }
+      const { encrypt, decrypt } = await testSealKey(library, session, key, {
+        rounds: ROUNDS,
+        oaepHash,
+        encryptOnToken,
+      });
+      const times = `encrypt ${encrypt.median.toFixed(2)} ms, decrypt ${decrypt.median.toFixed(2)} ms`;
+      return [
+        ...findings,
+        okFinding(
+          about,
+          `${key.type}, id ${key.id}: encrypts and decrypts, and refuses tampered ciphertexts; ${times}`,
+        ),
+      ];
+    });
+  } finally {
+    pin.wipe();
+  }
+}
+
+/** Of keys that quorate cannot try only that they are there, and fit by their attributes. */
+async function checkUntestableKey(
+  session: IsolatedPkcs11Session,
+  key: EvaluatedHsmKey,
+  { untried, hmacKey }: BuiltInSealFeatures,
+): Promise<Finding[]> {
+  const about = createNamedCheckId('key', key.label);
+  const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => errorFinding(about, text));
+  const there = okFinding(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
+  const findings = unfit.length > 0 ? unfit : [there];
+  if (hmacKey === undefined) return findings;
+  const { label, type, id } = await findHsmKey(session, hmacKey);
+  return [...findings, okFinding(createNamedCheckId('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
+}

@@ -1,0 +1,129 @@
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { HsmTokenClient } from './hsm-token-client.ts';
+import type { SealHealthMonitor } from './seal-health.ts';
+
+export interface HsmTokenCallSuccess<T> {
+  readonly token: HsmTokenClient;
+  readonly value: T;
+}
+
+interface TokenFailure {
+  readonly token: HsmTokenClient;
+  readonly why: string;
+  readonly code: string;
+}
+
+/** An answer, or why there is none. */
+export type HsmTokenCallResult<T> = HsmTokenCallSuccess<T> | TokenFailure;
+
+/** ms between two looks for a token that is away; the pause doubles from one to the other. */
+const [FIRST_PAUSE, LONGEST_PAUSE] = [1_000, 60_000];
+
+interface Absence {
+  readonly failed: TokenFailure;
+  /** The next look for it, where somebody has done without it. */
+  timer?: NodeJS.Timeout;
+  pause: number;
+}
+
+/**
+ * The tokens of a seal. One that is away holds up nobody who can do without it: it is left out, and looked for now and
+ * then until it is back.
+ */
+export class HsmTokenGroup {
+  readonly #tokens: readonly HsmTokenClient[];
+  readonly #watch: SealHealthMonitor;
+  readonly #away = new Map<HsmTokenClient, Absence>();
+  #closed = false;
+
+  constructor(tokens: readonly HsmTokenClient[], watch: SealHealthMonitor) {
+    this.#tokens = tokens;
+    this.#watch = watch;
+  }
+
+  askAll<T>(ask: (token: HsmTokenClient, index: number) => Promise<T>): Promise<HsmTokenCallResult<T>[]> {
+    return Promise.all(this.#tokens.map((token, index) => this.#ask(token, () => ask(token, index))));
+  }
+
+  /** Asks the tokens that are there, and the others only where fewer than `needed` of those have answered. */
+  async ask<T>(
+    ask: (token: HsmTokenClient, index: number) => Promise<T>,
+    needed: number,
+  ): Promise<HsmTokenCallResult<T>[]> {
+    const there = this.#tokens.filter((token) => !this.#away.has(token));
+    if (there.length === this.#tokens.length || there.length < needed) return this.askAll(ask);
+    const first = new Map<HsmTokenClient, HsmTokenCallResult<T>>();
+    await Promise.all(
+      this.#tokens.map(async (token, index) => {
+        if (there.includes(token)) first.set(token, await this.#ask(token, () => ask(token, index)));
+      }),
+    );
+    const isEnough = [...first.values()].filter((answer) => 'value' in answer).length >= needed;
+    return Promise.all(
+      this.#tokens.map((token, index) => {
+        const absence = this.#away.get(token);
+        if (isEnough && absence !== undefined) this.#lookFor(token, absence);
+        const answer = first.get(token) ?? (isEnough ? absence?.failed : undefined);
+        return answer === undefined ? this.#ask(token, () => ask(token, index)) : Promise.resolve(answer);
+      }),
+    );
+  }
+
+  /** @throws QuorateError `not-ready` when fewer than `needed` tokens have answered. */
+  enough<T>(answers: readonly HsmTokenCallResult<T>[], needed: number, what: string): HsmTokenCallSuccess<T>[] {
+    const good = answers.filter((answer) => 'value' in answer);
+    if (good.length >= needed) return good;
+    const all = this.#tokens.length;
+    const lead =
+      all === 1 ? `${what} needs the token` : `${what} needs ${needed} of ${all} tokens, ${good.length} responded`;
+    throw new QuorateError('not-ready', `${lead} (${describeHsmTokenFailures(answers)})`);
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const { timer } of this.#away.values()) clearTimeout(timer);
+    for (const token of this.#tokens) token.close();
+  }
+
+  async #ask<T>(token: HsmTokenClient, ask: () => Promise<T>): Promise<HsmTokenCallResult<T>> {
+    try {
+      const value = await ask();
+      this.#isThere(token);
+      return { token, value };
+    } catch (error) {
+      const { code, message } = isQuorateError(error) ? error : { code: 'bug', message: 'an unexpected error' };
+      const failed = { token, code, why: message };
+      if (code === 'hsm-decryption-failed') {
+        this.#isThere(token);
+        this.#watch.refused(token.name, message);
+      } else {
+        this.#away.set(token, { pause: FIRST_PAUSE, ...this.#away.get(token), failed });
+        this.#watch.failed(token.name, message);
+      }
+      return failed;
+    }
+  }
+
+  #isThere(token: HsmTokenClient): void {
+    clearTimeout(this.#away.get(token)?.timer);
+    this.#away.delete(token);
+    this.#watch.answered(token.name);
+  }
+
+  #lookFor(token: HsmTokenClient, absence: Absence): void {
+    absence.timer ??= setTimeout(() => {
+      void this.#ask(token, () => token.ask('prove', {})).then(() => {
+        const still = this.#away.get(token);
+        if (still === undefined || this.#closed) return;
+        delete still.timer;
+        still.pause = Math.min(still.pause * 2, LONGEST_PAUSE);
+        this.#lookFor(token, still);
+      });
+    }, absence.pause).unref();
+  }
+}
+
+/** `hsm-a/seal: why; hsm-b/seal: why` of those that failed. */
+export function describeHsmTokenFailures(answers: readonly HsmTokenCallResult<unknown>[]): string {
+  return answers.flatMap((answer) => ('why' in answer ? [`${answer.token.name}: ${answer.why}`] : [])).join('; ');
+}

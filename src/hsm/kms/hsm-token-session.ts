@@ -1,0 +1,348 @@
+import { type KeyObject, randomBytes, timingSafeEqual } from 'node:crypto';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { openPkcs11Library, type Pkcs11Library } from '../pkcs11/library.ts';
+import { encryptOaep, createRsaPublicKey } from '../pkcs11/mechanisms.ts';
+import type { Pkcs11Session } from '../pkcs11/session.ts';
+import type { HsmToken } from '../pkcs11/token.ts';
+import { type Pkcs11KeyInfo, buildKeyQuery } from '../pkcs11/keys.ts';
+import type { HsmKeyInSlot, SealMechanism, WrappedShare } from './envelope.ts';
+import { classifyLoginFailure, type PinLockoutGuard } from './pin-lockout-guard.ts';
+import { readPin } from './pin.ts';
+import type { HsmTokenSettings } from './configuration.ts';
+import { RSA_PUBLIC_EXPONENT } from '../pkcs11/generate-keys.ts';
+
+/** What may be gone at a second try, with a new session. All else would only be the same again. */
+const TRANSIENT = new Set([
+  ...['hsm-session-lost', 'hsm-token-missing', 'hsm-failed', 'hsm-key-missing', 'hsm-decryption-failed'],
+]);
+
+/** A library that other processes start at the same moment may refuse once. */
+function started(path: string): Pkcs11Library {
+  try {
+    return openPkcs11Library(path);
+  } catch (error) {
+    if (!isQuorateError(error, 'hsm-library-invalid')) throw error;
+    return openPkcs11Library(path);
+  }
+}
+
+interface Opened {
+  readonly session: Pkcs11Session;
+  readonly serial: string;
+  readonly slot: bigint;
+}
+
+/**
+ * One token of a seal: finds it, logs in, finds its key, and holds that until something fails. All calls block, so this
+ * runs in a thread of its own. Every method throws QuorateError; after a failure that may pass it has tried twice.
+ */
+export class HsmTokenSession {
+  readonly #settings: HsmTokenSettings;
+  readonly #env: Readonly<Record<string, string | undefined>>;
+  readonly #pins: PinLockoutGuard;
+  #library: Pkcs11Library | undefined;
+  #opened: Opened | undefined;
+  readonly #keys = new Map<string, SealKey>();
+  /** Those that have been seen to decrypt what they encrypted. */
+  readonly #proven = new Set<SealKey>();
+
+  constructor(settings: HsmTokenSettings, env: Readonly<Record<string, string | undefined>>, pins: PinLockoutGuard) {
+    this.#settings = settings;
+    this.#env = env;
+    this.#pins = pins;
+  }
+
+  /** Loads and initialises the library, no more. @throws QuorateError `hsm-library-invalid`. */
+  load(): void {
+    this.#library ??= started(this.#settings.lib);
+  }
+
+  /** Has the token encrypt its part of a data key, with a key that has been seen to decrypt. */
+  wrap(part: Uint8Array, context: Uint8Array): WrappedShare & HsmKeyInSlot {
+    return this.#twice(() => {
+      const opened = this.#open();
+      const { session } = opened;
+      const key = this.#key(session);
+      this.#prove(session, key);
+      return {
+        ...{ token: this.#settings.name, ...used(opened, key) },
+        ...encrypt(session, key, part, context, this.#settings),
+      };
+    });
+  }
+
+  /** Has the token decrypt what `wrap` made, by the key that made it, else by the configured one. The caller wipes. */
+  unwrap(share: WrappedShare, context: Uint8Array): Uint8Array {
+    return this.#twice(() => {
+      const { session, serial } = this.#open();
+      const key = this.#keyOf(session, share);
+      try {
+        return decrypt(session, key, share, context);
+      } catch (error) {
+        if (!isQuorateError(error, 'hsm-decryption-failed')) throw error;
+        const other =
+          serial !== share.serial
+            ? `this token has the serial number ${serial}, but the one that encrypted it had ${share.serial}`
+            : key.id !== share.id
+              ? `it was encrypted with the key "${share.key}" (id ${share.id}), which is no longer on the token`
+              : 'another key now has its name, or what the server stored was modified';
+        throw new QuorateError('hsm-decryption-failed', `its key cannot decrypt this: ${other}`);
+      }
+    });
+  }
+
+  /** A full round trip with the configured key. */
+  prove(): HsmKeyInSlot {
+    return this.#twice(() => {
+      const opened = this.#open();
+      const { session } = opened;
+      const key = this.#key(session);
+      this.#proven.delete(key);
+      this.#prove(session, key);
+      return used(opened, key);
+    });
+  }
+
+  /** Lets go of the session and all that depends on it, as everybody must before a library is initialised again. */
+  release(): void {
+    this.#opened?.session.close();
+    this.#opened = undefined;
+    this.#keys.clear();
+    this.#proven.clear();
+  }
+
+  /** Initialises the library again, so that it sees tokens that came back. */
+  reinitialise(): void {
+    this.release();
+    if (this.#library === undefined) this.load();
+    else this.#library.reinitialise();
+  }
+
+  #twice<T>(work: () => T): T {
+    try {
+      return work();
+    } catch (error) {
+      if (!isQuorateError(error) || !TRANSIENT.has(error.code)) throw error;
+      this.release();
+      return work();
+    }
+  }
+
+  #open(): Opened {
+    if (this.#opened !== undefined) return this.#opened;
+    this.load();
+    const library = this.#library;
+    if (library === undefined) throw new QuorateError('bug', 'the library is not loaded');
+    const token = library.findToken(this.#settings);
+    const { flags } = token;
+    if (!flags.initialised) throw new QuorateError('hsm-token-uninitialised', 'the token was never initialised');
+    const session = library.openSession(token);
+    try {
+      // Some hide their keys until a login without saying that they want one.
+      if (flags.loginRequired || flags.userPinSet) {
+        if (flags.userPinLocked)
+          throw new QuorateError('pin-locked', 'the PIN is locked, so quorate-kms did not log in');
+        if (flags.userPinFinalTry) {
+          throw new QuorateError(
+            'pin-last-try',
+            'one more wrong PIN would lock the token, so quorate-kms did not log in; first log in with the right one yourself (quorate hsm test)',
+          );
+        }
+        this.#login(session, library, token);
+      }
+    } catch (error) {
+      session.close();
+      throw error;
+    }
+    this.#opened = { session, serial: token.serial, slot: token.slot };
+    return this.#opened;
+  }
+
+  /** Tries a PIN: what the token refused is not tried again until the PIN's source gives another. */
+  #login(session: Pkcs11Session, library: Pkcs11Library, token: HsmToken): void {
+    const pin = readPin(this.#settings.pin, this.#env);
+    try {
+      this.#pins.begin(pin, token);
+      try {
+        this.#pins.accept(session.login(pin) === 'now');
+      } catch (error) {
+        const { failure, pin: verdict } = classifyLoginFailure(error, library, token);
+        this.#pins.fail(failure, verdict);
+        throw failure;
+      }
+    } finally {
+      pin.wipe();
+    }
+  }
+
+  #key(session: Pkcs11Session): SealKey {
+    const { keyLabel, keyId, mechanism } = this.#settings;
+    return this.#find(session, { label: keyLabel, id: keyId, mechanism });
+  }
+
+  /** The key that a share names, so that a seal decrypts with the old key after a new one was configured. */
+  #keyOf(session: Pkcs11Session, { key, id, mechanism }: WrappedShare): SealKey {
+    try {
+      return this.#find(session, { label: key, id: id === '' ? undefined : id, mechanism });
+    } catch (error) {
+      if (!isQuorateError(error, 'hsm-key-missing')) throw error;
+      return this.#find(session, { label: this.#settings.keyLabel, id: this.#settings.keyId, mechanism });
+    }
+  }
+
+  #find(session: Pkcs11Session, query: Parameters<typeof chooseKey>[1]): SealKey {
+    const name = JSON.stringify([query.label, query.id, query.mechanism]);
+    const known = this.#keys.get(name);
+    if (known !== undefined) return known;
+    const key = chooseKey(session, query, this.#settings.allowExtractable);
+    this.#keys.set(name, key);
+    return key;
+  }
+
+  #prove(session: Pkcs11Session, key: SealKey): void {
+    if (this.#proven.has(key)) return;
+    const sample = new Uint8Array(randomBytes(32));
+    const context = new Uint8Array(randomBytes(16));
+    const made = encrypt(session, key, sample, context, this.#settings);
+    const back = decrypt(session, key, { ...made, mechanism: key.mechanism }, context);
+    if (back.length !== sample.length || !timingSafeEqual(back, sample)) {
+      throw new QuorateError('hsm-key-unfit', 'the token could not decrypt what it had just encrypted');
+    }
+    this.#proven.add(key);
+  }
+}
+
+function used({ serial, slot }: Opened, { decrypt: { label }, id, mechanism }: SealKey): HsmKeyInSlot {
+  return { serial, slot, key: label, id, mechanism };
+}
+
+type Text = Pick<WrappedShare, 'hash' | 'iv' | 'text'>;
+
+function encrypt(
+  session: Pkcs11Session,
+  key: SealKey,
+  part: Uint8Array,
+  context: Uint8Array,
+  { oaepHash, encryptOnToken }: HsmTokenSettings,
+): Text {
+  if (key.public === undefined) {
+    const { iv, ciphertext } = session.encryptGcm(key.decrypt, part, context);
+    return { iv, text: ciphertext };
+  }
+  const { key: publicKey, onToken } = key.public;
+  if (!encryptOnToken) return { hash: oaepHash, text: encryptOaep(publicKey, part, oaepHash) };
+  if (onToken === undefined) {
+    throw new QuorateError(
+      'hsm-key-missing',
+      'the public key of the RSA key is not on the token, but disable_software_encryption needs it',
+    );
+  }
+  return { hash: oaepHash, text: session.encryptOaep(onToken, part, oaepHash, { onToken: true }) };
+}
+
+function decrypt(
+  session: Pkcs11Session,
+  key: SealKey,
+  { mechanism, hash, iv, text }: Text & Pick<WrappedShare, 'mechanism'>,
+  context: Uint8Array,
+): Uint8Array {
+  if (mechanism === 'aes-gcm') {
+    return session.decryptGcm(key.decrypt, { iv: iv ?? new Uint8Array(), ciphertext: text }, context);
+  }
+  return session.decryptOaep(key.decrypt, text, hash ?? 'sha256');
+}
+
+/** A key that seals: one AES key, or an RSA pair. */
+interface SealKey {
+  readonly mechanism: SealMechanism;
+  /** CKA_ID, hexadecimal. */
+  readonly id: string;
+  readonly decrypt: Pkcs11KeyInfo;
+  /** Of an RSA pair. */
+  readonly public?: {
+    readonly key: KeyObject;
+    /** Where it is on the token too. */
+    readonly onToken: Pkcs11KeyInfo | undefined;
+  };
+}
+
+interface KeyChoice {
+  readonly label: string | undefined;
+  /** Hexadecimal. */
+  readonly id: string | undefined;
+  readonly mechanism: SealMechanism | undefined;
+}
+
+/**
+ * The one key that is meant, after a look at its attributes.
+ * @param allowExtractable accept a key whose value can be had from the token.
+ * @throws QuorateError `hsm-key-missing`, `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session's methods.
+ */
+function chooseKey(session: Pkcs11Session, { label, id, mechanism }: KeyChoice, allowExtractable: boolean): SealKey {
+  const found = session.findKeys(buildKeyQuery({ label, id }));
+  const fitting = found.filter(
+    ({ class: ofClass, type }) =>
+      (mechanism !== 'rsa-oaep' && ofClass === 'secret' && type === 'AES') ||
+      (mechanism !== 'aes-gcm' && ofClass === 'private' && type === 'RSA'),
+  );
+  const what = [...(label === undefined ? [] : [`label "${label}"`]), ...(id === undefined ? [] : [`id ${id}`])].join(
+    ' and ',
+  );
+  const kind = mechanism === undefined ? 'AES or RSA' : mechanism === 'aes-gcm' ? 'AES' : 'RSA';
+  const [key, ...others] = fitting;
+  if (key === undefined) {
+    throw new QuorateError('hsm-key-missing', `the token has no ${kind} key with ${what}`);
+  }
+  if (others.length > 0) {
+    throw new QuorateError(
+      'hsm-key-ambiguous',
+      `the token has ${fitting.length} keys with ${what}; identify one by key_id and mechanism`,
+    );
+  }
+  check(session, key, allowExtractable);
+  const own = { id: Buffer.from(key.id).toString('hex'), decrypt: key };
+  if (key.class === 'secret') return { ...own, mechanism: 'aes-gcm' };
+  return { ...own, mechanism: 'rsa-oaep', public: publicOf(session, key, found) };
+}
+
+function check(session: Pkcs11Session, key: Pkcs11KeyInfo, allowExtractable: boolean): void {
+  const { class: ofClass, flags } = key;
+  if (flags.decrypt === false || (ofClass === 'secret' && flags.encrypt === false)) {
+    throw new QuorateError('hsm-key-unfit', 'the key is not allowed to encrypt and decrypt (CKA_ENCRYPT, CKA_DECRYPT)');
+  }
+  if (allowExtractable) return;
+  // A token that does not tell is not believed. What it calls not sensitive, and gives to nobody, is kept all the same.
+  const wrong =
+    flags.extractable !== false
+      ? 'extractable'
+      : flags.sensitive !== true && session.tryToReadValue(key) === 'readable'
+        ? 'not sensitive'
+        : undefined;
+  if (wrong === undefined) return;
+  throw new QuorateError(
+    'hsm-key-unfit',
+    `the key is ${wrong}, so its value can be read from the token; create another one (quorate hsm keygen), or set allow_extractable = "true"`,
+  );
+}
+
+/** The public half, of which a private key tells the modulus and mostly the exponent; a wrong one would not pass its trial. */
+function publicOf(
+  session: Pkcs11Session,
+  key: Pkcs11KeyInfo,
+  found: readonly Pkcs11KeyInfo[],
+): NonNullable<SealKey['public']> {
+  const modulus = session.modulus(key);
+  if (modulus === undefined) {
+    throw new QuorateError(
+      'hsm-key-unfit',
+      'the token does not reveal the modulus of the RSA key, which is needed to encrypt',
+    );
+  }
+  const onToken = found.find((one) => {
+    if (one.class !== 'public' || one.type !== 'RSA') return false;
+    const other = session.modulus(one);
+    return other !== undefined && Buffer.compare(modulus, other) === 0;
+  });
+  const told = session.publicExponent(key) ?? (onToken === undefined ? undefined : session.publicExponent(onToken));
+  return { key: createRsaPublicKey(modulus, told ?? RSA_PUBLIC_EXPONENT), onToken };
+}

@@ -1,0 +1,140 @@
+import type { Handle, KeyPair, PKCS11, Template } from 'pkcs11js';
+import type { Pkcs11js } from './addon.ts';
+import { P256_PARAMETERS } from './elliptic-curve.ts';
+import { readPkcs11ReturnValue, callPkcs11, toPkcs11Error } from './errors.ts';
+import { findPkcs11Objects } from './keys.ts';
+import { toBufferView } from './mechanisms.ts';
+
+export interface HsmKeySpec {
+  readonly label: string;
+  /** CKA_ID: 1 byte or more. A pair has the same on both keys. */
+  readonly id: Uint8Array;
+  readonly bits: number;
+}
+
+/** 65537, which every RSA pair has that an HSM makes. */
+export const RSA_PUBLIC_EXPONENT = Uint8Array.of(1, 0, 1);
+
+/**
+ * How tokens refuse a template. tpm2-pkcs11 1.9 says CKR_GENERAL_ERROR where it stumbles over a right that is not given.
+ */
+const TEMPLATE_REFUSED = new Set(
+  [
+    ...['ATTRIBUTE_READ_ONLY', 'ATTRIBUTE_TYPE_INVALID', 'ATTRIBUTE_VALUE_INVALID', 'TEMPLATE_INCOMPLETE'],
+    ...['TEMPLATE_INCONSISTENT', 'ARGUMENTS_BAD', 'FUNCTION_FAILED', 'GENERAL_ERROR'],
+  ].map((name) => `CKR_${name}`),
+);
+
+/** Has a key made with all that it must not do, or, where a token refuses to be told, without. */
+function generateWithStrictTemplate<T>(
+  call: string,
+  module: PKCS11,
+  session: Handle,
+  id: Template,
+  make: (strict: boolean) => T,
+): T {
+  try {
+    return make(true);
+  } catch (error) {
+    // Where the key is there all the same, another would be a second one of its name.
+    if (
+      !TEMPLATE_REFUSED.has(readPkcs11ReturnValue(error)?.name ?? '') ||
+      findPkcs11Objects(module, session, id).length > 0
+    ) {
+      throw toPkcs11Error(call, error);
+    }
+    return callPkcs11(call, () => make(false));
+  }
+}
+
+/** See `Session.generateAes`. @throws QuorateError as `toPkcs11Error`. */
+export function generateAes(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: HsmKeySpec): Handle {
+  const template = (strict: boolean): Template => [
+    ...privateKeyTemplate(p, label, id),
+    { type: p.CKA_VALUE_LEN, value: bits / 8 },
+    { type: p.CKA_ENCRYPT, value: true },
+    { type: p.CKA_DECRYPT, value: true },
+    ...(strict ? not(p, 'CKA_SIGN', 'CKA_VERIFY', 'CKA_WRAP', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
+  ];
+  return generateWithStrictTemplate(
+    'C_GenerateKey',
+    module,
+    session,
+    [{ type: p.CKA_ID, value: toBufferView(id) }],
+    (strict) => module.C_GenerateKey(session, { mechanism: p.CKM_AES_KEY_GEN }, template(strict)),
+  );
+}
+
+/** See `Session.generateRsa`. @throws QuorateError as `toPkcs11Error`. */
+export function generateRsa(p: Pkcs11js, module: PKCS11, session: Handle, { label, id, bits }: HsmKeySpec): KeyPair {
+  const publicTemplate = (strict: boolean): Template => [
+    ...baseKeyTemplate(p, label, id),
+    { type: p.CKA_MODULUS_BITS, value: bits },
+    { type: p.CKA_PUBLIC_EXPONENT, value: toBufferView(RSA_PUBLIC_EXPONENT) },
+    { type: p.CKA_ENCRYPT, value: true },
+    ...(strict ? not(p, 'CKA_VERIFY', 'CKA_WRAP') : []),
+  ];
+  const privateTemplate = (strict: boolean): Template => [
+    ...privateKeyTemplate(p, label, id),
+    { type: p.CKA_DECRYPT, value: true },
+    ...(strict ? not(p, 'CKA_SIGN', 'CKA_UNWRAP', 'CKA_DERIVE') : []),
+  ];
+  const mechanism = { mechanism: p.CKM_RSA_PKCS_KEY_PAIR_GEN };
+  return generateWithStrictTemplate(
+    'C_GenerateKeyPair',
+    module,
+    session,
+    [{ type: p.CKA_ID, value: toBufferView(id) }],
+    (strict) => module.C_GenerateKeyPair(session, mechanism, publicTemplate(strict), privateTemplate(strict)),
+  );
+}
+
+/** See `Session.generateP256`. @throws QuorateError as `toPkcs11Error`. */
+export function generateP256(
+  p: Pkcs11js,
+  module: PKCS11,
+  session: Handle,
+  { label, id }: Omit<HsmKeySpec, 'bits'>,
+  use: 'sign' | 'derive',
+): KeyPair {
+  const signs = use === 'sign';
+  const publicTemplate: Template = [
+    ...baseKeyTemplate(p, label, id),
+    { type: p.CKA_EC_PARAMS, value: toBufferView(P256_PARAMETERS) },
+    { type: p.CKA_VERIFY, value: signs },
+    ...not(p, 'CKA_ENCRYPT', 'CKA_WRAP'),
+  ];
+  const privateTemplate: Template = [
+    ...privateKeyTemplate(p, label, id),
+    { type: p.CKA_SIGN, value: signs },
+    { type: p.CKA_DERIVE, value: !signs },
+    ...not(p, 'CKA_DECRYPT', 'CKA_UNWRAP'),
+  ];
+  const mechanism = { mechanism: p.CKM_EC_KEY_PAIR_GEN };
+  return callPkcs11('C_GenerateKeyPair', () =>
+    module.C_GenerateKeyPair(session, mechanism, publicTemplate, privateTemplate),
+  );
+}
+
+/** What every key has that is to stay on the token. */
+function privateKeyTemplate(p: Pkcs11js, label: string, id: Uint8Array): Template {
+  return [
+    { type: p.CKA_PRIVATE, value: true },
+    { type: p.CKA_SENSITIVE, value: true },
+    { type: p.CKA_EXTRACTABLE, value: false },
+    ...baseKeyTemplate(p, label, id),
+  ];
+}
+
+function baseKeyTemplate(p: Pkcs11js, label: string, id: Uint8Array): Template {
+  return [
+    { type: p.CKA_TOKEN, value: true },
+    { type: p.CKA_LABEL, value: toBufferView(new TextEncoder().encode(label)) },
+    { type: p.CKA_ID, value: toBufferView(id) },
+  ];
+}
+
+function not(p: Pkcs11js, ...names: readonly string[]): Template {
+  const constants = p as unknown as Readonly<Record<string, number>>;
+  return names.map((name) => ({ type: constants[name] ?? 0, value: false }));
+}

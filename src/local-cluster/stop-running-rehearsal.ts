@@ -1,0 +1,201 @@
+import { readdir, realpath, rm, rmdir } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
+import * as v from 'valibot';
+import { QuorateError } from '../core/errors.ts';
+import { toFileError } from '../core/files/file-errors.ts';
+import { readTextFile, replaceFile } from '../core/files/files.ts';
+import { listCommandLines, readWorkingFolder } from '../core/platform/processes.ts';
+import type { SubprocessRunner } from '../core/programs/run.ts';
+import { isRehearsalGnupgHome, removeGnupgHome } from './simulated-custodians.ts';
+import { pollUntil } from '../core/retry.ts';
+
+/** The file in a kept cluster's folder that says what still runs. */
+const KEPT_FILE = 'cluster.json';
+
+const POLL_INTERVAL_MS = 50;
+const STOP_TIMEOUT_MS = 5_000;
+
+const schema = v.strictObject({
+  quorate: v.literal('kept cluster'),
+  folder: v.string(),
+  peers: v.array(
+    v.strictObject({
+      name: v.string(),
+      address: v.string(),
+      pid: v.pipe(v.number(), v.integer(), v.minValue(2)),
+      config: v.string(),
+    }),
+  ),
+  /** The folder of a PostgreSQL server that was started with `buildPostgresProcessTagArgument`. */
+  postgres: v.optional(v.string()),
+  gnupgHomes: v.array(v.string()),
+  /** More folders whose files are useless without the servers, including files that are written later. */
+  folders: v.optional(v.array(v.string())),
+  /** The rehearsal's own files, relative to the folder, but for those of the servers and the GnuPG homes. */
+  made: v.optional(v.array(v.string()), []),
+});
+
+type KeptCluster = Omit<v.InferOutput<typeof schema>, 'quorate'>;
+export type RunningRehearsalPeer = KeptCluster['peers'][number];
+
+interface KeptServer {
+  readonly name: string;
+  /** The signal for an orderly shutdown. */
+  readonly stopSignal: NodeJS.Signals;
+  /** The argument that identifies its process. */
+  readonly argument: string;
+  /** Its working directory, which must match too. */
+  readonly folder?: string;
+}
+
+/**
+ * Builds the argument by which `stopRunningRehearsal` identifies a PostgreSQL server: a custom setting, which has no effect. Its
+ * working directory cannot be used, because root in a container may not read that of another user's process.
+ */
+export function buildPostgresProcessTagArgument(folder: string): string {
+  return `--quorate.rehearsal=${folder}`;
+}
+
+/** Writes what a kept cluster consists of, with all that now lies in its folder; returns the file's path. */
+export async function writeRehearsalStateFile(cluster: Omit<KeptCluster, 'made'>): Promise<string> {
+  const { folder } = cluster;
+  const file = join(folder, KEPT_FILE);
+  const made = (await filesBelow(folder, ownFolders(cluster))).map((path) => relative(folder, path));
+  await replaceFile(file, `${JSON.stringify({ quorate: 'kept cluster', ...cluster, made }, undefined, 2)}\n`);
+  return file;
+}
+
+/** Folders in which everything belongs to the cluster, whenever it was written. */
+function ownFolders({ peers, postgres, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
+  const servers = [...peers.map(({ config }) => dirname(config)), ...(postgres === undefined ? [] : [postgres])];
+  return new Set([...servers, ...gnupgHomes, ...folders]);
+}
+
+/** Every file and link below `folder`, but for those in the folders `without`. */
+async function filesBelow(folder: string, without: ReadonlySet<string>): Promise<readonly string[]> {
+  const entries = await readdir(folder, { withFileTypes: true });
+  const found = entries.map(async (entry) => {
+    const path = join(folder, entry.name);
+    if (!entry.isDirectory()) return [path];
+    return without.has(path) ? [] : filesBelow(path, without);
+  });
+  return (await Promise.all(found)).flat();
+}
+
+interface Stopped {
+  /** The names of the servers that were running. */
+  readonly stopped: readonly string[];
+  /** Files that the rehearsal did not make, relative to the folder; they are still there. */
+  readonly left: readonly string[];
+}
+
+/**
+ * Ends a cluster that was kept in `folder`, with the GnuPG homes of its custodians, and deletes what the rehearsal made
+ * there: the whole folder where nothing else is in it and nobody stands in it.
+ * A process is ended only when it runs with this cluster's own configuration file, in its own folder: a
+ * process id that by now belongs to somebody else is left alone.
+ * @param standing the folder that the caller's shell is in, which stays.
+ * @throws QuorateError `file-missing` or `file-invalid` when no cluster was kept there, or when it was moved;
+ *   `program-failed` when a server does not end, or processes cannot be listed. Then nothing is deleted.
+ */
+export async function stopRunningRehearsal(folder: string, run: SubprocessRunner, standing?: string): Promise<Stopped> {
+  const place = await realpath(folder).catch((error: unknown) => {
+    throw toFileError(folder, error);
+  });
+  const cluster = await readKept(place);
+  const servers = listServers(cluster);
+  const stopped = servers.filter((server) => findProcesses(server).length > 0).map(({ name }) => name);
+  await Promise.all(servers.map(endServer));
+  for (const home of cluster.gnupgHomes) if (isRehearsalGnupgHome(home, place)) await removeGnupgHome(home, run);
+  const own = ownFolders(cluster);
+  for (const path of own) if (path.startsWith(`${place}/`)) await rm(path, { recursive: true, force: true });
+  const made = new Set([KEPT_FILE, ...cluster.made]);
+  const names = (await filesBelow(place, own)).map((path) => relative(place, path));
+  await removeFilesAndEmptyFolders(
+    place,
+    names.filter((name) => made.has(name)),
+    standing,
+  );
+  return { stopped, left: names.filter((name) => !made.has(name)).sort() };
+}
+
+/** Deletes files of `folder`, and then each folder that is empty and in which nobody stands, itself too. */
+export async function removeFilesAndEmptyFolders(
+  folder: string,
+  names: readonly string[],
+  standing?: string,
+): Promise<void> {
+  for (const name of names) await rm(join(folder, name), { force: true });
+  await removeEmpty(await realpath(folder), standing);
+}
+
+async function removeEmpty(folder: string, standing = ''): Promise<void> {
+  for (const entry of await readdir(folder, { withFileTypes: true })) {
+    if (entry.isDirectory()) await removeEmpty(join(folder, entry.name), standing);
+  }
+  // One with something in it stays.
+  if (!`${standing}/`.startsWith(`${folder}/`)) await rmdir(folder).catch(() => undefined);
+}
+
+async function readKept(folder: string): Promise<KeptCluster> {
+  const file = join(folder, KEPT_FILE);
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), await readTextFile(file));
+  if (!parsed.success)
+    throw new QuorateError('file-invalid', `${file} is not a valid state file of quorate rehearse --keep`);
+  if (parsed.output.folder !== folder) {
+    throw new QuorateError('file-invalid', `${file} belongs to a cluster in another folder`, {
+      hint: 'The folder was moved or copied. Stop the cluster in its original folder.',
+    });
+  }
+  return parsed.output;
+}
+
+function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
+  // This also matches a peer that was restarted by hand.
+  const servers = peers.map(({ name, config }): KeptServer => ({
+    name,
+    stopSignal: 'SIGTERM',
+    argument: `-config=${config}`,
+    folder: dirname(config),
+  }));
+  if (postgres === undefined) return servers;
+  // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
+  return [
+    ...servers,
+    { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: buildPostgresProcessTagArgument(postgres) },
+  ];
+}
+
+function findProcesses({ argument, folder }: KeptServer): readonly number[] {
+  const commandLines = listCommandLines();
+  if (commandLines === undefined) {
+    throw new QuorateError('program-failed', 'cannot list processes, so no server was stopped', {
+      hint: 'On Linux, mount procfs; elsewhere, install ps. Then run this command again.',
+    });
+  }
+  return commandLines
+    .filter(
+      ({ pid, hasArgument }) => hasArgument(argument) && (folder === undefined || readWorkingFolder(pid) === folder),
+    )
+    .map(({ pid }) => pid);
+}
+
+async function endServer(server: KeptServer): Promise<void> {
+  for (const signal of [server.stopSignal, 'SIGKILL'] as const) {
+    for (const pid of findProcesses(server)) send(pid, signal);
+    const hasExited = (): Promise<boolean> => Promise.resolve(findProcesses(server).length === 0);
+    if (await pollUntil(hasExited, Boolean, { timeoutMs: STOP_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS })) return;
+  }
+  throw new QuorateError(
+    'program-failed',
+    `${server.name} (process ${findProcesses(server).join(', ')}) does not exit`,
+  );
+}
+
+function send(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // It ended by itself, or is not ours: the caller looks again.
+  }
+}

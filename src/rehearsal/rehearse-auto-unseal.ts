@@ -1,0 +1,243 @@
+import { randomInt } from 'node:crypto';
+import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { QuorateError } from '../core/errors.ts';
+import { writeNewFile } from '../core/files/files.ts';
+import type { OpenPkcs11, IsolatedPkcs11Library } from '../hsm/pkcs11/isolated-library.ts';
+import { Secret } from '../core/secret.ts';
+import { waitForRaftReplication } from '../ceremony/rotation/wait-for-replication.ts';
+import type { Peer } from '../vault/cluster/peer.ts';
+import type { ThrowawayCluster } from '../local-cluster/cluster.ts';
+import { REHEARSAL_CLUSTER } from './render-ceremony-scripts.ts';
+import { PEER_FILES, SEAL_STANZA_PATTERN } from '../local-cluster/cluster-files.ts';
+
+const KEY_LABEL = 'seal';
+
+/** What a seal of made-up HSMs is built with. */
+interface SealParts {
+  readonly open: OpenPkcs11;
+  readonly module: string;
+  /** Installs the KMS plugin into a folder, and gives the lines of the server's configuration for it. */
+  readonly install: (folder: string) => Promise<readonly string[]>;
+}
+
+/** Made-up HSMs and what the servers need to use them. */
+export interface SoftHsmSeal {
+  /** HCL. */
+  readonly seal: string;
+  readonly environment: Readonly<Record<string, string>>;
+  /** The labels of the tokens, in the order of the configuration. */
+  readonly labels: readonly string[];
+  /** Makes a token vanish, as an HSM that breaks does. */
+  takeAway(label: string): Promise<void>;
+  putBack(label: string): Promise<void>;
+  /** Makes a new token, with a key of the same label. @returns the configuration with it in place of `label`. */
+  replace(label: string, by: string, configuration: string): Promise<string>;
+}
+
+/**
+ * SoftHSM tokens in `folder`, each with an AES key and a random PIN in a file beside it, and the configuration of a
+ * seal by them: one token, or any two of three.
+ * @throws QuorateError as `openIsolatedPkcs11Library` and `SealParts.install` do.
+ */
+export async function createSoftHsmSeal(
+  kind: 'pkcs11' | '2-of-3',
+  folder: string,
+  parts: SealParts,
+): Promise<SoftHsmSeal> {
+  const [tokens, away, plugins] = [join(folder, 'tokens'), join(folder, 'away'), join(folder, 'plugins')];
+  for (const one of [folder, tokens, away]) await mkdir(one, { mode: 0o700 });
+  await mkdir(plugins, { mode: 0o755 });
+  const conf = join(folder, 'softhsm2.conf');
+  await writeFile(conf, `directories.tokendir = ${tokens}\nobjectstore.backend = file\nlog.level = ERROR\n`);
+  const environment = { SOFTHSM2_CONF: conf };
+  const labels = kind === 'pkcs11' ? ['hsm-a'] : ['hsm-a', 'hsm-b', 'hsm-c'];
+  /** SoftHSM's folder of each token. */
+  const folders = new Map<string, string>();
+  const make = async (...wanted: readonly string[]): Promise<void> => {
+    const library = await parts.open(parts.module, { env: environment });
+    try {
+      for (const label of wanted) {
+        const before = new Set(await readdir(tokens));
+        await makeToken(library, label, pinFile(folder, label));
+        folders.set(label, (await readdir(tokens)).find((name) => !before.has(name)) ?? '');
+      }
+    } finally {
+      library.close();
+    }
+  };
+  await make(...labels);
+  const move = (label: string, from: string, to: string): Promise<void> => {
+    const name = folders.get(label) ?? '';
+    return rename(join(from, name), join(to, name));
+  };
+  const prefix = (index: number): string => (labels.length === 1 ? '' : `token${index + 1}_`);
+  const settings = [
+    ['lib', parts.module],
+    ['key_label', KEY_LABEL],
+    // With one token missing the servers still write, and report the seal as degraded.
+    ...(labels.length === 1
+      ? []
+      : [
+          ['threshold', '2'],
+          ['encrypt_min', '2'],
+        ]),
+    ...labels.flatMap((label, index) => [
+      [`${prefix(index)}token_label`, label],
+      [`${prefix(index)}pin_file`, pinFile(folder, label)],
+    ]),
+  ];
+  const lines = settings.map(([key = '', value]) => `  ${key} = ${JSON.stringify(value)}`);
+  return {
+    seal: [...(await parts.install(plugins)), '', 'seal "quorate-kms" {', ...lines, '}', ''].join('\n'),
+    environment,
+    labels,
+    takeAway: (label) => move(label, tokens, away),
+    putBack: (label) => move(label, away, tokens),
+    replace: async (label, by, configuration) => {
+      await make(by);
+      return configuration
+        .replaceAll(JSON.stringify(label), JSON.stringify(by))
+        .replaceAll(JSON.stringify(pinFile(folder, label)), JSON.stringify(pinFile(folder, by)));
+    },
+  };
+}
+
+async function makeToken(library: IsolatedPkcs11Library, label: string, file: string): Promise<void> {
+  const free = (await library.tokens()).find(({ flags }) => !flags.initialised);
+  if (free === undefined) throw new QuorateError('hsm-token-missing', 'SoftHSM has no free slot for a new HSM token');
+  const digits = (): string => Array.from({ length: 12 }, () => randomInt(10).toString()).join('');
+  const pin = digits();
+  const pins = { so: Secret.fromText(digits()), user: Secret.fromText(pin) };
+  try {
+    const token = await library.initialiseToken(free, label, pins);
+    await library.withSession(token, { write: true }, async (session) => {
+      await session.login(pins.user);
+      await session.generateAes({ label: KEY_LABEL, id: Uint8Array.of(1), bits: 256 });
+    });
+  } finally {
+    pins.so.wipe();
+    pins.user.wipe();
+  }
+  await writeNewFile(file, pin);
+}
+
+const pinFile = (folder: string, label: string): string => join(folder, `${label}.pin`);
+
+/** ms; most take seconds. */
+const AUTO_UNSEAL_TIMEOUT_MS = 180_000;
+
+/** What is said, and what ends it. */
+interface ProgressContext {
+  readonly say: (line: string) => void;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Restarts the peers of a cluster whose HSM or key service opens them. With several tokens, also what people should have practised before
+ * it happens: one breaks, one is replaced permanently, and too few are left until one comes back.
+ * @throws QuorateError `sealed` when a peer does not open within three minutes, or opens with too few tokens; `cancelled`.
+ */
+export async function rehearseAutoUnseal(
+  talk: ProgressContext,
+  cluster: ThrowawayCluster,
+  peers: readonly Peer[],
+  seal: SoftHsmSeal | undefined,
+): Promise<void> {
+  const { say, signal } = talk;
+  const [first, second, last] = seal?.labels ?? [];
+  if (seal === undefined || first === undefined || second === undefined || last === undefined) {
+    say(`Restarting every peer: the ${seal === undefined ? 'key service' : 'HSM'} unseals them, without key shares`);
+    await restartAllPeers(cluster);
+    await waitUntilAllUnsealed(peers, signal);
+    return;
+  }
+  say(`Restarting every peer without ${last}: the other two HSM tokens unseal them, without key shares`);
+  await seal.takeAway(last);
+  await restartAllPeers(cluster);
+  await waitUntilAllUnsealed(peers, signal);
+
+  const fresh = 'hsm-d';
+  say(`Replacing ${last}, which is permanently lost, by ${fresh} in every configuration`);
+  const files = cluster.peers.map(({ folder }) => join(folder, PEER_FILES.config));
+  const [configuration = ''] = await Promise.all(files.map((file) => readFile(file, 'utf8')));
+  const changed = await seal.replace(last, fresh, configuration);
+  const [from, to] = [sealOf(configuration), sealOf(changed)];
+  for (const file of files)
+    await writeFile(
+      file,
+      (await readFile(file, 'utf8')).replace(from, () => to),
+    );
+  const before = await logsOf(cluster);
+  await restartAllPeers(cluster);
+  await waitUntilAllUnsealed(peers, signal);
+  await reencrypted(talk, cluster, peers, before);
+
+  say(`Restarting every peer with only ${fresh}: one HSM token is not enough, so they stay sealed`);
+  await seal.takeAway(first);
+  await seal.takeAway(second);
+  const known = await logsOf(cluster);
+  await restartAllPeers(cluster);
+  await until('the peers to report missing HSM tokens', signal, async () =>
+    (await logsOf(cluster)).every((log, index) => log.slice(known[index]?.length).includes('decryption needs 2 of 3')),
+  );
+  for (const peer of peers) {
+    if (!(await peer.sealStatus({ signal })).sealed) {
+      throw new QuorateError('sealed', `${peer.name} was unsealed by one HSM token, although two are required`);
+    }
+  }
+  say(`${second} is back: together with ${fresh} it unseals the peers, without a restart`);
+  await seal.putBack(second);
+  await waitUntilAllUnsealed(peers, signal);
+  await seal.putBack(first);
+  say('All HSM tokens are back: restarting every peer, so that the servers encrypt with each of them again');
+  await restartAllPeers(cluster);
+  await waitUntilAllUnsealed(peers, signal);
+}
+
+export async function restartAllPeers(cluster: ThrowawayCluster): Promise<void> {
+  await cluster.stop('SIGTERM');
+  await Promise.all(cluster.peers.map((_, index) => cluster.start(index)));
+}
+
+const sealOf = (configuration: string): string => configuration.match(SEAL_STANZA_PATTERN)?.[0] ?? '';
+
+const logsOf = (cluster: ThrowawayCluster): Promise<string[]> =>
+  Promise.all(cluster.peers.map(({ folder }) => readFile(join(folder, PEER_FILES.log), 'utf8')));
+
+/** Waits until the leader has re-encrypted what is stored, and the others have that too. */
+async function reencrypted(
+  { signal }: ProgressContext,
+  cluster: ThrowawayCluster,
+  peers: readonly Peer[],
+  before: readonly string[],
+): Promise<void> {
+  await until('the active node to re-encrypt its stored keys', signal, async () =>
+    (await logsOf(cluster)).some((log, index) =>
+      /upgrading stored keys[^]*post-unseal setup complete/.test(log.slice(before[index]?.length)),
+    ),
+  );
+  // A peer that is restarted before it has followed still needs the lost token.
+  await waitForRaftReplication({ cluster: { name: REHEARSAL_CLUSTER, peers }, signal }, true);
+}
+
+async function waitUntilAllUnsealed(peers: readonly Peer[], signal: AbortSignal): Promise<void> {
+  for (const peer of peers) {
+    await until(`the seal to unseal ${peer.name}`, signal, () =>
+      peer.sealStatus({ signal }).then(
+        ({ sealed }) => !sealed,
+        () => false,
+      ),
+    );
+  }
+}
+
+async function until(what: string, signal: AbortSignal, condition: () => Promise<boolean>): Promise<void> {
+  const limit = Date.now() + AUTO_UNSEAL_TIMEOUT_MS;
+  while (!(await condition())) {
+    if (signal.aborted) throw new QuorateError('cancelled', 'interrupted while the HSM was unsealing the peers');
+    if (Date.now() > limit) throw new QuorateError('sealed', `timed out after three minutes waiting for ${what}`);
+    await sleep(100);
+  }
+}

@@ -1,0 +1,169 @@
+import type { ApiWrite } from '../ceremony/plan/script-api-writes.ts';
+import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import { type MigrateSealScript, SHAMIR_SEAL_TYPE } from '../ceremony/kinds/migrate-seal/script.ts';
+import type { RestartScript } from '../ceremony/kinds/restart/script.ts';
+import { listScriptCustodians } from '../ceremony/engine/load-script.ts';
+import type { RootTokenPlan } from '../ceremony/plan/root-token-plan-schema.ts';
+import type { BaseCeremonyScript } from '../ceremony/engine/script-schema.ts';
+import { renderYaml } from '../core/documents/yaml.ts';
+import type { ServerProduct } from '../vault/cluster/server-product.ts';
+import { DEFAULT_ADMINISTRATOR_NAME, type RehearsalPlan, isAuditDevice } from './plan.ts';
+import { type SimulatedCustodian, getSimulatedCustodian } from '../local-cluster/simulated-custodians.ts';
+import { PEER_FILES } from '../local-cluster/cluster-files.ts';
+
+/*
+ * Scripts for the temporary cluster. They are the user's, except for all that names something outside of the rehearsal:
+ * keys, the cluster and its peers, files, audit devices and seals.
+ */
+
+/** The name of the temporary cluster in its own quorate.yaml. */
+export const REHEARSAL_CLUSTER = 'rehearsal';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const pgpOf = ({ pgpFile, fingerprint }: SimulatedCustodian): Fields => ({ file: pgpFile, fingerprint });
+
+/** The text of `script` with made-up keys, and with `changes`; a field that is undefined there is left out. */
+function renderRehearsalScript(
+  script: BaseCeremonyScript,
+  people: readonly SimulatedCustodian[],
+  changes: Fields = {},
+): string {
+  const withSsh = (person: { readonly name: string }): Fields => ({
+    ...person,
+    ssh: { fingerprint: getSimulatedCustodian(people, person.name).sshFingerprint },
+  });
+  const custodians = listScriptCustodians(script).map((one) => ({
+    ...withSsh(one),
+    pgp: pgpOf(getSimulatedCustodian(people, one.name)),
+  }));
+  const rehearsed = {
+    ...script,
+    cluster: REHEARSAL_CLUSTER,
+    administrator: withSsh(script.administrator ?? { name: DEFAULT_ADMINISTRATOR_NAME }),
+    witnesses: script.witnesses.map(withSsh),
+    ...(custodians.length === 0 ? {} : { custodians }),
+    ...changes,
+  };
+  return renderYaml(rehearsed, { comment: 'Generated for a rehearsal from the original script.' });
+}
+
+/** An audit device must not write into the real log, or send to the real collector: each gets a file of the peer. */
+function withLocalAudit<W extends Pick<ApiWrite, 'path'>>(writes: readonly W[], firstFile: string): readonly W[] {
+  const devices = writes.filter((one) => isAuditDevice(one) && 'data' in one);
+  return writes.map((one) => {
+    const index = devices.indexOf(one);
+    if (index === -1) return one;
+    return {
+      ...one,
+      data: { type: 'file', options: { file_path: index === 0 ? firstFile : `${index}-${firstFile}` } },
+    };
+  });
+}
+
+const AUDIT_DEVICE: ApiWrite = { path: 'sys/audit/file', data: {} };
+/** The next ceremony needs voters, which new peers become after 10 s by default. */
+const EARLY_VOTERS: ApiWrite = {
+  path: 'sys/storage/raft/autopilot/configuration',
+  data: { server_stabilization_time: '1s' },
+};
+
+export const isInPlaceRestoreScript = (script: BaseCeremonyScript | undefined): boolean =>
+  (script as { 'in-place'?: boolean } | undefined)?.['in-place'] === true;
+
+/** The ceremony policy of a real cluster allows no restore, until a quorum adds this rule. */
+function withRestoreRule(write: ApiWrite): ApiWrite {
+  if (write.path !== 'sys/policies/acl/ceremony') return write;
+  const rule = 'path "sys/storage/raft/snapshot" { capabilities = ["update"] }';
+  return { ...write, data: { policy: `${String(write.data['policy'])}\n${rule}` } };
+}
+
+export function renderRehearsalInitScript(
+  { init, isOwnInit, ceremony }: RehearsalPlan,
+  people: readonly SimulatedCustodian[],
+  { flavour, secretIdFile }: { readonly flavour: ServerProduct; readonly secretIdFile: string },
+): string {
+  const login = init['ceremony-login'];
+  const writes = [
+    ...(flavour === 'vault' && !isOwnInit ? [AUDIT_DEVICE] : []),
+    ...(ceremony === undefined ? [] : [EARLY_VOTERS]),
+    ...init['first-writes'].map((one) => (isInPlaceRestoreScript(ceremony) ? withRestoreRule(one) : one)),
+  ];
+  return renderRehearsalScript(init, people, {
+    'first-writes': withLocalAudit(writes, PEER_FILES.audit),
+    'root-token': { pgp: pgpOf(getSimulatedCustodian(people, init.administrator?.name ?? DEFAULT_ADMINISTRATOR_NAME)) },
+    'insecure-plain-shares': false,
+    'ceremony-login': login?.method === 'approle' ? { ...login, 'secret-id-file': secretIdFile } : login,
+  });
+}
+
+interface StandIns {
+  /** The record that a recovery starts from. */
+  readonly failedRotation?: string | undefined;
+  /** A snapshot of the temporary cluster. */
+  readonly savedSnapshot?: string | undefined;
+  /** The fields by which a migration tries the rehearsal's new seal. */
+  readonly trial?: Fields | undefined;
+}
+
+/** The user's script of another kind than init. */
+export function renderRehearsalCeremonyScript(
+  script: BaseCeremonyScript,
+  people: readonly SimulatedCustodian[],
+  { failedRotation, savedSnapshot, trial }: StandIns = {},
+): string {
+  const { snapshot, plan } = script as { readonly snapshot?: Fields; readonly plan?: RootTokenPlan };
+  const common = { cold: undefined, snapshot: snapshot && { ...snapshot, folder: undefined } };
+  if (script.ceremony === 'recover') {
+    return renderRehearsalScript(script, people, {
+      record: failedRotation,
+      snapshot: undefined,
+      roster: undefined,
+      peer: undefined,
+    });
+  }
+  if (script.ceremony === 'restart') {
+    const real = { 'restart-command': undefined, 'to-version': undefined, 'peers': undefined };
+    // The snapshot step of an upgrade stays, because the script's people may act before it.
+    const kept = { kept: 'with the rehearsal', destroyed: 'with the rehearsal' };
+    const isUpgrade = (script as RestartScript)['to-version'] !== undefined;
+    return renderRehearsalScript(script, people, {
+      ...real,
+      snapshot: common.snapshot ?? (isUpgrade ? kept : undefined),
+    });
+  }
+  if (script.ceremony === 'verify-snapshot' || script.ceremony === 'restore-snapshot') {
+    const real = ['generation', 'roster', 'server', 'seal-config', 'seal-env', 'peer', 'restart-command'];
+    return renderRehearsalScript(script, people, {
+      ...Object.fromEntries(real.map((key) => [key, undefined])),
+      file: savedSnapshot,
+    });
+  }
+  if (script.ceremony === 'migrate-seal') {
+    const { from, to, 'try-seal': ownTrial } = script as MigrateSealScript;
+    const [standInFrom, standInTo] = [from, to].map((type) =>
+      type === SHAMIR_SEAL_TYPE ? SHAMIR_SEAL_TYPE : 'transit',
+    );
+    const stanzas = { 'stanza': undefined, 'old-stanza': undefined, 'try-seal': undefined };
+    // A transit script without try-seal gets the warning that the real ceremony would give.
+    const tried = to === SHAMIR_SEAL_TYPE || (to === 'transit' && ownTrial === undefined) ? {} : trial;
+    return renderRehearsalScript(script, people, { ...common, ...stanzas, ...tried, from: standInFrom, to: standInTo });
+  }
+  return renderRehearsalScript(script, people, {
+    ...common,
+    plan: plan && withLocalAudit(plan, `plan-${PEER_FILES.audit}`),
+  });
+}
+
+/** A ceremony that the rehearsal adds by itself, with the people of the init. */
+export function renderRehearsalExtraCeremonyScript(
+  init: InitScript,
+  people: readonly SimulatedCustodian[],
+  fields: Fields,
+): string {
+  const { ceremony, title, cluster, administrator } = init;
+  return renderRehearsalScript(
+    { ceremony, title, cluster, administrator, witnesses: [], people: [], ...fields },
+    people,
+  );
+}

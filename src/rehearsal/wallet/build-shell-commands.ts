@@ -1,0 +1,54 @@
+import { relative } from 'node:path';
+import type { SimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
+import { formatRelativePath } from '../../core/text-layout.ts';
+import {
+  WALLET_REHEARSAL_FILES,
+  WALLET_REHEARSAL_FOLDERS,
+  REHEARSAL_NODES,
+  type RehearsalNode,
+  REHEARSAL_WALLET_NAME,
+} from './constants.ts';
+import { quoteShellArgument } from '../scenario/command-line.ts';
+
+/* The command lines that both the steps and the suggestions after --keep are made of. */
+
+/** Only a stalled run waits this long. */
+const WAIT = '--wait 120';
+const PROGRAM = `node ${WALLET_REHEARSAL_FILES.program}`;
+
+export const REFRESH_RELAY_COMMAND = `quorate shares refresh ${REHEARSAL_WALLET_NAME} --next ${WAIT}`;
+
+/** Builds a command that runs on a node. The nodes share one machine here, so each names its folder. */
+export function buildNodeCommand(command: string, { name }: RehearsalNode): string {
+  return `quorate ${command} ${REHEARSAL_WALLET_NAME} --node ${name} --home ${name}`;
+}
+
+export function buildBootCommand(node: RehearsalNode, programArguments: string): string {
+  return `${buildNodeCommand('node boot', node)} --exec -- ${PROGRAM} ${programArguments}`;
+}
+
+export function buildKeygenCommand(node: RehearsalNode): string {
+  const nodes = `--node ${node.name} --nodes ${REHEARSAL_NODES.map(({ name }) => name).join(',')} --threshold ${REHEARSAL_NODES.length}`;
+  return pipeToStore(`${PROGRAM} keygen ${nodes} --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/keygen`, node);
+}
+
+export function buildRefreshCommand(node: RehearsalNode, mailbox: string): string {
+  return pipeToStore(buildBootCommand(node, `refresh --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`), node);
+}
+
+export function buildSignCommand(node: RehearsalNode, message: string, mailbox: string): string {
+  return buildBootCommand(node, `sign ${message} --mailbox ${WALLET_REHEARSAL_FOLDERS.mail}/${mailbox}`);
+}
+
+function pipeToStore(command: string, node: RehearsalNode): string {
+  return `${command} | ${buildNodeCommand('shares put', node)} --from-json ${WAIT}`;
+}
+
+/** Builds the assignment that selects a person's OpenPGP key, in place of their own machine. */
+export function buildGnupgHomeEnvPrefix(directory: string, { gnupgHome }: SimulatedCustodian): string {
+  return `GNUPGHOME=${quoteShellArgument(formatRelativePath(directory, gnupgHome))}`;
+}
+
+export function buildParticipantSigningFlags(directory: string, { name, sshKeyFile }: SimulatedCustodian): string {
+  return `--as ${name} --key ${relative(directory, sshKeyFile)}`;
+}

@@ -1,0 +1,12 @@
+import type { SimulatedCustodian } from '../../local-cluster/simulated-custodians.ts';
+import type { ScenarioTranscript } from '../scenario/transcript.ts';
+
+/** The surroundings of the steps: running clusters and made-up people. */
+export interface WalletScenarioContext {
+  readonly directory: string;
+  /** The address of each cluster, by region. */
+  readonly addresses: ReadonlyMap<string, string>;
+  readonly people: readonly SimulatedCustodian[];
+  readonly transcript: ScenarioTranscript;
+  readonly signal: AbortSignal;
+}

@@ -1,0 +1,426 @@
+import type { WalletNodeRef, WalletTopology } from '../wallet-topology.ts';
+import type { NamespacedPolicyRule } from '../policy/acl.ts';
+import { CAPABILITY_BITS } from '../policy/parse.ts';
+import { type SensitiveEndpointEffect, certRoleTrustsCa, type ShareOperation } from './sensitive-endpoints.ts';
+import type { PolicyEvaluator, EffectivePermission } from './policy-evaluator.ts';
+import {
+  tokenRoleAllowsPolicy,
+  listEntityCredentialsWithoutRolePolicies,
+  hasTokenRolePolicyLists,
+  listTokenRoleCredentials,
+} from './role-credentials.ts';
+import { parseApiPathPattern, fillApiPathPattern, formatPlaceholderPath } from './path-patterns.ts';
+import { DenyRemovalSearch } from './deny-policy-removal/find-removable-deny-rules.ts';
+import { joinAccessSteps, type TokenWithAccessSteps, type AccessStep } from './access-steps.ts';
+import {
+  type SimulatedVaultToken,
+  getPolicyName,
+  getPolicyNamespace,
+  type NamespacedRole,
+  type NamespacedPolicyName,
+  buildNamespacedPolicyName,
+  type ClusterAccessModel,
+} from './cluster-model.ts';
+
+/** How somebody gets at one node's share. */
+export interface ShareAccessPath {
+  readonly node: WalletNodeRef;
+  readonly power: ShareOperation;
+  /** The last step reaches the share. One step alone is direct. */
+  readonly steps: readonly AccessStep[];
+}
+
+const ALL_OPERATIONS: readonly ShareOperation[] = ['read', 'overwrite', 'destroy'];
+const OPERATION_VERBS: Readonly<Record<ShareOperation, string>> = {
+  read: 'reads',
+  overwrite: 'overwrites',
+  destroy: 'destroys',
+};
+
+/** Everything that can be reached from some credentials on one cluster, by whatever number of steps. */
+export class AccessPathSearch {
+  readonly #world: ClusterAccessModel;
+  readonly #evaluator: PolicyEvaluator;
+  readonly #nodes: readonly (WalletNodeRef & { readonly namespace: string; readonly mount: string })[];
+  readonly #ways = new Map<string, ShareAccessPath>();
+  readonly #seen = new Set<string>();
+  readonly #queue: TokenWithAccessSteps[] = [];
+  readonly #visited: TokenWithAccessSteps[] = [];
+  readonly #removals: DenyRemovalSearch;
+  /** What takes two credentials: asked of each that there is, and of each that comes. */
+  readonly #pending = new Map<string, (other: TokenWithAccessSteps) => void>();
+  /** Namespaces in which any policy can be had, and those in which everything can. */
+  readonly #policies = new Set<string>();
+  readonly #attachable: {
+    readonly namespace: string;
+    readonly accepts: (name: string) => boolean;
+    readonly trail: readonly AccessStep[];
+  }[] = [];
+  readonly #admin = new Set<string>();
+  /** Policies that can be written and that nobody holds. */
+  readonly #written = new Map<NamespacedPolicyName, readonly AccessStep[]>();
+
+  constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator, { wallets }: WalletTopology) {
+    this.#world = world;
+    this.#evaluator = evaluator;
+    this.#removals = new DenyRemovalSearch(world, evaluator);
+    this.#nodes = wallets.flatMap(({ name: wallet, nodes }) =>
+      nodes
+        .filter(({ cluster }) => cluster === world.export.cluster)
+        .map(({ name: node, namespace, mount }) => ({ wallet, node, namespace, mount })),
+    );
+  }
+
+  /**
+   * The ways to every share, the shortest found first.
+   * @param editors the same person's other credentials, which can remove a deny from these.
+   */
+  from(
+    credentials: readonly SimulatedVaultToken[],
+    editors: readonly SimulatedVaultToken[] = [],
+  ): readonly ShareAccessPath[] {
+    for (const credential of editors) this.#removals.addEditor({ credential, trail: [] });
+    for (const credential of credentials) this.#push(credential, []);
+    while (this.#queue.length > 0) {
+      for (const next of this.#queue.splice(0)) {
+        this.#visit(next);
+        if (this.#complete) return [...this.#ways.values()];
+      }
+      for (const { credential, trail } of this.#removals.reduce()) this.#push(credential, trail);
+    }
+    return [...this.#ways.values()];
+  }
+
+  /** There is a way to everything: what comes after is no shorter. */
+  get #complete(): boolean {
+    return this.#ways.size === this.#nodes.length * ALL_OPERATIONS.length;
+  }
+
+  #push(credential: SimulatedVaultToken, trail: readonly AccessStep[]): void {
+    if (!this.#evaluator.leads(credential)) return;
+    const key = this.#evaluator.searchKey(credential);
+    if (this.#seen.has(key)) return;
+    this.#seen.add(key);
+    this.#queue.push({ credential, trail });
+  }
+
+  #visit(open: TokenWithAccessSteps): void {
+    const { credential, trail } = open;
+    this.#visited.push(open);
+    for (const meet of this.#pending.values()) meet(open);
+    this.#removals.add(open);
+    for (const key of [...credential.token, ...credential.identity]) {
+      if (getPolicyName(key) === 'root')
+        this.#becomeAdmin(getPolicyNamespace(key), [...trail, { text: 'has the root policy' }]);
+    }
+    for (const finding of this.#evaluator.findings(credential)) {
+      if (this.#complete) return;
+      this.#apply(finding, credential, trail);
+    }
+  }
+
+  #apply(finding: EffectivePermission, credential: SimulatedVaultToken, trail: readonly AccessStep[]): void {
+    const { effect, path, rule } = finding;
+    const step = (text: string): readonly AccessStep[] => [...trail, { text, rule }];
+    switch (effect.kind) {
+      case 'node':
+        this.#reach(effect.node, effect.power, step(`${OPERATION_VERBS[effect.power]} ${path}`));
+        break;
+      case 'all':
+        this.#reachAll(effect.namespace, effect.powers, step(`uses ${path}`));
+        break;
+      case 'admin':
+        this.#becomeAdmin(effect.namespace, step(`writes ${path}`));
+        break;
+      case 'policies':
+        this.#takePolicies(effect.namespace, step(`grants itself policies with ${formatPlaceholderPath(path)}`));
+        break;
+      case 'writes':
+        this.#write(
+          buildNamespacedPolicyName(effect.namespace, effect.name),
+          step(`writes ${formatPlaceholderPath(path)}`),
+        );
+        break;
+      case 'edits':
+        // `DenyRemovalSearch` has taken note of the credential.
+        break;
+      case 'login':
+        this.#logIn(effect.role, step(`logs in as ${effect.role.name} with ${path}`));
+        break;
+      case 'mount':
+        this.#enterMount(effect.accessor, step(`controls who can log in, with ${path}`));
+        break;
+      case 'issues':
+        for (const role of this.#world.roles.filter((one) => certRoleTrustsCa(one, effect.signs)))
+          this.#logIn(
+            role,
+            step(`logs in as ${role.name} with a certificate that it issues with ${formatPlaceholderPath(path)}`),
+          );
+        break;
+      case 'entities':
+      case 'groups':
+        this.#takeIdentity(effect, step(`assumes another identity with ${formatPlaceholderPath(path)}`));
+        break;
+      case 'renames':
+        this.#push(
+          { ...credential, isFree: true },
+          step(`changes its entity's name or metadata with ${formatPlaceholderPath(path)}`),
+        );
+        break;
+      case 'children':
+        this.#makeChildren(effect, finding, credential, step(`creates a token with ${path}`));
+        break;
+      case 'role-token':
+        for (const one of listTokenRoleCredentials(this.#world, effect.role, credential)) {
+          this.#push(one, step(`creates a token with ${path}`));
+        }
+        if (finding.sudo && !hasTokenRolePolicyLists(effect.role)) {
+          this.#takePolicies(effect.role.namespace, step(`creates tokens with any policy, with ${path}`));
+        }
+        this.#attach(
+          effect.role.namespace,
+          (name) => tokenRoleAllowsPolicy(effect.role, name),
+          step(`creates a token with ${path}`),
+        );
+        break;
+      case 'token-role':
+        this.#together('token roles', effect.namespace, { credential, trail }, escalateViaTokenRole);
+        break;
+      case 'new-login':
+        this.#together('logins', effect.namespace, { credential, trail }, escalateViaNewAuthMethod);
+        break;
+      case 'remount':
+        this.#remount(effect.namespace, step(`moves mounts with ${path}`));
+        break;
+    }
+  }
+
+  #reach({ wallet, node }: WalletNodeRef, power: ShareOperation, steps: readonly AccessStep[]): void {
+    const key = `${wallet} ${node} ${power}`;
+    const known = this.#ways.get(key);
+    if (known === undefined || steps.length < known.steps.length) {
+      this.#ways.set(key, { node: { wallet, node }, power, steps });
+    }
+  }
+
+  #reachAll(namespace: string, powers: readonly ShareOperation[], steps: readonly AccessStep[]): void {
+    for (const node of this.#nodes) {
+      if (!node.namespace.startsWith(namespace)) continue;
+      for (const power of powers) this.#reach(node, power, steps);
+    }
+  }
+
+  #becomeAdmin(namespace: string, trail: readonly AccessStep[]): void {
+    if (this.#admin.has(namespace)) return;
+    this.#admin.add(namespace);
+    this.#reachAll(namespace, ALL_OPERATIONS, trail);
+  }
+
+  #takePolicies(namespace: string, trail: readonly AccessStep[]): void {
+    if (this.#policies.has(namespace)) return;
+    this.#policies.add(namespace);
+    for (const key of this.#evaluator.mattering(namespace)) {
+      const credential = this.#evaluator.alone(key);
+      this.#push(credential, [...trail, { text: `obtains policy ${getPolicyName(key)}` }]);
+      for (const one of this.#evaluator.forEach(key)) this.#push(one, trail);
+    }
+    this.#attach(namespace, () => true, trail);
+  }
+
+  /** Policies by these names can be had, whether they are there yet or not. */
+  #attach(namespace: string, accepts: (name: string) => boolean, trail: readonly AccessStep[]): void {
+    this.#attachable.push({ namespace, accepts, trail });
+    for (const [key, steps] of this.#written) {
+      if (getPolicyNamespace(key) === namespace && accepts(getPolicyName(key)))
+        this.#becomeAdmin(namespace, [...steps, ...trail]);
+    }
+  }
+
+  /** A text of its own choice in a policy that somebody holds, or that it can take. */
+  #write(key: NamespacedPolicyName, trail: readonly AccessStep[]): void {
+    const namespace = getPolicyNamespace(key);
+    const taken = this.#attachable.find((one) => one.namespace === namespace && one.accepts(getPolicyName(key)));
+    if (this.#world.held.has(key)) this.#becomeAdmin(namespace, trail);
+    else if (taken !== undefined) this.#becomeAdmin(namespace, [...trail, ...taken.trail]);
+    else this.#written.set(key, trail);
+  }
+
+  /** Asks each credential that there is, and each that comes; once for all that is called the same. */
+  #meet(name: string, meet: (other: TokenWithAccessSteps) => void): void {
+    if (this.#pending.has(name)) return;
+    this.#pending.set(name, meet);
+    for (const open of [...this.#visited]) meet(open);
+  }
+
+  /** With `maker`, and any other credential: any policy of the namespace, where both together get it. */
+  #together(what: string, namespace: string, maker: TokenWithAccessSteps, by: typeof escalateViaTokenRole): void {
+    const meet = by(this.#world, this.#evaluator, namespace, maker);
+    this.#meet(`${what} ${namespace} ${this.#evaluator.keyOf(maker.credential)}`, (user) => {
+      const steps = this.#policies.has(namespace) ? undefined : meet(user);
+      if (steps !== undefined) this.#takePolicies(namespace, steps);
+    });
+  }
+
+  #logIn(role: NamespacedRole, trail: readonly AccessStep[]): void {
+    for (const one of this.#evaluator.login(role)) this.#push(one, trail);
+  }
+
+  #enterMount(accessor: string, trail: readonly AccessStep[]): void {
+    for (const role of this.#world.rolesAt(accessor)) this.#logIn(role, trail);
+    for (const entity of this.#world.entitiesAt(accessor)) {
+      for (const one of listEntityCredentialsWithoutRolePolicies(entity)) this.#push(one, trail);
+    }
+  }
+
+  #takeIdentity(
+    effect: SensitiveEndpointEffect & { readonly kind: 'entities' | 'groups' },
+    trail: readonly AccessStep[],
+  ): void {
+    if (effect.kind === 'entities') {
+      for (const entity of this.#world.entities()) {
+        if (entity.namespace !== effect.namespace) continue;
+        for (const one of listEntityCredentialsWithoutRolePolicies(entity)) this.#push(one, trail);
+      }
+      return;
+    }
+    for (const { group, namespace } of this.#world.groups) {
+      if (namespace !== effect.namespace || (effect.group !== undefined && effect.group !== group.id)) continue;
+      this.#push({ namespace, token: [], identity: this.#world.groupPolicies(group.id), group: group.id }, trail);
+    }
+  }
+
+  /** Each of its policies alone: what another of them denies is gone. With sudo, any policy. */
+  #makeChildren(
+    { namespace, orphan }: { readonly namespace: string; readonly orphan: boolean },
+    { sudo }: EffectivePermission,
+    credential: SimulatedVaultToken,
+    trail: readonly AccessStep[],
+  ): void {
+    if (sudo) this.#takePolicies(namespace, trail);
+    if (namespace !== credential.namespace) return;
+    // An orphan has no entity, so the denies of its creator's entity and groups do not apply to it.
+    const { role: _, ...child } = credential;
+    const base = orphan ? { namespace, identity: [] } : child;
+    for (const key of credential.token) this.#push({ ...base, token: [key] }, trail);
+  }
+
+  /** A mount can go away, and come to where a rule of somebody reads it. */
+  #remount(namespace: string, trail: readonly AccessStep[]): void {
+    this.#reachAll(namespace, ['destroy'], trail);
+    this.#meet(`remount ${namespace}`, (reader) => {
+      const rules = this.#evaluator.rulesOf(reader.credential);
+      for (const node of this.#nodes) {
+        if (!node.namespace.startsWith(namespace)) continue;
+        for (const { power, rule } of rulesAnywhere(rules, ['data', node.wallet, 'envelopes'])) {
+          const last = { text: `${OPERATION_VERBS[power]} ${rule.namespace}${rule.path}`, rule };
+          this.#reach(node, power, [...joinAccessSteps(trail, reader.trail), last]);
+        }
+      }
+    });
+  }
+}
+
+const WRITE_BITS = CAPABILITY_BITS.create | CAPABILITY_BITS.update;
+
+/**
+ * A token role that `maker` writes, and a token by it that another credential makes: the steps to any policy of the
+ * namespace, undefined where the two do not get there.
+ */
+function escalateViaTokenRole(
+  _world: ClusterAccessModel,
+  evaluator: PolicyEvaluator,
+  namespace: string,
+  maker: TokenWithAccessSteps,
+): (user: TokenWithAccessSteps) => readonly AccessStep[] | undefined {
+  const [roles, create] = [`${namespace}auth/token/roles/`, `${namespace}auth/token/create/`];
+  const own = evaluator.names(maker.credential, parseApiPathPattern(`${roles}{}`));
+  return (user) => {
+    for (const name of new Set([...own, ...evaluator.names(user.credential, parseApiPathPattern(`${create}{}`))])) {
+      const used = evaluator.allows(user.credential, create + name, WRITE_BITS);
+      const made = used && evaluator.allows(maker.credential, roles + name, WRITE_BITS);
+      if (used === undefined || made === undefined) continue;
+      const text = `writes ${formatPlaceholderPath(roles + name)}`;
+      const last = { text: `creates tokens with ${formatPlaceholderPath(create + name)}`, rule: used };
+      return [...joinAccessSteps([...maker.trail, { text, rule: made }], user.trail), last];
+    }
+    return undefined;
+  };
+}
+
+/** A way to log in that `maker` makes, and a login there that another credential writes, with policies of its choice. */
+function escalateViaNewAuthMethod(
+  world: ClusterAccessModel,
+  evaluator: PolicyEvaluator,
+  namespace: string,
+  maker: TokenWithAccessSteps,
+): (user: TokenWithAccessSteps) => readonly AccessStep[] | undefined {
+  const mounts = `${namespace}sys/auth/`;
+  // An auth method that can be disabled can be replaced by one of another type.
+  const there = (world.namespace(namespace)?.auth ?? []).filter(
+    ({ path, type }) =>
+      type === 'token' ||
+      evaluator.allows(maker.credential, mounts + path.slice(0, -1), CAPABILITY_BITS.delete, true) === undefined,
+  );
+  const own = evaluator.names(maker.credential, parseApiPathPattern(`${mounts}{...}`));
+  return (user) => {
+    const below = evaluator
+      .names(user.credential, parseApiPathPattern(`${namespace}auth/{...}`))
+      .flatMap(listPathPrefixes);
+    for (const mount of new Set([...own, ...below])) {
+      if (there.some(({ path }) => `${mount}/`.startsWith(path))) continue;
+      const made = evaluator.allows(maker.credential, mounts + mount, WRITE_BITS, true);
+      const used = made && writesLogin(evaluator, user.credential, `${namespace}auth/${mount}`);
+      if (made === undefined || used === undefined) continue;
+      const text = `enables an auth method with ${formatPlaceholderPath(mounts + mount)}`;
+      return [...joinAccessSteps([...maker.trail, { text, rule: made }], user.trail), used];
+    }
+    return undefined;
+  };
+}
+
+function writesLogin(
+  evaluator: PolicyEvaluator,
+  credential: SimulatedVaultToken,
+  mount: string,
+): AccessStep | undefined {
+  for (const kind of ['role/{}', 'users/{...}', 'certs/{}', 'groups/{...}', 'cel/role/{}']) {
+    const path = parseApiPathPattern(`${mount}/${kind}`);
+    for (const name of evaluator.names(credential, path)) {
+      const rule = evaluator.allows(credential, fillApiPathPattern(path, name), WRITE_BITS);
+      if (rule !== undefined) return { text: `writes ${formatPlaceholderPath(fillApiPathPattern(path, name))}`, rule };
+    }
+  }
+  return undefined;
+}
+
+/** `a` and `a/b` of `a/b/role/x`: where something can be mounted, so that there is more below. */
+function listPathPrefixes(path: string): readonly string[] {
+  const parts = path.split('/');
+  return parts.map((_, index) => parts.slice(0, index + 1).join('/'));
+}
+
+/** Where no mount of secrets can be. */
+const RESERVED_MOUNTS = new Set(['sys', 'auth', 'identity', 'cubbyhole']);
+
+/** The rules by which a path that ends so is read or overwritten, whatever mount it is below. */
+function rulesAnywhere(
+  rules: readonly NamespacedPolicyRule[],
+  end: readonly string[],
+): readonly { readonly power: 'read' | 'overwrite'; readonly rule: NamespacedPolicyRule }[] {
+  const by = (bits: number): NamespacedPolicyRule | undefined =>
+    rules.find((one) => (one.bits & bits) !== 0 && endsIn(one, end));
+  const [read, overwrite] = [by(CAPABILITY_BITS.read), by(CAPABILITY_BITS.update | CAPABILITY_BITS.patch)];
+  return [
+    ...(read === undefined ? [] : [{ power: 'read', rule: read } as const]),
+    ...(overwrite === undefined ? [] : [{ power: 'overwrite', rule: overwrite } as const]),
+  ];
+}
+
+function endsIn(rule: NamespacedPolicyRule, end: readonly string[]): boolean {
+  if ((rule.bits & CAPABILITY_BITS.deny) !== 0) return false;
+  const parts = rule.path.replace(/\*$/, '').split('/');
+  if (RESERVED_MOUNTS.has(parts[0] ?? '')) return false;
+  if (rule.path.endsWith('*')) return true;
+  const last = parts.slice(-end.length);
+  return parts.length > end.length && last.every((part, index) => part === '+' || part === end[index]);
+}

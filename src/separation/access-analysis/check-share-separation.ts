@@ -1,0 +1,222 @@
+import { QuorateError } from '../../core/errors.ts';
+import { checkCustodianSeparation } from '../custodians/check-custodian-separation.ts';
+import { findUnverifiedRosters } from '../custodians/unverified-rosters.ts';
+import type { SeparationExport } from '../export-schema.ts';
+import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
+import { PolicyEvaluator, type CapabilityProbe } from './policy-evaluator.ts';
+import { findCrossClusterCaTrust, findExportGaps } from './incomplete-export-checks.ts';
+import type {
+  SeparationBreach,
+  SuggestedFix,
+  SeparationCoverageGap,
+  SeparationNote,
+  SeparationProof,
+  AccessMatrixRow,
+} from './findings.ts';
+import { findThresholdBreaches, buildAccessMatrixRow } from './share-threshold-breaches.ts';
+import { PrincipalOwnerIndex, type PrincipalOwner, type PrincipalAccess } from './group-principals-by-person.ts';
+import { listPrincipals, listSudoPaths } from './principals.ts';
+import { AccessPathSearch, type ShareAccessPath } from './access-path-search.ts';
+import { indexWhoCanEditPolicies } from './deny-policy-removal/who-can-edit-policies.ts';
+import { listSensitiveEndpoints } from './sensitive-endpoints.ts';
+import { buildEntityProfile, buildPersonProfile } from './identity-matching.ts';
+import { ClusterAccessModel } from './cluster-model.ts';
+
+export interface SeparationProofOptions {
+  /** Told every question that was put to a set of policies, for the second engine. */
+  readonly onProbe?: (world: ClusterAccessModel, probe: CapabilityProbe) => void;
+  /** Proves it as if this had been done. */
+  readonly after?: SuggestedFix;
+}
+
+/**
+ * Joins the exports with where the shares are, and finds everybody who reaches too many of them. Whatever could not be
+ * read, or not be understood, is a doubt, with which nothing is proved.
+ * @throws QuorateError `usage` for two exports of one cluster, and when no wallet is described.
+ */
+export function proveSeparation(
+  topology: WalletTopology,
+  exports: readonly SeparationExport[],
+  options: SeparationProofOptions = {},
+): SeparationProof {
+  if (topology.wallets.length === 0) {
+    throw new QuorateError('usage', 'quorate.yaml has no wallet to check', {
+      hint: 'Define the wallets and their nodes in quorate.yaml.',
+    });
+  }
+  const { after } = options;
+  const worlds = buildClusterModels(exports, after);
+  const doubts: SeparationCoverageGap[] = [...findExportGaps(topology, worlds)];
+  const notes: SeparationNote[] = [];
+  const all: PrincipalAccess[] = [];
+  for (const [cluster, world] of worlds) {
+    const { onProbe } = options;
+    const evaluator = new PolicyEvaluator(
+      world,
+      listSensitiveEndpoints(world, topology),
+      onProbe === undefined
+        ? undefined
+        : (probe) => {
+            onProbe(world, probe);
+          },
+    );
+    // Many can do the same: what that leads to is followed once.
+    const followed = new Map<string, readonly ShareAccessPath[]>();
+    const principals = listPrincipals(world, evaluator, topology).filter(
+      ({ name }) => after?.cluster !== cluster || after.principal !== name,
+    );
+    const findEditors = indexWhoCanEditPolicies(principals, evaluator);
+    for (const principal of principals) {
+      const credentials = principal.credentials.filter((one) => evaluator.leads(one));
+      const editors = findEditors(principal);
+      const key = [credentials.map((one) => evaluator.searchKey(one)), editors.map((one) => evaluator.keyOf(one))]
+        .map((keys) => keys.sort().join('|'))
+        .join('\n');
+      const ways = followed.get(key) ?? new AccessPathSearch(world, evaluator, topology).from(credentials, editors);
+      followed.set(key, ways);
+      all.push({ principal, ways });
+    }
+    notes.push(
+      ...notePrivilegedPrincipals(
+        world,
+        all.filter((one) => one.principal.cluster === cluster),
+      ),
+    );
+  }
+  doubts.push(...findCrossClusterCaTrust(all, worlds));
+  const known = [...worlds.values()].flatMap((world) =>
+    world.entities().map((entity) => buildEntityProfile(world, entity)),
+  );
+  const people = new PrincipalOwnerIndex(all, [...known, ...(topology.people ?? []).map(buildPersonProfile)]);
+  const judged = topology.wallets.map((wallet) => findThresholdBreaches(wallet, people));
+  if (judged.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY_COMBINATIONS);
+  const found = judged.flatMap(({ breaches: some }) => some);
+  const custody = checkCustodianSeparation(topology, worlds, people.each(), known);
+  doubts.push(...findUnverifiedRosters(topology, worlds));
+  notes.push(...custody.notes);
+  const breaches = [
+    ...findSharedClusterBreaches(topology, worlds, notes),
+    ...found.map(({ breach }) => breach),
+    ...custody.breaches,
+  ];
+  const accused = new Set(found.flatMap(({ person: { parts } }) => parts));
+  notes.push(...topology.wallets.flatMap((wallet) => noteAssumedDistinctPeople(wallet, people, accused)));
+  for (const { name, threshold, nodes } of topology.wallets) {
+    if (threshold < nodes.length) continue;
+    notes.push({
+      code: 'no-spare',
+      what: `${name} has no spare node: destroying one share can stop it from signing`,
+    });
+  }
+  return {
+    breaches,
+    doubts,
+    notes,
+    rows: buildAccessMatrix(
+      topology,
+      people,
+      found.map(({ person }) => person),
+    ),
+    custodians: custody.custodians,
+    smallestSets: custody.smallestSets,
+    principals: all.length,
+  };
+}
+
+/** People who could make up the key if two of their names were one person's: that is in no export. */
+function noteAssumedDistinctPeople(
+  { name, threshold }: WalletShareLayout,
+  people: PrincipalOwnerIndex,
+  accused: ReadonlySet<PrincipalAccess>,
+): readonly SeparationNote[] {
+  const readers = people.each().flatMap(({ name: who, parts }) => {
+    const own = parts.filter(({ principal: { whom } }) => whom.names !== undefined && whom.kinds.includes('person'));
+    const ways = own.flatMap((part) => part.ways).filter(({ node, power }) => node.wallet === name && power === 'read');
+    if (ways.length === 0 || parts.some((part) => accused.has(part))) return [];
+    return [{ who, nodes: ways.map(({ node }) => node.node) }];
+  });
+  if (new Set(readers.flatMap(({ nodes }) => nodes)).size < threshold) return [];
+  const names = readers.slice(0, MAX_LISTED_READERS).map(({ who }) => who);
+  const more = readers.length > MAX_LISTED_READERS ? ` and ${readers.length - MAX_LISTED_READERS} more` : '';
+  const what = `${names.join(', ')}${more} are assumed to be different people, because their names differ. If one person has several names, list them under people in quorate.yaml`;
+  return [{ code: 'names-differ', what }];
+}
+
+const MAX_LISTED_READERS = 20;
+
+const TOO_MANY_COMBINATIONS: SeparationCoverageGap = {
+  code: 'logins-uncertain',
+  cluster: '',
+  what: 'cannot check all combinations: too many roles and users could belong to the same person',
+  mend: 'Bind roles to specific subjects, so that it is clear who can log in.',
+};
+
+function buildClusterModels(
+  exports: readonly SeparationExport[],
+  after?: SuggestedFix,
+): ReadonlyMap<string, ClusterAccessModel> {
+  const worlds = new Map<string, ClusterAccessModel>();
+  for (const one of exports) {
+    if (worlds.has(one.cluster)) {
+      throw new QuorateError('usage', `there are two exports of ${one.cluster}`, {
+        hint: 'Specify only the latest export of each cluster.',
+      });
+    }
+    worlds.set(one.cluster, new ClusterAccessModel(one, after?.cluster === one.cluster ? after.rule : undefined));
+  }
+  return worlds;
+}
+
+function notePrivilegedPrincipals(
+  world: ClusterAccessModel,
+  all: readonly PrincipalAccess[],
+): readonly SeparationNote[] {
+  const { cluster } = world.export;
+  return all.flatMap(({ principal }): readonly SeparationNote[] => {
+    if (principal.kind === 'root') return [{ code: 'root-token', cluster, what: principal.name }];
+    const paths = listSudoPaths(world, principal);
+    if (paths.length === 0) return [];
+    return [{ code: 'sudo', cluster, what: `${principal.name}: ${[...new Set(paths)].join(', ')}` }];
+  });
+}
+
+/** Two nodes of a wallet behind one root. Two names for one cluster are found by its id. */
+function findSharedClusterBreaches(
+  { wallets }: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  notes: SeparationNote[],
+): readonly SeparationBreach[] {
+  return wallets.flatMap(({ name: wallet, nodes, acceptSharedRoot }) => {
+    const groups = Map.groupBy(nodes, ({ cluster }) => worlds.get(cluster)?.export.clusterId ?? cluster);
+    return [...groups.values()].flatMap((shared): readonly SeparationBreach[] => {
+      const [first] = shared;
+      if (first === undefined || shared.length < 2) return [];
+      const names = shared.map(({ name }) => name).join(' and ');
+      const what = `${names} of ${wallet} store their shares on the same cluster, where a root token can read them all`;
+      if (acceptSharedRoot) {
+        notes.push({ code: 'shared-root-accepted', cluster: first.cluster, what });
+        return [];
+      }
+      const refs = shared.map(({ name }) => ({ wallet, node: name }));
+      const mend = 'Give each node its own cluster, or set accept-shared-root: true.';
+      return [{ code: 'shared-cluster', wallet, who: `root of ${first.cluster}`, what, nodes: refs, ways: [], mend }];
+    });
+  });
+}
+
+function buildAccessMatrix(
+  { wallets }: WalletTopology,
+  people: PrincipalOwnerIndex,
+  guilty: readonly PrincipalOwner[],
+): readonly AccessMatrixRow[] {
+  const shown = new Map(guilty.map((person) => [person.name, person]));
+  const accused = new Set(guilty.flatMap(({ parts }) => parts));
+  const others = people.each().filter(({ parts }) => !parts.every((part) => accused.has(part)));
+  const rows = [
+    ...[...shown.values()].map((person) => buildAccessMatrixRow(wallets, person, true)),
+    ...others.map((person) => buildAccessMatrixRow(wallets, person, false)),
+  ];
+  return rows.sort(
+    (a, b) => Number(b.breach) - Number(a.breach) || b.reach.length - a.reach.length || (a.who < b.who ? -1 : 1),
+  );
+}

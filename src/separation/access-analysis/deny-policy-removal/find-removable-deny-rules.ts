@@ -1,0 +1,155 @@
+import { allowsParameters } from '../../policy/acl.ts';
+import { CAPABILITY_BITS } from '../../policy/parse.ts';
+import { renderRuleForAnyEntity } from '../../policy/template.ts';
+import type { PolicyEvaluator } from '../policy-evaluator.ts';
+import {
+  findNameMatchingRule,
+  parseApiPathPattern,
+  fillApiPathPattern,
+  parsePolicyRulePath,
+  formatPlaceholderPath,
+} from '../path-patterns.ts';
+import { joinAccessSteps, type TokenWithAccessSteps, type AccessStep } from '../access-steps.ts';
+import type { SimulatedVaultToken, ClusterAccessModel } from '../cluster-model.ts';
+import { listTokensAfterPolicyRemoval } from './tokens-after-policy-removal.ts';
+import type { PolicyAttachmentLink, PolicyRemovalRequest } from './policy-removal-requests.ts';
+import { listPolicyAttachmentRoutes, type PolicyAttachmentRoute } from './policy-attachment-routes.ts';
+
+/** Editors with the same policies, which differ only in the values of their templates. */
+interface EditorClass {
+  readonly mayAllow: (request: PolicyRemovalRequest) => boolean;
+  readonly editors: TokenWithAccessSteps[];
+}
+
+interface Restricted {
+  readonly open: TokenWithAccessSteps;
+  routes?: readonly PolicyAttachmentRoute[];
+  /** The number of its links that were breakable when it was last reduced. */
+  breakable: number;
+}
+
+/**
+ * Tracks, during one search, the credentials that a deny or a more specific rule restricts, and the editors: credentials
+ * that can change policies, identities or roles. Either kind can be found first.
+ */
+export class DenyRemovalSearch {
+  readonly #world: ClusterAccessModel;
+  readonly #evaluator: PolicyEvaluator;
+  readonly #classes = new Map<string, EditorClass>();
+  readonly #editorKeys = new Set<string>();
+  readonly #restricted: Restricted[] = [];
+  /** The steps that break a link, by the link's id. */
+  readonly #trails = new Map<string, readonly AccessStep[]>();
+  /** Results of this class: their originals are reduced again, so they need not be. */
+  readonly #reduced = new WeakSet<SimulatedVaultToken>();
+  #hasChanged = false;
+
+  constructor(world: ClusterAccessModel, evaluator: PolicyEvaluator) {
+    this.#world = world;
+    this.#evaluator = evaluator;
+  }
+
+  add(open: TokenWithAccessSteps): void {
+    const { credential } = open;
+    if (this.#evaluator.isEditor(credential)) this.addEditor(open);
+    if (this.#reduced.has(credential) || !this.#evaluator.isRestricted(credential)) return;
+    this.#restricted.push({ open, breakable: 0 });
+    this.#hasChanged = true;
+  }
+
+  addEditor(editor: TokenWithAccessSteps): void {
+    const { credential } = editor;
+    const key = this.#evaluator.keyOf(credential);
+    if (this.#editorKeys.has(key)) return;
+    this.#editorKeys.add(key);
+    const policies = [...credential.token, ...credential.identity].join();
+    const known = this.#classes.get(policies) ?? { mayAllow: createFilter(this.#world, credential), editors: [] };
+    known.editors.push(editor);
+    this.#classes.set(policies, known);
+    this.#hasChanged = true;
+  }
+
+  /** Yields the reduced credentials that have become possible since the last call. */
+  *reduce(): Generator<TokenWithAccessSteps> {
+    if (!this.#hasChanged || this.#classes.size === 0) return;
+    this.#hasChanged = false;
+    const tried = new Set<string>();
+    const canBreak = (link: PolicyAttachmentLink): boolean => {
+      if (!this.#trails.has(link.id) && !tried.has(link.id)) this.#tryEditors(link);
+      tried.add(link.id);
+      return this.#trails.has(link.id);
+    };
+    for (const entry of this.#restricted) {
+      const { credential, trail } = entry.open;
+      entry.routes ??= this.#listRelevantRoutes(credential);
+      const breakable = entry.routes.flatMap(({ links }) => links).filter(canBreak).length;
+      if (breakable === entry.breakable) continue;
+      entry.breakable = breakable;
+      for (const remainder of listTokensAfterPolicyRemoval(this.#world, credential, entry.routes, canBreak)) {
+        this.#reduced.add(remainder.credential);
+        yield {
+          credential: remainder.credential,
+          trail: remainder.broken.reduce((all, { id }) => joinAccessSteps(this.#trails.get(id) ?? [], all), trail),
+        };
+      }
+    }
+  }
+
+  #listRelevantRoutes(credential: SimulatedVaultToken): readonly PolicyAttachmentRoute[] {
+    const usesTemplates = this.#evaluator.usesTemplates(credential);
+    return listPolicyAttachmentRoutes(this.#world, credential).filter(({ kind, id }) =>
+      kind === 'token' || kind === 'identity' ? this.#evaluator.speaking([id]).length > 0 : usesTemplates,
+    );
+  }
+
+  #tryEditors(link: PolicyAttachmentLink): void {
+    for (const request of link.listRequests()) {
+      for (const { mayAllow, editors } of this.#classes.values()) {
+        if (editors.length > 1 && !mayAllow(request)) continue;
+        for (const { credential, trail } of editors) {
+          const step = findStep(this.#evaluator, credential, request, link.effect);
+          if (step === undefined) continue;
+          this.#trails.set(link.id, [...trail, step]);
+          return;
+        }
+      }
+    }
+  }
+}
+
+/** Rules out requests for all holders of some policies at once, so that thousands of holders are not asked one by one. */
+function createFilter(world: ClusterAccessModel, { token, identity }: SimulatedVaultToken): EditorClass['mayAllow'] {
+  const rules = [...token, ...identity]
+    .flatMap((key) => world.policies.get(key)?.rules ?? [])
+    .map((rule) => ({ rule, path: parsePolicyRulePath(rule.namespace + renderRuleForAnyEntity(rule).path) }));
+  return ({ path, bits, parameters }) => {
+    const kind = parseApiPathPattern(path);
+    const covering = rules.filter((one) => findNameMatchingRule(one.path, kind) !== undefined).map(({ rule }) => rule);
+    const granting = covering.filter((rule) => (rule.bits & bits) !== 0);
+    if (parameters === undefined || granting.length === 0) return granting.length > 0;
+    // Rules for one path pool their allowed parameters.
+    return [...granting, ...covering.filter(({ allowed }) => allowed !== undefined)].some(({ allowed, denied }) =>
+      allowsParameters({ bits, rules: [], allowed, denied, required: [] }, parameters),
+    );
+  };
+}
+
+function findStep(
+  evaluator: PolicyEvaluator,
+  editor: SimulatedVaultToken,
+  request: PolicyRemovalRequest,
+  effect: string,
+): AccessStep | undefined {
+  const { bits, parameters } = request;
+  const kind = parseApiPathPattern(request.path);
+  for (const name of kind.open < 0 ? [''] : evaluator.names(editor, kind)) {
+    const path = fillApiPathPattern(kind, name);
+    const rule = evaluator.allowsRequest(editor, path, bits, parameters);
+    if (rule === undefined) continue;
+    return {
+      text: `${bits === CAPABILITY_BITS.delete ? 'deletes' : 'writes'} ${formatPlaceholderPath(path)}, which ${effect}`,
+      rule,
+    };
+  }
+  return undefined;
+}

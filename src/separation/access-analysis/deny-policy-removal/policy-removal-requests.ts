@@ -1,0 +1,271 @@
+import type { ExportedEntity, ExportedGroup } from '../../export-schema.ts';
+import { CAPABILITY_BITS } from '../../policy/parse.ts';
+import { listNameCaseVariants, listPolicyCaseVariants } from '../name-case-variants.ts';
+import {
+  getPolicyName,
+  getPolicyNamespace,
+  type NamespacedRole,
+  type NamespacedPolicyName,
+  type ClusterAccessModel,
+} from '../cluster-model.ts';
+
+/**
+ * The requests that detach a policy from its holder. `removals.real.test.ts` tries each kind on OpenBao and Vault.
+ */
+
+export interface PolicyRemovalRequest {
+  /** From the root namespace. `{}` stands for an id that exports do not contain. */
+  readonly path: string;
+  readonly bits: number;
+  /** The request has its effect with any one of these. */
+  readonly parameters?: readonly string[];
+}
+
+/** One link between a credential and a policy, with the requests that break the link. */
+export interface PolicyAttachmentLink {
+  /** Unique on a cluster. */
+  readonly id: string;
+  /** Completes "deletes PATH, which …". */
+  readonly effect: string;
+  readonly listRequests: () => readonly PolicyRemovalRequest[];
+}
+
+export interface NamespacedGroup {
+  readonly group: ExportedGroup;
+  readonly namespace: string;
+}
+
+type Alias = ExportedEntity['aliases'][number];
+
+const WRITE_BITS = CAPABILITY_BITS.create | CAPABILITY_BITS.update;
+/** The current path of entity aliases, and two deprecated ones with the same effect. */
+export const ENTITY_ALIAS_PATHS = ['entity-alias', 'alias', 'persona'];
+const UNDELETABLE_POLICIES = new Set(['root', 'default', 'response-wrapping', 'control-group']);
+const POLICY_PARAMETERS = ['token_policies', 'policies'];
+const DIRECTORY_AUTH_TYPES = new Set(['ldap', 'radius', 'kerberos']);
+
+const remove = (path: string): PolicyRemovalRequest => ({ path, bits: CAPABILITY_BITS.delete });
+const write = (path: string, ...parameters: string[]): PolicyRemovalRequest => ({
+  path,
+  bits: WRITE_BITS,
+  ...(parameters.length === 0 ? {} : { parameters }),
+});
+
+/** Deleting or writing an entity or a group. The bare path takes the id or the name in the request's body. */
+function editIdentity(
+  namespace: string,
+  kind: 'entity' | 'group',
+  { id, name }: { readonly id: string; readonly name: string },
+): {
+  readonly deletes: readonly PolicyRemovalRequest[];
+  writes(...parameters: string[]): readonly PolicyRemovalRequest[];
+} {
+  const base = `${namespace}identity/${kind}`;
+  const paths = [`${base}/id/${id}`, ...listNameCaseVariants(name).map((spelling) => `${base}/name/${spelling}`)];
+  return {
+    deletes: paths.map(remove),
+    writes: (...parameters) => [...paths, base].map((path) => write(path, ...parameters)),
+  };
+}
+
+function editAlias(namespace: string, { id }: Alias, parameters: readonly string[]): readonly PolicyRemovalRequest[] {
+  return ENTITY_ALIAS_PATHS.map((path) => `${namespace}identity/${path}`).flatMap((base) => [
+    remove(`${base}/id/${id}`),
+    write(`${base}/id/${id}`, ...parameters),
+    write(base, ...parameters),
+  ]);
+}
+
+export function buildPolicyExistenceLink(
+  { export: { flavour } }: ClusterAccessModel,
+  key: NamespacedPolicyName,
+): PolicyAttachmentLink {
+  const [base, name] = [`${getPolicyNamespace(key)}sys`, getPolicyName(key)];
+  const listRequests = (): readonly PolicyRemovalRequest[] =>
+    listPolicyCaseVariants(name, flavour).flatMap((spelling) => {
+      const path = `${base}/policies/acl/${spelling}`;
+      return [
+        ...(UNDELETABLE_POLICIES.has(name) ? [] : [remove(path), remove(`${base}/policy/${spelling}`)]),
+        ...(flavour === 'openbao' ? [{ path, bits: CAPABILITY_BITS.patch, parameters: ['ttl', 'expiration'] }] : []),
+      ];
+    });
+  return { id: `policy ${key}`, effect: `removes policy ${name}`, listRequests };
+}
+
+export function buildGroupPolicyLink(
+  { group, namespace }: NamespacedGroup,
+  key: NamespacedPolicyName,
+): PolicyAttachmentLink {
+  return {
+    id: `group-policy ${group.id} ${key}`,
+    effect: `removes policy ${getPolicyName(key)} from group ${group.name}`,
+    listRequests: () => editIdentity(namespace, 'group', group).writes('policies'),
+  };
+}
+
+export function buildSubgroupLink(
+  member: NamespacedGroup,
+  { group, namespace }: NamespacedGroup,
+): PolicyAttachmentLink {
+  return {
+    id: `subgroup ${member.group.id} ${group.id}`,
+    effect: `removes group ${member.group.name} from group ${group.name}`,
+    listRequests: () => {
+      const parent = editIdentity(namespace, 'group', group);
+      return [...parent.deletes, ...parent.writes('member_group_ids')];
+    },
+  };
+}
+
+export function buildGroupMembershipLink(
+  world: ClusterAccessModel,
+  { group, namespace }: NamespacedGroup,
+): PolicyAttachmentLink {
+  const listRequests = (): readonly PolicyRemovalRequest[] => {
+    const edit = editIdentity(namespace, 'group', group);
+    if (group.type === 'internal') return [...edit.deletes, ...edit.writes('member_entity_ids')];
+    // The next login or renewal drops a membership that the auth method no longer reports.
+    const alias = `${namespace}identity/group-alias`;
+    const parameters = ['name', 'mount_accessor', 'canonical_id'];
+    const mount = world.mount(group.alias?.mountAccessor ?? '');
+    const roles = world.rolesAt(mount?.accessor ?? '').filter(({ bound }) => bound['groups_claim'] !== undefined);
+    return [
+      ...edit.deletes,
+      remove(`${alias}/id/{}`),
+      write(`${alias}/id/{}`, ...parameters),
+      write(alias, ...parameters),
+      ...roles.map((role) => write(getRoleApiPath(role), 'groups_claim')),
+      ...(mount !== undefined && DIRECTORY_AUTH_TYPES.has(mount.type)
+        ? [write(`${namespace}auth/${mount.path}config`)]
+        : []),
+    ];
+  };
+  return { id: `member ${group.id}`, effect: `removes the membership in group ${group.name}`, listRequests };
+}
+
+/** The values that a templated rule reads from a group: without them the rule is dropped. */
+export function buildGroupTemplateValuesLink({ group, namespace }: NamespacedGroup): PolicyAttachmentLink {
+  return {
+    id: `group-values ${group.id}`,
+    effect: `changes the values that templates read from group ${group.name}`,
+    listRequests: () => editIdentity(namespace, 'group', group).writes('name', 'metadata'),
+  };
+}
+
+export function buildAliasTemplateValuesLink(namespace: string, alias: Alias): PolicyAttachmentLink {
+  return {
+    id: `alias-values ${alias.id}`,
+    effect: `changes the values that templates read from alias ${alias.name}`,
+    listRequests: () => editAlias(namespace, alias, ['name', 'custom_metadata', 'canonical_id']),
+  };
+}
+
+export function buildEntityPolicyLink(
+  namespace: string,
+  entity: ExportedEntity,
+  key: NamespacedPolicyName,
+): PolicyAttachmentLink {
+  return {
+    id: `entity-policy ${entity.id} ${key}`,
+    effect: `removes policy ${getPolicyName(key)} from entity ${entity.name}`,
+    listRequests: () => editIdentity(namespace, 'entity', entity).writes('policies'),
+  };
+}
+
+/** A merge keeps the source entity's tokens and groups, and drops all of its policies. */
+export function buildEntityPolicyListLink(namespace: string, entity: ExportedEntity): PolicyAttachmentLink {
+  return {
+    id: `entity-policies ${entity.id}`,
+    effect: `removes the policies of entity ${entity.name}`,
+    listRequests: () => [write(`${namespace}identity/entity/merge`)],
+  };
+}
+
+/** Without this link, the next login by the role creates an entity that has no policies and no groups. */
+export function buildRoleEntityLink(
+  role: NamespacedRole,
+  namespace: string,
+  entity: ExportedEntity,
+): PolicyAttachmentLink {
+  const listRequests = (): readonly PolicyRemovalRequest[] => [
+    ...editIdentity(namespace, 'entity', entity).deletes,
+    write(`${namespace}identity/entity/batch-delete`),
+    // Merging in an entity that has an alias on the same auth method can replace this entity's alias.
+    write(`${namespace}identity/entity/merge`, 'conflicting_alias_ids_to_keep'),
+    ...entity.aliases
+      .filter(({ mountAccessor }) => mountAccessor === role.accessor)
+      .flatMap((alias) => editAlias(role.namespace, alias, ['name', 'mount_accessor', 'canonical_id', 'entity_id'])),
+    ...(role.type === 'approle'
+      ? [write(`${getRoleApiPath(role)}/role-id`), write(getRoleApiPath(role), 'role_id')]
+      : []),
+  ];
+  return {
+    id: `login ${getRoleApiPath(role)} ${entity.id}`,
+    effect: `detaches the next login from entity ${entity.name}`,
+    listRequests,
+  };
+}
+
+export function buildRolePolicyLink(role: NamespacedRole, key: NamespacedPolicyName): PolicyAttachmentLink {
+  const path = getRoleApiPath(role);
+  const listRequests = (): readonly PolicyRemovalRequest[] => [
+    write(path, ...POLICY_PARAMETERS),
+    ...(role.type === 'approle' || role.type === 'userpass' ? [write(`${path}/policies`)] : []),
+  ];
+  return {
+    id: `role-policy ${path} ${key}`,
+    effect: `removes policy ${getPolicyName(key)} from ${role.name}`,
+    listRequests,
+  };
+}
+
+/** All of a role's policies at once. A directory's user can still log in when the server's entry is deleted. */
+export function buildRolePolicyListLink(role: NamespacedRole): PolicyAttachmentLink {
+  const path = getRoleApiPath(role);
+  const listRequests = (): readonly PolicyRemovalRequest[] => {
+    if (role.type === 'approle') return [remove(`${path}/policies`)];
+    return DIRECTORY_AUTH_TYPES.has(role.type) ? [remove(path)] : [];
+  };
+  return { id: `role-policies ${path}`, effect: `removes the policies of ${role.name}`, listRequests };
+}
+
+export function buildUserDirectoryGroupLink(user: NamespacedRole, group: NamespacedRole): PolicyAttachmentLink {
+  return {
+    id: `user-group ${getRoleApiPath(user)} ${group.name}`,
+    effect: `removes ${user.name} from group ${group.name}`,
+    listRequests: () => [write(getRoleApiPath(user), 'groups'), remove(getRoleApiPath(user))],
+  };
+}
+
+export function buildRoleDefaultPolicyLink(role: NamespacedRole): PolicyAttachmentLink {
+  const path = DIRECTORY_AUTH_TYPES.has(role.type) ? `${role.namespace}auth/${role.mount}config` : getRoleApiPath(role);
+  return {
+    id: `role-default ${path}`,
+    effect: `removes policy default from ${role.name}`,
+    listRequests: () => [write(path, 'token_no_default_policy')],
+  };
+}
+
+const ROLE_FOLDERS = { role: 'role', cel: 'cel/role', cert: 'certs', user: 'users', group: 'groups', token: 'roles' };
+
+export function getRoleApiPath({ namespace, mount, kind, name }: NamespacedRole): string {
+  return `${namespace}auth/${mount}${ROLE_FOLDERS[kind]}/${name}`;
+}
+
+/** Patterns that cover all requests above, relative to a namespace: a credential without any of them breaks no link. */
+export function listRemovalRequestPatterns(authMounts: readonly string[]): readonly PolicyRemovalRequest[] {
+  const identity = ['entity', 'group', 'group-alias', ...ENTITY_ALIAS_PATHS].flatMap((kind) => [kind, `${kind}/{...}`]);
+  const auth = authMounts.flatMap((mount) =>
+    ['config', 'role/{}', 'role/{}/policies', 'role/{}/role-id', 'users/{...}', 'groups/{...}', 'certs/{}'].map(
+      (path) => `auth/${mount}${path}`,
+    ),
+  );
+  return [
+    { path: 'sys/policies/acl/{...}', bits: CAPABILITY_BITS.delete | CAPABILITY_BITS.patch },
+    remove('sys/policy/{...}'),
+    ...[...identity.map((path) => `identity/${path}`), ...auth].map((path) => ({
+      path,
+      bits: WRITE_BITS | CAPABILITY_BITS.delete,
+    })),
+  ];
+}

@@ -1,0 +1,177 @@
+import { isLegacyExport, type SeparationExport } from '../export-schema.ts';
+import { formatDuration } from '../../core/duration.ts';
+import type { WalletTopology, NodeShareLocation } from '../wallet-topology.ts';
+import { certRoleTrustsCa } from './sensitive-endpoints.ts';
+import type { SeparationCoverageGap, SeparationNote } from './findings.ts';
+import type { PrincipalAccess } from './group-principals-by-person.ts';
+import { isNodeRole } from './principals.ts';
+import { getPolicyName, type ClusterAccessModel } from './cluster-model.ts';
+import { formatUtcMinute } from '../../core/text-layout.ts';
+
+/** Everything that the exports do not say and would have to. */
+export function findExportGaps(
+  topology: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+): readonly SeparationCoverageGap[] {
+  const nodes = topology.wallets.flatMap((wallet) => wallet.nodes);
+  const doubts: SeparationCoverageGap[] = [];
+  for (const cluster of new Set(nodes.map((node) => node.cluster))) {
+    const world = worlds.get(cluster);
+    if (world === undefined) {
+      const what = `there is no export of ${cluster}, where nodes store their shares`;
+      doubts.push({ code: 'export-missing', cluster, what, mend: `quorate separation export --cluster ${cluster}` });
+      continue;
+    }
+    doubts.push(
+      ...findClusterMismatch(world, topology.clusterIds?.[cluster]),
+      ...findPartialExportGaps(world, topology),
+    );
+    for (const node of nodes) if (node.cluster === cluster) doubts.push(...findMissingStores(world, node));
+  }
+  return [...new Map(doubts.map((doubt) => [JSON.stringify(doubt), doubt])).values()];
+}
+
+function findClusterMismatch(
+  { export: { cluster, clusterId } }: ClusterAccessModel,
+  pinned = clusterId,
+): readonly SeparationCoverageGap[] {
+  if (pinned === clusterId) return [];
+  const what = `the export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
+  return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
+}
+
+/** Clocks may differ by so many seconds. */
+const MAX_CLOCK_SKEW_SECONDS = 300;
+const DAY_SECONDS = 86_400;
+
+/**
+ * Exports that say how it was long ago, or that a wrong clock has dated: nobody may take an old file for today's.
+ * @param oldest how old they may be, in seconds. Without it they are only mentioned, from a day on.
+ */
+export function checkExportAges(
+  exports: readonly Pick<SeparationExport, 'cluster' | 'to'>[],
+  now: number,
+  oldest?: number,
+): { readonly doubts: readonly SeparationCoverageGap[]; readonly notes: readonly SeparationNote[] } {
+  const found = exports.flatMap(({ cluster, to }): readonly SeparationCoverageGap[] => {
+    const age = (now - Date.parse(to)) / 1000;
+    if (age >= -MAX_CLOCK_SKEW_SECONDS && age <= (oldest ?? DAY_SECONDS)) return [];
+    const time = `${formatUtcMinute(to)} UTC`;
+    const what =
+      age < 0
+        ? `the export of ${cluster} is dated ${time}, which is in the future: a clock is wrong`
+        : `the export of ${cluster} is from ${time}, ${formatDuration(age)} ago: later changes are not included`;
+    return [
+      { code: 'export-old', cluster, what, mend: `Export it again: quorate separation export --cluster ${cluster}` },
+    ];
+  });
+  if (oldest !== undefined) return { doubts: found, notes: [] };
+  return { doubts: [], notes: found.map(({ cluster, what }) => ({ code: 'export-old', cluster, what })) };
+}
+
+/** Who lets whom in, where that matters and is not in the export: the first version had no place for it. */
+function findMissingTrustData(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
+  const { cluster, namespaces } = world.export;
+  const byCertificate = world.roles.some(({ type }) => type === 'cert');
+  const hasAuthority = namespaces.some(({ mounts }) => mounts.some(({ type }) => type === 'pki'));
+  const isHidden = world.roles.some(
+    (role) =>
+      ['jwt', 'oidc', 'kubernetes'].includes(role.type) &&
+      world.mount(role.accessor)?.trusts === undefined &&
+      isNodeRole(world, topology, role),
+  );
+  const missing = [
+    ...(isLegacyExport(world.export) && byCertificate && hasAuthority ? ['which CAs the cert auth method trusts'] : []),
+    ...(isHidden ? ["which JWT issuers the nodes' auth methods trust"] : []),
+  ];
+  return missing.map((what) => ({
+    code: 'export-partial',
+    cluster,
+    what: `the export of ${cluster} does not record ${what}`,
+    mend: 'Export it again, with the current policy from quorate separation export --print-policy.',
+  }));
+}
+
+function findPartialExportGaps(world: ClusterAccessModel, topology: WalletTopology): readonly SeparationCoverageGap[] {
+  const { cluster, scope, unread } = world.export;
+  const mend = 'Export it again with a token that has the policy from quorate separation export --print-policy.';
+  const whole: readonly SeparationCoverageGap[] =
+    scope === ''
+      ? []
+      : [
+          {
+            code: 'export-partial',
+            cluster,
+            what: `the export of ${cluster} only covers ${scope}`,
+            mend: 'Export the whole cluster.',
+          },
+        ];
+  return [
+    ...whole,
+    ...findMissingTrustData(world, topology),
+    ...unread.map(({ namespace, path, why }): SeparationCoverageGap => ({
+      code: 'export-partial',
+      cluster,
+      what: `${namespace}${path} could not be read: ${why}`,
+      mend,
+    })),
+    ...world.strange.map(({ key, why }): SeparationCoverageGap => ({
+      code: 'policy-strange',
+      cluster,
+      what: `policy ${getPolicyName(key)} is not valid: ${why}`,
+      mend: 'Correct the policy, and export again.',
+    })),
+  ];
+}
+
+function findMissingStores(
+  world: ClusterAccessModel,
+  { name, cluster, namespace, mount }: NodeShareLocation,
+): readonly SeparationCoverageGap[] {
+  const place = world.namespace(namespace);
+  if (place === undefined) {
+    const what = `${name} stores its share in ${namespace}, which is not in the export of ${cluster}`;
+    return [
+      {
+        code: 'namespace-missing',
+        cluster,
+        what,
+        mend: 'Check the namespace in quorate.yaml, and that the token used for the export can read it.',
+      },
+    ];
+  }
+  const found = place.mounts.find(({ path }) => path === `${mount}/`);
+  if (found?.type === 'kv' && found.options['version'] === '2') return [];
+  const what = `${name} stores its share at ${namespace}${mount}/, which is not a KV version 2 mount`;
+  return [
+    {
+      code: 'mount-missing',
+      cluster,
+      what,
+      mend: 'Check the mount in quorate.yaml, or create it with quorate shares setup.',
+    },
+  ];
+}
+
+/** Certificates that one cluster issues and another trusts: who may issue them is not followed from there to here. */
+export function findCrossClusterCaTrust(
+  all: readonly PrincipalAccess[],
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+): readonly SeparationCoverageGap[] {
+  return all.flatMap(({ principal: { cluster, name, role }, ways }) => {
+    if (role?.type !== 'cert' || ways.length === 0) return [];
+    const others = [...worlds.values()].filter((world) => world.export.cluster !== cluster);
+    return others.flatMap(({ export: { cluster: other, namespaces } }) =>
+      namespaces.flatMap(({ path, mounts }) =>
+        mounts
+          .filter(({ type, signs }) => type === 'pki' && certRoleTrustsCa(role, signs))
+          .map((mount): SeparationCoverageGap => ({
+            code: 'logins-uncertain',
+            cluster,
+            what: `${name} may accept certificates issued at ${path}${mount.path} on ${other}`,
+            mend: `Configure ${name} to trust only a CA that no other cluster of the wallet uses.`,
+          })),
+      ),
+    );
+  });
+}

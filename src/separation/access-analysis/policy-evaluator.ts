@@ -1,0 +1,372 @@
+import { Acl, allowsParameters, type NamespacedPolicyRule } from '../policy/acl.ts';
+import { CAPABILITY_BITS } from '../policy/parse.ts';
+import {
+  renderRuleTemplate,
+  renderRuleForAnyEntity,
+  renderRuleForEditableEntity,
+  isTemplatedPath,
+} from '../policy/template.ts';
+import { type RoleCredentials, listRoleCredentials } from './role-credentials.ts';
+import { getRoleApiPath } from './deny-policy-removal/policy-removal-requests.ts';
+import {
+  ruleCoversPath,
+  findNameMatchingRule,
+  listNamesMatchingRules,
+  type ApiPathPattern,
+  fillApiPathPattern,
+  type PolicyRulePath,
+  parsePolicyRulePath,
+} from './path-patterns.ts';
+import {
+  type SimulatedVaultToken,
+  type ParsedPolicy,
+  getPolicyName,
+  getPolicyNamespace,
+  type NamespacedRole,
+  type NamespacedPolicyName,
+  type ClusterAccessModel,
+} from './cluster-model.ts';
+import type { SensitiveEndpointEffect, SensitiveEndpoint } from './sensitive-endpoints.ts';
+
+/** One permission that leads somewhere. */
+export interface EffectivePermission {
+  readonly effect: SensitiveEndpointEffect;
+  /** The request's path, from the root. */
+  readonly path: string;
+  readonly rule: NamespacedPolicyRule;
+  readonly sudo: boolean;
+}
+
+/** What a question was, for the second engine. */
+export interface CapabilityProbe {
+  readonly credential: SimulatedVaultToken;
+  readonly path: string;
+}
+
+/** A policy's rules, filled in for who holds it; undefined where one is not there for them. */
+export function renderPolicyRules(
+  { rules, allow }: ParsedPolicy,
+  { entity, isFree }: SimulatedVaultToken,
+): readonly (NamespacedPolicyRule | undefined)[] {
+  return rules.map((rule) => {
+    const own = isFree === true ? renderRuleForEditableEntity(rule) : rule;
+    return own === undefined ? undefined : renderRuleTemplate(own, entity?.template, allow);
+  });
+}
+
+/** The rules of what somebody holds, by policy, as `renderPolicyRules`. */
+export function renderCredentialRules(
+  world: ClusterAccessModel,
+  credential: SimulatedVaultToken,
+): readonly { readonly key: NamespacedPolicyName; readonly rules: readonly (NamespacedPolicyRule | undefined)[] }[] {
+  return [...new Set([...credential.token, ...credential.identity])].flatMap((key) => {
+    const policy = world.policies.get(key);
+    return policy === undefined ? [] : [{ key, rules: renderPolicyRules(policy, credential) }];
+  });
+}
+
+/** What `make` gives for each key, made once. */
+function memoise<K, V>(make: (key: K) => V): (key: K) => V {
+  const known = new Map<K, V>();
+  return (key) => {
+    const value = known.get(key) ?? make(key);
+    known.set(key, value);
+    return value;
+  };
+}
+
+/** Says what credentials on one cluster lead to; every set of policies is looked at once. */
+export class PolicyEvaluator {
+  readonly #world: ClusterAccessModel;
+  readonly #interests = new Map<NamespacedPolicyName, readonly RuleTarget[]>();
+  readonly #templated = new Set<NamespacedPolicyName>();
+  /** The targets that a policy's templated rules cover, whether these allow anything or not. */
+  readonly #templatedTargets = new Map<NamespacedPolicyName, Set<SensitiveEndpoint>>();
+  readonly #known = new Map<string, Evaluation>();
+  /** Weak, because a search creates many short-lived credentials. */
+  readonly #keys = new WeakMap<SimulatedVaultToken, string>();
+  readonly #acls = new Map<string, Acl>();
+  readonly #speaking = new Set<NamespacedPolicyName>();
+  readonly #onProbe: ((probe: CapabilityProbe) => void) | undefined;
+
+  constructor(
+    world: ClusterAccessModel,
+    targets: readonly SensitiveEndpoint[],
+    onProbe?: (probe: CapabilityProbe) => void,
+  ) {
+    this.#world = world;
+    this.#onProbe = onProbe;
+    // Most rules are compared with the few targets whose path begins as theirs.
+    const byStart = Map.groupBy(targets, ({ path }) => path.segments[0] ?? '');
+    for (const { key, rules } of world.policies.values()) {
+      const interests: RuleTarget[] = [];
+      for (const [index, rule] of rules.entries()) {
+        for (const { target, name } of findRuleTargets(rule, targets, byStart)) {
+          this.#speaking.add(key);
+          if (isTemplatedPath(rule.path))
+            this.#templatedTargets.set(key, (this.#templatedTargets.get(key) ?? new Set()).add(target));
+          if ((target.bits & rule.bits) !== 0 && target.about?.(name) !== false)
+            interests.push({ rule: index, target });
+        }
+      }
+      if (interests.length === 0) continue;
+      this.#interests.set(key, interests);
+      if (rules.some(({ path }) => isTemplatedPath(path))) this.#templated.add(key);
+    }
+  }
+
+  /** Whether a policy can matter at all. */
+  matters(key: NamespacedPolicyName): boolean {
+    return this.#interests.has(key);
+  }
+
+  /** A token with one policy, and nobody's. */
+  readonly alone = memoise((key: NamespacedPolicyName): SimulatedVaultToken => ({
+    namespace: getPolicyNamespace(key),
+    token: [key],
+    identity: [],
+  }));
+
+  /** The same for each that it may belong to, where that makes a difference. */
+  readonly forEach = memoise((key: NamespacedPolicyName): readonly SimulatedVaultToken[] =>
+    this.#templated.has(key) ? this.#world.entities().map((entity) => ({ ...this.alone(key), entity })) : [],
+  );
+
+  /** Policies of a namespace that can matter. */
+  readonly mattering = memoise((namespace: string): readonly NamespacedPolicyName[] =>
+    [...this.#interests.keys()].filter((key) => getPolicyNamespace(key) === namespace),
+  );
+
+  leads({ token, identity }: SimulatedVaultToken): boolean {
+    return [token, identity].some((keys) =>
+      keys.some((key) => this.#interests.has(key) || getPolicyName(key) === 'root'),
+    );
+  }
+
+  dependsOnHolder(key: NamespacedPolicyName): boolean {
+    return this.#templated.has(key);
+  }
+
+  /** Whether the entity's values matter: a templated rule grants something, or may shadow another policy's grant. */
+  usesTemplates({ token, identity }: SimulatedVaultToken): boolean {
+    const keys = [...token, ...identity];
+    return keys.some((key) => {
+      if (this.#templated.has(key)) return true;
+      const covered = this.#templatedTargets.get(key);
+      if (covered === undefined) return false;
+      return keys.some((other) => this.#interests.get(other)?.some(({ target }) => covered.has(target)));
+    });
+  }
+
+  /** What names a credential: the same for those that allow the same. */
+  keyOf(credential: SimulatedVaultToken): string {
+    const known = this.#keys.get(credential);
+    if (known !== undefined) return known;
+    const { namespace, token, identity } = credential;
+    const holder = this.usesTemplates(credential) ? buildTemplateCacheKey(credential) : '';
+    const key = [namespace, [...token].sort().join(','), [...identity].sort().join(','), holder].join(' ');
+    this.#keys.set(credential, key);
+    return key;
+  }
+
+  /** As `getAlertKey`, but restricted credentials also differ by origin, which decides how a deny can be removed. */
+  searchKey(credential: SimulatedVaultToken): string {
+    const key = this.keyOf(credential);
+    if (!this.isRestricted(credential)) return key;
+    const { entity, role, group } = credential;
+    return [key, entity?.entity.id, role && getRoleApiPath(role), group].join(' ');
+  }
+
+  findings(credential: SimulatedVaultToken): readonly EffectivePermission[] {
+    return this.#evaluation(credential).findings;
+  }
+
+  isEditor(credential: SimulatedVaultToken): boolean {
+    return this.findings(credential).some(({ effect }) => effect.kind === 'edits');
+  }
+
+  /** Whether a deny, a more specific rule or a parameter constraint overrides one of the credential's grants. */
+  isRestricted(credential: SimulatedVaultToken): boolean {
+    return this.#evaluation(credential).isRestricted;
+  }
+
+  #evaluation(credential: SimulatedVaultToken): Evaluation {
+    if (!this.leads(credential)) return { findings: [], isRestricted: false };
+    const key = this.keyOf(credential);
+    const known = this.#known.get(key) ?? this.#evaluate(credential);
+    this.#known.set(key, known);
+    return known;
+  }
+
+  /** What logins by a role give that leads anywhere. */
+  readonly logins = memoise((role: NamespacedRole): RoleCredentials => {
+    const { own, known } = listRoleCredentials(this.#world, this, role);
+    return { own: own.filter((one) => this.leads(one)), known: known.filter((one) => this.leads(one)) };
+  });
+
+  /** The same for whoever can be anybody that the role lets in. */
+  login(role: NamespacedRole): readonly SimulatedVaultToken[] {
+    const { own, known } = this.logins(role);
+    return [...own, ...known];
+  }
+
+  /** Those policies that have a word to say of what matters, be it a refusal. */
+  speaking(keys: readonly NamespacedPolicyName[]): readonly NamespacedPolicyName[] {
+    return keys.filter((key) => this.#speaking.has(key) || getPolicyName(key) === 'root');
+  }
+
+  /** The names by which its rules treat paths of a kind in different ways. */
+  names(credential: SimulatedVaultToken, kind: ApiPathPattern): readonly string[] {
+    return listNamesMatchingRules(this.rulesOf(credential).map(pathOf), kind);
+  }
+
+  /** The rule that lets a credential do one of `bits` at a path, where none refuses it. */
+  allows(credential: SimulatedVaultToken, path: string, bits: number, sudo = false): NamespacedPolicyRule | undefined {
+    const permissions = this.#aclOf(credential).at(path);
+    if (permissions === undefined || (permissions.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
+    if (sudo && (permissions.bits & CAPABILITY_BITS.sudo) === 0) return undefined;
+    return permissions.rules.find((rule) => (rule.bits & bits) !== 0);
+  }
+
+  /** As `allows`, for a request that needs one of `parameters`. The second engine checks the answers that allow it. */
+  allowsRequest(
+    credential: SimulatedVaultToken,
+    path: string,
+    bits: number,
+    parameters?: readonly string[],
+  ): NamespacedPolicyRule | undefined {
+    const rule = this.allows(credential, path, bits);
+    const permissions = rule && this.#aclOf(credential).at(path);
+    if (permissions === undefined) return undefined;
+    this.#onProbe?.({ credential, path });
+    return parameters === undefined || allowsParameters(permissions, parameters) ? rule : undefined;
+  }
+
+  #aclOf(credential: SimulatedVaultToken): Acl {
+    const key = this.keyOf(credential);
+    const acl = this.#acls.get(key) ?? new Acl(this.rulesOf(credential));
+    this.#acls.set(key, acl);
+    return acl;
+  }
+
+  /** The rules of a credential, filled in for its holder. */
+  rulesOf(credential: SimulatedVaultToken): readonly NamespacedPolicyRule[] {
+    return renderCredentialRules(this.#world, credential).flatMap(({ rules }) =>
+      rules.filter((rule) => rule !== undefined),
+    );
+  }
+
+  #evaluate(credential: SimulatedVaultToken): Evaluation {
+    const filled = renderCredentialRules(this.#world, credential);
+    const acl = new Acl(filled.flatMap(({ rules }) => rules.filter((rule) => rule !== undefined)));
+    const speaking = new Map<SensitiveEndpoint, Grant[]>();
+    for (const { key, rules } of filled) {
+      const paths = rules.map((rule) => (rule === undefined ? undefined : pathOf(rule)));
+      for (const { rule: index, target } of this.#interests.get(key) ?? []) {
+        const [rule, path] = [rules[index], paths[index]];
+        // A template speaks of more before it is filled in.
+        if (rule === undefined || path === undefined || findNameMatchingRule(path, target.path) === undefined) continue;
+        const there = speaking.get(target);
+        if (there === undefined) speaking.set(target, [{ rule, path }]);
+        else there.push({ rule, path });
+      }
+    }
+    const all = filled.flatMap(({ rules }) => rules.flatMap((rule) => (rule === undefined ? [] : [pathOf(rule)])));
+    const findings: EffectivePermission[] = [];
+    let isRestricted = false;
+    for (const [target, grants] of speaking) {
+      for (const name of candidates(grants, all, target)) {
+        isRestricted ||= isOverridden(acl, grants, fillApiPathPattern(target.path, name));
+        const finding = this.#try(credential, acl, target, name);
+        if (finding !== undefined) findings.push(finding);
+      }
+    }
+    // What reaches a share at once comes first.
+    findings.sort((a, b) => Number(b.effect.kind === 'node') - Number(a.effect.kind === 'node'));
+    return { findings, isRestricted };
+  }
+
+  #try(
+    credential: SimulatedVaultToken,
+    acl: Acl,
+    target: SensitiveEndpoint,
+    name: string,
+  ): EffectivePermission | undefined {
+    const effect = target.effect(name);
+    // A login that leads nowhere needs no look.
+    if (effect === undefined || (effect.kind === 'login' && this.login(effect.role).length === 0)) return undefined;
+    const path = fillApiPathPattern(target.path, name);
+    const permissions = acl.at(path);
+    this.#onProbe?.({ credential, path });
+    if (permissions === undefined || (permissions.bits & CAPABILITY_BITS.deny) !== 0) return undefined;
+    const sudo = (permissions.bits & CAPABILITY_BITS.sudo) !== 0;
+    if (target.sudo === true && !sudo) return undefined;
+    if (target.parameters !== undefined && !allowsParameters(permissions, target.parameters)) return undefined;
+    const rule = permissions.rules.find(({ bits }) => (bits & target.bits) !== 0);
+    return rule === undefined ? undefined : { effect, path, rule, sudo };
+  }
+}
+
+interface Evaluation {
+  readonly findings: readonly EffectivePermission[];
+  readonly isRestricted: boolean;
+}
+
+/** A rule that allows a target's requests. */
+interface Grant {
+  readonly rule: NamespacedPolicyRule;
+  readonly path: PolicyRulePath;
+}
+
+function isOverridden(acl: Acl, grants: readonly Grant[], path: string): boolean {
+  const covering = grants.filter((grant) => ruleCoversPath(grant.path, path));
+  const permissions = covering.length === 0 ? undefined : acl.at(path);
+  if (permissions === undefined) return false;
+  const { rules, allowed, denied, required } = permissions;
+  const hasConstraints = allowed !== undefined || denied !== undefined || required.length > 0;
+  return (hasConstraints && rules.length > 1) || covering.some(({ rule }) => !rules.includes(rule));
+}
+
+/** Identifies the values that a credential's templates are filled in with. */
+export function buildTemplateCacheKey({ entity, isFree }: SimulatedVaultToken): string {
+  const { id = 'nobody', groups = [], aliases = [] } = entity?.template ?? {};
+  return [id, ...[...groups, ...aliases].map((one) => one.id), ...(isFree === true ? ['free'] : [])].join(',');
+}
+
+/** The names by which rules treat a target in different ways, and each that is there and that one of `those` allows. */
+function candidates(
+  those: readonly Grant[],
+  all: readonly PolicyRulePath[],
+  { path, names = [] }: SensitiveEndpoint,
+): readonly string[] {
+  if (path.open < 0) return [''];
+  const there = names.filter((name) =>
+    those.some((grant) => ruleCoversPath(grant.path, fillApiPathPattern(path, name))),
+  );
+  return [...new Set([...listNamesMatchingRules(all, path), ...there])];
+}
+
+function pathOf({ namespace, path }: NamespacedPolicyRule): PolicyRulePath {
+  return parsePolicyRulePath(namespace + path);
+}
+
+/** A rule of a policy, by its number there, and a target that it allows something of. */
+interface RuleTarget {
+  readonly rule: number;
+  readonly target: SensitiveEndpoint;
+}
+
+/** The targets that a rule is for, whatever it says of them, and the name by which it is. */
+function findRuleTargets(
+  rule: NamespacedPolicyRule,
+  all: readonly SensitiveEndpoint[],
+  byStart: ReadonlyMap<string, readonly SensitiveEndpoint[]>,
+): readonly { readonly target: SensitiveEndpoint; readonly name: string }[] {
+  const own = parsePolicyRulePath(rule.namespace + renderRuleForAnyEntity(rule).path);
+  const [start = '', ...more] = own.parts;
+  const near = start === '+' || (own.isPrefix && more.length === 0) ? all : (byStart.get(start) ?? []);
+  return near.flatMap((target) => {
+    const name = findNameMatchingRule(own, target.path);
+    return name === undefined ? [] : [{ target, name }];
+  });
+}

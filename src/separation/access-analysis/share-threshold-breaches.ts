@@ -1,0 +1,166 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import type { WalletShareLayout } from '../wallet-topology.ts';
+import type {
+  SeparationBreach,
+  SuggestedFix,
+  AccessMatrixRow,
+  ReportedAccessStep,
+  ReportedAccessPath,
+} from './findings.ts';
+import type { PrincipalOwnerIndex, PrincipalOwner, PrincipalAccess } from './group-principals-by-person.ts';
+import type { ShareAccessPath } from './access-path-search.ts';
+import type { AccessStep } from './access-steps.ts';
+import { buildPolicyRuleId } from './cluster-model.ts';
+import type { ShareOperation } from './sensitive-endpoints.ts';
+
+interface PrincipalPath {
+  readonly from: PrincipalAccess;
+  readonly way: ShareAccessPath;
+}
+
+interface WalletEvaluation {
+  readonly breaches: readonly { readonly breach: SeparationBreach; readonly person: PrincipalOwner }[];
+  /** False where there were too many logins to look at all that can be one somebody's. */
+  readonly isWhole: boolean;
+}
+
+/**
+ * What somebody breaks of one wallet: reading as many shares as make the key, or being able to overwrite or destroy so
+ * many that fewer remain. Power over one node alone is no lack of separation, though a wallet without a spare may stop.
+ */
+export function findThresholdBreaches(wallet: WalletShareLayout, people: PrincipalOwnerIndex): WalletEvaluation {
+  const { name, threshold, nodes } = wallet;
+  const needed = Math.max(2, nodes.length - threshold + 1);
+  const readers = people.reaching((parts) => reaches(wallet, parts, ['read'], threshold));
+  const harmers = people.reaching((parts) => reaches(wallet, parts, DESTRUCTIVE_OPERATIONS, needed));
+  const read = readers.persons.map((person) => {
+    const found = findShortestPaths(person, name, ['read']);
+    const what = `${person.name} can read ${found.length} shares of ${name}; ${threshold} reconstruct the key`;
+    return {
+      person,
+      breach: { code: 'read-threshold', wallet: name, who: person.name, what, ...evidence(found) } as const,
+    };
+  });
+  const harmed = harmers.persons.map((person) => {
+    const found = findShortestPaths(person, name, DESTRUCTIVE_OPERATIONS);
+    const what = `${person.name} can overwrite or destroy ${found.length} of ${nodes.length} shares of ${name}: ${threshold} are needed`;
+    return {
+      person,
+      breach: { code: 'destroy-threshold', wallet: name, who: person.name, what, ...evidence(found) } as const,
+    };
+  });
+  return { breaches: [...read, ...harmed], isWhole: readers.isWhole && harmers.isWhole };
+}
+
+const DESTRUCTIVE_OPERATIONS: readonly ShareOperation[] = ['overwrite', 'destroy'];
+
+/** Whether they have that power over so many nodes. That the root of one cluster has it over all there can be accepted. */
+function reaches(
+  { name, acceptSharedRoot }: WalletShareLayout,
+  parts: readonly PrincipalAccess[],
+  powers: readonly ShareOperation[],
+  needed: number,
+): boolean {
+  const all = new Set<string>();
+  const byOthers = new Set<string>();
+  const clusters = new Set<string>();
+  for (const { principal, ways } of parts) {
+    for (const { node, power } of ways) {
+      if (node.wallet !== name || !powers.includes(power)) continue;
+      all.add(node.node);
+      clusters.add(principal.cluster);
+      if (principal.kind !== 'root') byOthers.add(node.node);
+      if (byOthers.size >= needed) return true;
+    }
+  }
+  return all.size >= needed && (!acceptSharedRoot || clusters.size > 1);
+}
+
+/**
+ * For each node of the wallet that is reached in one of these ways, the shortest one. What a login gives is said of the
+ * login: to revoke one of its tokens changes nothing.
+ */
+function findShortestPaths(
+  { parts }: PrincipalOwner,
+  wallet: string,
+  powers: readonly ShareOperation[],
+): readonly PrincipalPath[] {
+  const best = new Map<string, PrincipalPath>();
+  for (const from of parts) {
+    for (const way of from.ways) {
+      if (way.node.wallet !== wallet || !powers.includes(way.power)) continue;
+      const known = best.get(way.node.node);
+      const longer = known === undefined ? 1 : known.way.steps.length - way.steps.length;
+      const isClearer = known?.from.principal.kind === 'token' && from.principal.kind !== 'token';
+      if (longer > 0 || (longer === 0 && isClearer)) best.set(way.node.node, { from, way });
+    }
+  }
+  return [...best.values()];
+}
+
+function evidence(found: readonly PrincipalPath[]): Pick<SeparationBreach, 'nodes' | 'ways' | 'mend' | 'changes'> {
+  const changes = suggestFixes(found);
+  return {
+    nodes: found.map(({ way }) => way.node),
+    ways: found.map(toReportedPath),
+    mend: changes[0]?.text ?? '',
+    changes,
+  };
+}
+
+/** What may end it. The longest way is the one that nobody meant; who is not meant at all is best kept out where they get in. */
+function suggestFixes(found: readonly PrincipalPath[]): readonly SuggestedFix[] {
+  const byLength = [...found].sort((a, b) => b.way.steps.length - a.way.steps.length);
+  const isJoined = new Set(found.map(({ from }) => from.principal.name)).size > 1;
+  const logins = byLength.flatMap(({ from: { principal } }): readonly SuggestedFix[] => {
+    const { cluster, name, fix, narrow } = principal;
+    if (fix !== undefined) return [{ cluster, principal: name, text: `on ${cluster}, ${fix}` }];
+    return narrow === undefined || !isJoined ? [] : [{ cluster, principal: name, text: `on ${cluster}, ${narrow}` }];
+  });
+  // Rules of later steps are of policies that others need.
+  const rules = byLength.flatMap(({ from: { principal }, way: { steps } }): readonly SuggestedFix[] => {
+    const rule = steps.find((step) => step.rule !== undefined)?.rule;
+    if (rule === undefined) return [];
+    const inside = rule.namespace === '' ? '' : ` of ${rule.namespace}`;
+    const text = `remove \`${rule.written ?? rule.path}\` from policy ${rule.policy}${inside} on ${principal.cluster}, or remove the policy from ${principal.name}`;
+    return [{ cluster: principal.cluster, rule: buildPolicyRuleId(rule), text }];
+  });
+  return [...logins, ...rules];
+}
+
+function toReportedPath({ from: { principal }, way: { node, power, steps } }: PrincipalPath): ReportedAccessPath {
+  const first = principal.entry === undefined ? [] : [{ text: principal.entry }];
+  const all = [...first, ...steps.map(toReportedStep)];
+  return { cluster: principal.cluster, principal: principal.name, node: node.node, power, steps: all };
+}
+
+function toReportedStep({ text, rule }: AccessStep): ReportedAccessStep {
+  if (rule === undefined) return { text };
+  return {
+    text,
+    policy: rule.namespace + rule.policy,
+    rule: rule.written ?? rule.path,
+    ...omitUndefined({ line: rule.line }),
+  };
+}
+
+export function buildAccessMatrixRow(
+  wallets: readonly WalletShareLayout[],
+  person: PrincipalOwner,
+  breach: boolean,
+): AccessMatrixRow {
+  const reach = wallets.flatMap(({ name: wallet, nodes }) =>
+    nodes.flatMap(({ name: node }) => {
+      const ways = person.parts
+        .flatMap(({ ways: all }) => all)
+        .filter((way) => way.node.wallet === wallet && way.node.node === node);
+      if (ways.length === 0) return [];
+      const powers = (['read', 'overwrite', 'destroy'] as const).filter((power) =>
+        ways.some((way) => way.power === power),
+      );
+      return [{ wallet, node, powers, direct: ways.some(({ steps }) => steps.length === 1) }];
+    }),
+  );
+  const clusters = [...new Set(person.parts.map(({ principal }) => principal.cluster))];
+  return { who: person.name, clusters, breach, reach };
+}

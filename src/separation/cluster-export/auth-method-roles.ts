@@ -1,0 +1,225 @@
+import { createHash, X509Certificate } from 'node:crypto';
+import type { ExportedMount, ExportedRole } from '../export-schema.ts';
+import {
+  type ResponseData,
+  getBooleanField,
+  getListMapField,
+  type ClusterExportReader,
+  getStringField,
+  getStringListField,
+} from './vault-api-reader.ts';
+
+/** The lists that each kind of login keeps below its mount, and what is on them. */
+const ROLE_LISTS_BY_AUTH_TYPE: Readonly<
+  Record<string, readonly (readonly [list: string, kind: ExportedRole['kind']])[]>
+> = {
+  token: [['roles', 'token']],
+  approle: [['role', 'role']],
+  jwt: [
+    ['role', 'role'],
+    ['cel/role', 'cel'],
+  ],
+  oidc: [
+    ['role', 'role'],
+    ['cel/role', 'cel'],
+  ],
+  kubernetes: [['role', 'role']],
+  cert: [['certs', 'cert']],
+  userpass: [['users', 'user']],
+  ldap: [
+    ['users', 'user'],
+    ['groups', 'group'],
+  ],
+  radius: [['users', 'user']],
+  kerberos: [['groups', 'group']],
+};
+
+/** What a login must be. Everything else of a role stays where it is. */
+const BOUND_FIELDS = [
+  'bound_service_account_names',
+  'bound_service_account_namespaces',
+  'bound_service_account_namespace_selector',
+  'bound_subject',
+  'allowed_names',
+  'allowed_common_names',
+  'allowed_dns_sans',
+  'allowed_email_sans',
+  'allowed_uri_sans',
+  'allowed_organizational_units',
+  'required_extensions',
+  'user_claim',
+  'groups_claim',
+];
+
+/** Everything below one mount that hands out policies. A kind of login that is not known is noted as unread. */
+export async function exportAuthMethodRoles(
+  reader: ClusterExportReader,
+  namespace: string,
+  { path, type }: ExportedMount,
+): Promise<readonly ExportedRole[]> {
+  const lists = ROLE_LISTS_BY_AUTH_TYPE[type];
+  const below = `auth/${path.replace(/\/$/, '')}`;
+  if (lists === undefined) {
+    reader.miss(namespace, below, `quorate does not know the auth method ${type}`);
+    return [];
+  }
+  const roles = lists.map(([list, kind]) => {
+    const from = `${below}/${list}`;
+    // What a program in CEL hands out is known when it runs.
+    if (kind === 'cel') return readCelRoles(reader, namespace, path, from);
+    return reader.readAll(namespace, from, async (answer, name) => {
+      const id = type === 'approle' ? await reader.read(namespace, `${from}/${name}/role-id`) : undefined;
+      return roleOf(answer, { mount: path, kind, name }, id === undefined ? '' : getStringField(id, 'role_id'));
+    });
+  });
+  return (await Promise.all(roles)).flat();
+}
+
+async function readCelRoles(
+  reader: ClusterExportReader,
+  namespace: string,
+  mount: string,
+  from: string,
+): Promise<readonly ExportedRole[]> {
+  const names = await reader.list(namespace, from);
+  for (const name of names) reader.miss(namespace, `${from}/${name}`, 'its policies are decided by a program');
+  return names.map((name) => roleOf({}, { mount, kind: 'cel', name }, ''));
+}
+
+function roleOf(
+  answer: ResponseData,
+  what: Pick<ExportedRole, 'mount' | 'kind' | 'name'>,
+  roleId: string,
+): ExportedRole {
+  return {
+    ...what,
+    policies: [
+      ...new Set([...getStringListField(answer, 'token_policies'), ...getStringListField(answer, 'policies')]),
+    ].sort(),
+    noDefault: getBooleanField(answer, 'token_no_default_policy'),
+    open: answer['bind_secret_id'] === false,
+    ...(roleId === '' ? {} : { roleId }),
+    bound: boundOf(answer),
+    groups: what.kind === 'user' ? getStringListField(answer, 'groups') : [],
+    ...(what.kind === 'token' ? { token: tokenRole(answer) } : {}),
+  };
+}
+
+function tokenRole(answer: ResponseData): NonNullable<ExportedRole['token']> {
+  return {
+    allowed: getStringListField(answer, 'allowed_policies'),
+    allowedGlobs: getStringListField(answer, 'allowed_policies_glob'),
+    disallowed: getStringListField(answer, 'disallowed_policies'),
+    disallowedGlobs: getStringListField(answer, 'disallowed_policies_glob'),
+    aliases: getStringListField(answer, 'allowed_entity_aliases'),
+    orphan: getBooleanField(answer, 'orphan'),
+  };
+}
+
+function boundOf(answer: ResponseData): Record<string, string[]> {
+  const bound: Record<string, string[]> = {};
+  for (const key of BOUND_FIELDS) {
+    const values = getStringListField(answer, key);
+    if (values.length > 0) bound[key] = values.sort();
+  }
+  const certificate = getStringField(answer, 'certificate').trim();
+  if (certificate !== '') {
+    bound['certificate'] = [`sha256:${createHash('sha256').update(certificate).digest('hex')}`];
+    bound['authority'] = [...listTrustedCas(certificate)];
+  }
+  for (const [claim, values] of Object.entries(getListMapField(answer, 'bound_claims')))
+    bound[`claim ${claim}`] = values.sort();
+  return bound;
+}
+
+const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+
+/** What certificates are known by: their keys (`key:`), and the names of those who signed them, or their own (`name:`). */
+interface CertificateIdentifiers {
+  readonly own: readonly string[];
+  readonly signers: readonly string[];
+}
+
+function sha256(value: string | Uint8Array): string {
+  return createHash('sha256').update(value).digest('hex');
+}
+
+/** Undefined for what is no certificate. */
+function identifyCertificate(pem: string): CertificateIdentifiers | undefined {
+  try {
+    const certificate = new X509Certificate(pem);
+    const key = `key:${sha256(certificate.publicKey.export({ type: 'spki', format: 'der' }))}`;
+    const { subject, issuer } = certificate;
+    return {
+      own: [key, `name:${sha256(subject)}`],
+      // Who signed itself is known by its key, which no other has.
+      signers: subject === issuer ? [key] : [key, `name:${sha256(issuer)}`],
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+/** By what the authorities that a login trusts are known. */
+function listTrustedCas(pem: string): readonly string[] {
+  const all = (pem.match(CERTIFICATE) ?? []).flatMap((one) => identifyCertificate(one)?.own ?? []);
+  return [...new Set(all)].sort();
+}
+
+/**
+ * By what the authorities are known that stand behind the certificates of a PKI mount. All that is asked for needs no
+ * permission. Undefined where the server does not tell.
+ */
+export async function readPkiSigningCas(
+  reader: ClusterExportReader,
+  namespace: string,
+  { path }: ExportedMount,
+): Promise<readonly string[] | undefined> {
+  const issuers = await reader.peek(namespace, `${path}issuers`, { list: 'true' });
+  const answers =
+    issuers === undefined
+      ? [await reader.peek(namespace, `${path}cert/ca_chain`), await reader.peek(namespace, `${path}cert/ca`)]
+      : await reader.each(getStringListField(issuers, 'keys'), (id) =>
+          reader.peek(namespace, `${path}issuer/${id}/json`),
+        );
+  if (answers.every((answer) => answer === undefined)) return issuers === undefined ? undefined : [];
+  const chains = answers.flatMap((answer) =>
+    answer === undefined ? [] : [getStringField(answer, 'certificate'), ...getStringListField(answer, 'ca_chain')],
+  );
+  const certificates = chains.flatMap((text) => text.match(CERTIFICATE) ?? []);
+  return [...new Set(certificates.flatMap((one) => identifyCertificate(one)?.signers ?? []))].sort();
+}
+
+/** Names that mean another machine in each place: every Kubernetes cluster calls itself so. */
+const LOCAL_HOST_PATTERN = /^(?:[^.]*|.*\.(?:svc|local|internal|localhost)|[\d.]+|\[.*\])$/i;
+
+/** Whose tokens let in at a mount: none for a name that others have too, undefined where it is not told. */
+export async function readTrustedJwtIssuers(
+  reader: ClusterExportReader,
+  namespace: string,
+  { path, type }: ExportedMount,
+): Promise<readonly string[] | undefined> {
+  if (!['jwt', 'oidc', 'kubernetes'].includes(type)) return undefined;
+  const config = await reader.peek(namespace, `auth/${path}config`);
+  if (config === undefined) return undefined;
+  return type === 'kubernetes' ? hostOf(config) : issuerOf(config);
+}
+
+function issuerOf(config: ResponseData): readonly string[] {
+  const issuer = getStringField(config, 'oidc_discovery_url') || getStringField(config, 'bound_issuer');
+  const keys = getStringListField(config, 'jwt_validation_pubkeys').map((key) => `key:${sha256(key.trim())}`);
+  return [...toGlobalIssuerName(issuer), ...keys];
+}
+
+function hostOf(config: ResponseData): readonly string[] {
+  const authority = getStringField(config, 'kubernetes_ca_cert').trim();
+  return authority === ''
+    ? toGlobalIssuerName(getStringField(config, 'kubernetes_host'))
+    : [`key:${sha256(authority)}`];
+}
+
+function toGlobalIssuerName(address: string): readonly string[] {
+  if (!URL.canParse(address)) return [];
+  const { host, hostname, pathname } = new URL(address);
+  return LOCAL_HOST_PATTERN.test(hostname) ? [] : [`issuer:${host}${pathname.replace(/\/+$/, '')}`];
+}

@@ -1,0 +1,344 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { listPath, readPath, writePath } from '../../vault/api/commands.ts';
+import { isRecord } from '../../vault/responses/field-reader.ts';
+import type { SealStatus, PeerSession } from '../../vault/cluster/peer.ts';
+import {
+  SEPARATION_EXPORT_FORMAT,
+  type ExportedEntity,
+  type ExportedGroup,
+  type ExportedMount,
+  type ExportedNamespace,
+  type ExportedToken,
+  type SeparationExport,
+} from '../export-schema.ts';
+import {
+  type ResponseData,
+  getObjectListField,
+  getCountField,
+  getBooleanField,
+  getListMapField,
+  isFieldNotFalse,
+  getStringMapField,
+  ClusterExportReader,
+  getStringField,
+  getStringListField,
+} from './vault-api-reader.ts';
+import { omitTokensOfDeletedEntities } from './deleted-entity-tokens.ts';
+import { exportAuthMethodRoles, readPkiSigningCas, readTrustedJwtIssuers } from './auth-method-roles.ts';
+
+interface ReadOptions {
+  /** As `quorate.yaml` calls it. */
+  readonly cluster: string;
+  /** A namespace to begin at, such as `team/a`; empty for the whole cluster. */
+  readonly scope: string;
+  readonly progress: (read: number) => void;
+  readonly signal?: AbortSignal;
+  readonly now?: () => Date;
+}
+
+interface NamespaceInfo {
+  readonly path: string;
+  readonly id: string;
+  readonly seal: SeparationExport['seal'] | null;
+}
+
+/**
+ * Everything of a cluster that decides who reaches what, without a secret. What the login may not read is listed in
+ * `unread`. Lists are read whole, then what is on them, several at a time: what changes meanwhile may be in or not.
+ * @throws QuorateError `sealed`; `server-response` when the server does not tell its cluster's id; as sessions do.
+ */
+export async function exportClusterAccess(session: PeerSession, options: ReadOptions): Promise<SeparationExport> {
+  const { signal, now = () => new Date() } = options;
+  const from = now().toISOString();
+  const status = await session.peer.sealStatus(omitUndefined({ signal }));
+  const id = clusterId(session, status);
+  const reader = new ClusterExportReader(session, options.progress, signal);
+  const scope = options.scope === '' ? '' : `${options.scope}/`;
+  const places = await findNamespaces(reader, scope);
+  // Before any entity is read: see `omitTokensOfDeletedEntities`.
+  const earlier = new Set<string>();
+  for (const { path } of places) for (const accessor of await listTokens(reader, path)) earlier.add(accessor);
+  const namespaces: ExportedNamespace[] = [];
+  const tokens: SeparationExport['tokens'] = [];
+  for (const place of places) {
+    namespaces.push(await readNamespace(reader, place));
+    tokens.push(...(await readTokens(reader, place.path)));
+  }
+  const [audit, server] = scope === '' ? await readServer(reader) : [[], null];
+  return {
+    format: SEPARATION_EXPORT_FORMAT,
+    cluster: options.cluster,
+    clusterId: id,
+    flavour: status.flavour,
+    version: status.version,
+    from,
+    to: now().toISOString(),
+    scope,
+    seal: { type: status.type, shares: status.shares, threshold: status.threshold },
+    server,
+    audit,
+    namespaces,
+    tokens: omitTokensOfDeletedEntities(tokens, {
+      earlier,
+      entities: namespaces.flatMap(({ entities }) => entities),
+      isWhole: scope === '' && sawAllEntities(reader),
+    }),
+    unread: [...reader.unread].sort(compareByPath),
+  };
+}
+
+function clusterId({ peer }: PeerSession, { clusterId: id }: SealStatus): string {
+  if (id !== undefined) return id;
+  throw new QuorateError('server-response', `${peer.name} does not report its cluster id`, {
+    hint: 'Unseal the server: it reports its cluster id only while unsealed.',
+  });
+}
+
+/** The namespace at `scope` and all below, parents first. The free edition of Vault has none, and says so by a 404. */
+async function findNamespaces(reader: ClusterExportReader, scope: string): Promise<readonly NamespaceInfo[]> {
+  const found: NamespaceInfo[] = [{ path: scope, id: scope === '' ? 'root' : '', seal: null }];
+  for (const parent of found) {
+    // What is in a sealed one is not told.
+    if (parent.seal !== null && reader.unread.some(({ namespace }) => namespace === parent.path)) continue;
+    const listed = (await reader.listAll(parent.path, listPath('listNamespaces'))) ?? {};
+    const info = isRecord(listed['key_info']) ? listed['key_info'] : {};
+    const children = await reader.each(getStringListField(listed, 'keys'), async (name): Promise<NamespaceInfo> => {
+      const own = name.replace(/\/$/, '');
+      const told = info[name];
+      const seal = await readNamespaceSeal(reader, parent.path, own);
+      return { path: `${parent.path}${own}/`, id: isRecord(told) ? getStringField(told, 'id') : '', seal };
+    });
+    found.push(...children);
+  }
+  return found;
+}
+
+/** A namespace's own seal; null where it opens with its parent (OpenBao 2.7 answers 400 `not sealable` then). */
+async function readNamespaceSeal(
+  reader: ClusterExportReader,
+  parent: string,
+  name: string,
+): Promise<NamespaceInfo['seal']> {
+  const answer = await reader.readSeal(parent, readPath('readNamespaceSealStatus', { name }));
+  if (answer === undefined) return null;
+  return {
+    type: getStringField(answer, 'type'),
+    shares: getCountField(answer, 'n'),
+    threshold: getCountField(answer, 't'),
+  };
+}
+
+async function readNamespace(
+  reader: ClusterExportReader,
+  { path, id, seal }: NamespaceInfo,
+): Promise<ExportedNamespace> {
+  const mounts = await reader.each(mountsOf(await reader.read(path, readPath('mounts'))), async (mount) => {
+    const signs = mount.type === 'pki' ? await readPkiSigningCas(reader, path, mount) : undefined;
+    return signs === undefined ? mount : { ...mount, signs: [...signs] };
+  });
+  const auth = await reader.each(mountsOf(await reader.read(path, readPath('auths'))), async (mount) => {
+    const trusts = await readTrustedJwtIssuers(reader, path, mount);
+    return trusts === undefined ? mount : { ...mount, trusts: [...trusts] };
+  });
+  const policies = await reader.readAll(path, listPath('listAclPolicies'), (answer, name) =>
+    // Root has no text: it is known by its name.
+    name === 'root'
+      ? undefined
+      : {
+          name,
+          text: getStringField(answer, 'policy'),
+          slashes: isFieldNotFalse(answer, 'allow_slashes_in_identity_templates'),
+          wildcards: isFieldNotFalse(answer, 'allow_wildcards_in_identity_templates'),
+        },
+  );
+  const roles: ExportedNamespace['roles'] = [];
+  for (const mount of auth) roles.push(...(await exportAuthMethodRoles(reader, path, mount)));
+  return {
+    path,
+    id,
+    seal,
+    policies,
+    mounts,
+    auth,
+    roles,
+    entities: [...(await readEntities(reader, path))],
+    groups: [...(await readGroups(reader, path))],
+  };
+}
+
+function mountsOf(answer: ResponseData | undefined): ExportedMount[] {
+  return Object.entries(answer ?? {}).flatMap(([path, mount]) => {
+    if (!path.endsWith('/') || !isRecord(mount)) return [];
+    const options = Object.fromEntries(
+      Object.entries(getStringMapField(mount, 'options')).filter(([key]) => key === 'version'),
+    );
+    // In namespaces OpenBao calls its own `ns_token`.
+    return [
+      {
+        path,
+        type: getStringField(mount, 'type').replace(/^ns_/, ''),
+        accessor: getStringField(mount, 'accessor'),
+        options,
+      },
+    ];
+  });
+}
+
+async function readServer(
+  reader: ClusterExportReader,
+): Promise<[SeparationExport['audit'], SeparationExport['server']]> {
+  const devices = await reader.read('', readPath('audits'));
+  const audit = Object.entries(devices ?? {}).flatMap(([path, device]) =>
+    path.endsWith('/') && isRecord(device) ? [{ path, type: getStringField(device, 'type') }] : [],
+  );
+  const config = await reader.read('', readPath('readServerConfig'));
+  if (config === undefined) return [audit, null];
+  // Vault takes audit devices by its API always; OpenBao where this is set.
+  const auditByApi = config['unsafe_allow_api_audit_creation'] !== false;
+  return [audit, { rawStorage: config['raw_storage_endpoint'] !== false, auditByApi }];
+}
+
+function compareByPath(a: { readonly namespace: string; readonly path: string }, b: typeof a): number {
+  return a.namespace.localeCompare(b.namespace) || a.path.localeCompare(b.path);
+}
+
+function readEntities(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedEntity[]> {
+  return reader.readAll(namespace, listPath('listEntities'), (answer) => ({
+    id: getStringField(answer, 'id'),
+    name: getStringField(answer, 'name'),
+    disabled: getBooleanField(answer, 'disabled'),
+    policies: getStringListField(answer, 'policies'),
+    metadata: getStringMapField(answer, 'metadata'),
+    aliases: getObjectListField(answer, 'aliases').map((alias) => ({
+      id: getStringField(alias, 'id'),
+      name: getStringField(alias, 'name'),
+      mountAccessor: getStringField(alias, 'mount_accessor'),
+      metadata: getStringMapField(alias, 'metadata'),
+      customMetadata: getStringMapField(alias, 'custom_metadata'),
+    })),
+    merged: getStringListField(answer, 'merged_entity_ids'),
+  }));
+}
+
+function readGroups(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedGroup[]> {
+  return reader.readAll(namespace, listPath('listGroups'), (answer) => ({
+    id: getStringField(answer, 'id'),
+    name: getStringField(answer, 'name'),
+    type: getStringField(answer, 'type') === 'external' ? ('external' as const) : ('internal' as const),
+    policies: getStringListField(answer, 'policies'),
+    metadata: getStringMapField(answer, 'metadata'),
+    entities: getStringListField(answer, 'member_entity_ids'),
+    groups: getStringListField(answer, 'member_group_ids'),
+    ...aliasOf(answer['alias']),
+  }));
+}
+
+function aliasOf(alias: unknown): Pick<ExportedGroup, 'alias'> {
+  if (!isRecord(alias) || getStringField(alias, 'name') === '') return {};
+  return { alias: { name: getStringField(alias, 'name'), mountAccessor: getStringField(alias, 'mount_accessor') } };
+}
+
+/** Whether none can be in a namespace out of sight, or went away between a list and the look at what is on it. */
+function sawAllEntities({ unread, incomplete }: ClusterExportReader): boolean {
+  const missed = [...incomplete, ...unread.map(({ path }) => path)];
+  return !missed.some((path) => /^(identity\/entity|sys\/namespaces)/.test(path));
+}
+
+/** Accessors; what cannot be listed is noted when the tokens are read. */
+async function listTokens(reader: ClusterExportReader, namespace: string): Promise<readonly string[]> {
+  return getStringListField((await reader.peek(namespace, listPath('tokenAccessors'), { list: 'true' })) ?? {}, 'keys');
+}
+
+/** The tokens that live in a namespace, by accessor. Batch tokens have none: what hands them out is in the export. */
+async function readTokens(reader: ClusterExportReader, namespace: string): Promise<readonly ExportedToken[]> {
+  const accessors = await reader.list(namespace, listPath('tokenAccessors'));
+  return reader.each(accessors, async (accessor) => {
+    const path = writePath('tokenLookupAccessor');
+    const answer = await reader.look(namespace, path, { accessor }, 'invalid accessor');
+    if (answer === undefined) return undefined;
+    const meta = getStringMapField(answer, 'meta');
+    const role = getStringField(answer, 'role') || (meta['role_name'] ?? meta['role'] ?? meta['username'] ?? '');
+    const entity = getStringField(answer, 'entity_id');
+    return {
+      accessor,
+      namespace,
+      displayName: getStringField(answer, 'display_name'),
+      path: getStringField(answer, 'path'),
+      policies: getStringListField(answer, 'policies'),
+      identityPolicies: getStringListField(answer, 'identity_policies'),
+      externalPolicies: getListMapField(answer, 'external_namespace_policies'),
+      ...(entity === '' ? {} : { entity }),
+      ...(role === '' ? {} : { role }),
+      type: getStringField(answer, 'type'),
+      ttl: getCountField(answer, 'ttl'),
+      uses: getCountField(answer, 'num_uses'),
+    };
+  });
+}
+
+/**
+ * What an export asks for, below the path of a namespace. Servers list with a slash at the end, and `+` stands for an
+ * empty name too: `auth/+/role/` beats `auth/+/role/+` then, `auth/+/role` would not be looked at.
+ */
+const EXPORT_POLICY_RULES: readonly (readonly [path: string, capabilities: readonly string[], why?: string])[] = [
+  ['sys/policies/acl', ['list'], 'Policies.'],
+  ['sys/policies/acl/*', ['read']],
+  ['sys/mounts', ['read'], 'Mounts. Their options contain no secrets.'],
+  ['sys/auth', ['read']],
+  ['auth/+/config', ['read'], 'Trusted JWT issuers. Servers do not return the secrets in this configuration.'],
+  ['auth/token/roles', ['list'], 'Roles, users and groups of all auth methods.'],
+  ['auth/+/role/', ['list']],
+  ['auth/+/role/+', ['read']],
+  ['auth/+/role/+/role-id', ['read'], 'Role ids, which show the entity of a role. They are not the secret ids.'],
+  ['auth/token/roles/+', ['read']],
+  ['auth/+/cel/role/', ['list']],
+  ['auth/+/certs/', ['list']],
+  ['auth/+/certs/+', ['read']],
+  ['auth/+/users/', ['list']],
+  ['auth/+/users/+', ['read']],
+  ['auth/+/groups/', ['list']],
+  ['auth/+/groups/+', ['read']],
+  ['identity/entity/id', ['list'], 'Entities and groups.'],
+  ['identity/entity/id/+', ['read']],
+  ['identity/group/id', ['list']],
+  ['identity/group/id/+', ['read']],
+  [
+    'auth/token/accessors',
+    ['list', 'sudo'],
+    'Permissions of existing tokens, by accessor. The tokens themselves stay secret.',
+  ],
+  ['auth/token/accessors/', ['list', 'sudo']],
+  ['auth/token/lookup-accessor', ['create', 'update']],
+  ['sys/namespaces', ['list'], 'Child namespaces, and their seals.'],
+  ['sys/namespaces/+/seal-status', ['read']],
+];
+
+const EXPORT_POLICY_ROOT_RULES: typeof EXPORT_POLICY_RULES = [
+  ['auth/token/lookup-self', ['read'], 'To look up and revoke the token itself.'],
+  ['auth/token/revoke-self', ['create', 'update']],
+  ['sys/audit', ['read', 'sudo'], 'Audit devices, and server settings that allow other access.'],
+  ['sys/config/state/sanitized', ['read']],
+];
+
+/**
+ * The policy for the login that exports. It reads, and changes nothing. A policy in the root names namespaces one by
+ * one, because `+` before `sys/` would match mounts too.
+ * @param namespaces from the root on, such as `team/a`.
+ */
+export function renderSeparationExportPolicy(namespaces: readonly string[]): string {
+  const block = (title: string, prefix: string, rules: typeof EXPORT_POLICY_RULES): string =>
+    [
+      `# ${title}`,
+      ...rules.flatMap(([path, capabilities, why]) => [
+        ...(why === undefined ? [] : [`# ${why}`]),
+        `path "${prefix}${path}" { capabilities = [${capabilities.map((one) => `"${one}"`).join(', ')}] }`,
+      ]),
+    ].join('\n');
+  return [
+    '# For the token that runs `quorate separation export`. It can read permissions, but no secrets.',
+    block('The root namespace.', '', [...EXPORT_POLICY_RULES, ...EXPORT_POLICY_ROOT_RULES]),
+    ...namespaces.map((path) => block(`The namespace ${path}.`, `${path}/`, EXPORT_POLICY_RULES)),
+    '',
+  ].join('\n\n');
+}

@@ -1,0 +1,123 @@
+import type {
+  SeparationBreach,
+  SeparationNote,
+  SeparationProof,
+  SmallestColludingSet,
+} from '../access-analysis/findings.ts';
+import type { PrincipalOwner } from '../access-analysis/group-principals-by-person.ts';
+import type { IdentityProfile } from '../access-analysis/identity-matching.ts';
+import type { ClusterAccessModel } from '../access-analysis/cluster-model.ts';
+import type { WalletTopology, WalletShareLayout } from '../wallet-topology.ts';
+import { CustodianIdentityResolver } from './identities.ts';
+import { findCustodianOverlaps } from './overlapping-custodians.ts';
+import { listCustodianQuorums, type CustodianQuorum } from './quorums.ts';
+import { type ShareAccessGroup, findSmallestColludingSet } from './smallest-colluding-set.ts';
+
+/**
+ * Checks the seal and backup custodians of all wallets, against each other and against the logins that read shares.
+ * @param known the names of all entities, also of those that reach no share.
+ */
+export function checkCustodianSeparation(
+  topology: WalletTopology,
+  worlds: ReadonlyMap<string, ClusterAccessModel>,
+  persons: readonly PrincipalOwner[],
+  known: readonly IdentityProfile[],
+): Pick<SeparationProof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
+  const logins = persons.flatMap(({ parts }) => parts.map(({ principal }) => principal.whom));
+  const identities = new CustodianIdentityResolver(topology, [...known, ...logins]);
+  const results = topology.wallets.map((wallet) => {
+    const quorums = listCustodianQuorums(wallet, topology, worlds);
+    const custody = quorums.map((quorum) => toAccess(quorum, identities));
+    const readers = listReaders(wallet, persons, identities);
+    const smallest = findSmallestColludingSet(wallet.name, wallet.threshold, [...custody, ...readers]);
+    return {
+      custodians: quorums.map(({ node, kind, threshold, holders }) => ({
+        ...{ wallet: wallet.name, node, kind, threshold },
+        names: holders.map(({ name }) => name),
+      })),
+      breaches: [...findCustodianOverlaps(wallet.name, quorums, identities), ...findLoneCustodian(wallet, smallest)],
+      notes: noteCustodianLogins(wallet.name, custody, readers),
+      smallest,
+    };
+  });
+  return {
+    // Wallets behind the same two seals report the same overlap.
+    breaches: [...new Map(results.flatMap(({ breaches }) => breaches).map((one) => [one.what, one])).values()],
+    notes: results.flatMap(({ notes }) => notes),
+    custodians: results.flatMap(({ custodians }) => custodians),
+    smallestSets: results.flatMap(({ smallest }) => smallest ?? []),
+  };
+}
+
+function toAccess(
+  { node, kind, threshold, holders }: CustodianQuorum,
+  identities: CustodianIdentityResolver,
+): ShareAccessGroup {
+  const members = holders.map((holder) => ({ id: identities.identifyHolder(holder), name: holder.name }));
+  return { node, kind, threshold, members };
+}
+
+/** Lists, for each node, the people who read its share by a login. Machines, jobs and bare tokens are not people. */
+function listReaders(
+  wallet: WalletShareLayout,
+  persons: readonly PrincipalOwner[],
+  identities: CustodianIdentityResolver,
+): readonly ShareAccessGroup[] {
+  const people = persons.flatMap(({ name, parts }, index) => {
+    const whom = parts.map(({ principal }) => principal.whom).find(({ kinds }) => kinds.includes('person'));
+    if (whom === undefined) return [];
+    const reads = parts
+      .flatMap(({ ways }) => ways)
+      .filter(({ node, power }) => node.wallet === wallet.name && power === 'read');
+    return [{ id: identities.identifyLogin(whom) ?? `role ${index}`, name, nodes: reads.map(({ node }) => node.node) }];
+  });
+  return wallet.nodes.map(({ name: node }) => ({
+    node,
+    kind: 'login',
+    threshold: 1,
+    members: people.filter(({ nodes }) => nodes.includes(node)),
+  }));
+}
+
+/** A custodian with a login to another node's share still needs other people, so this is a note and not a breach. */
+function noteCustodianLogins(
+  wallet: string,
+  custody: readonly ShareAccessGroup[],
+  readers: readonly ShareAccessGroup[],
+): readonly SeparationNote[] {
+  return custody.flatMap(({ node, kind, members }) =>
+    readers
+      .filter((access) => access.node !== node)
+      .flatMap((access) =>
+        members.flatMap(({ id, name }): readonly SeparationNote[] => {
+          const login = access.members.find((one) => one.id === id);
+          if (login === undefined) return [];
+          const what = `${name} is a ${kind} custodian of ${node}, and can read the share of ${access.node} of ${wallet} as ${login.name}`;
+          return [{ code: 'custodian-has-login', what }];
+        }),
+      ),
+  );
+}
+
+/** One person who fills a quorum alone and reads the other shares by logins. Other checks report the unmixed cases. */
+function findLoneCustodian(
+  { name: wallet, threshold }: WalletShareLayout,
+  smallest: SmallestColludingSet | undefined,
+): readonly SeparationBreach[] {
+  const [person, second] = smallest?.people ?? [];
+  if (person === undefined || second !== undefined) return [];
+  const { who, ways } = person;
+  const custody = ways.find(({ kind }) => kind !== 'login');
+  if (custody === undefined || !ways.some(({ kind }) => kind === 'login')) return [];
+  return [
+    {
+      code: 'read-threshold',
+      wallet,
+      who,
+      what: `${who} can read ${ways.length} shares of ${wallet}, by logging in and as a custodian; ${threshold} reconstruct the key`,
+      nodes: ways.map(({ node }) => ({ wallet, node })),
+      ways: [],
+      mend: `Change the ${custody.kind} custodians of ${custody.node}, so that ${who} alone does not reach their threshold.`,
+    },
+  ];
+}

@@ -1,0 +1,57 @@
+import type { SeparationBreach } from '../access-analysis/findings.ts';
+import type { CustodianIdentityResolver } from './identities.ts';
+import type { CustodianQuorum } from './quorums.ts';
+
+/**
+ * Finds custodians who serve two nodes of a wallet. Fewer people than both thresholds together could then read both
+ * shares. A breach between two seals has no wallet, because it is the same for every wallet behind them.
+ */
+export function findCustodianOverlaps(
+  wallet: string,
+  quorums: readonly CustodianQuorum[],
+  identities: CustodianIdentityResolver,
+): readonly SeparationBreach[] {
+  const guards = (seal: CustodianQuorum, node: string): boolean =>
+    seal.kind === 'seal' &&
+    quorums.some((one) => one.kind === 'seal' && one.source === seal.source && one.node === node);
+  return quorums.flatMap((one, index) =>
+    quorums.slice(index + 1).flatMap((other) => {
+      // A seal that guards both nodes opens both shares already; `shared-cluster` reports that.
+      if (one.node === other.node || guards(one, other.node) || guards(other, one.node)) return [];
+      return describeOverlap(wallet, one, other, identities) ?? [];
+    }),
+  );
+}
+
+function describeOverlap(
+  wallet: string,
+  one: CustodianQuorum,
+  other: CustodianQuorum,
+  identities: CustodianIdentityResolver,
+): SeparationBreach | undefined {
+  const others = new Set(other.holders.map((holder) => identities.identifyHolder(holder)));
+  const both = one.holders.filter((holder) => others.has(identities.identifyHolder(holder)));
+  if (both.length === 0) return undefined;
+  const who = both.map(({ name }) => name).join(', ');
+  const needed = one.threshold + other.threshold;
+  // A custodian of both counts twice, as far as both thresholds need them.
+  const enough = needed - Math.min(both.length, one.threshold, other.threshold);
+  const common = { code: 'custodians-overlap', who, ways: [] } as const;
+  const backup = [other, one].find(({ kind }) => kind === 'backup');
+  if (backup === undefined) {
+    return {
+      ...common,
+      what: `${enough} custodians are enough to unseal both ${one.source} and ${other.source}, instead of ${needed}: ${who} hold${both.length === 1 ? 's' : ''} shares of both`,
+      nodes: [],
+      mend: `Give the key shares of one seal to different custodians: run quorate rotate-root-key on ${other.source}.`,
+    };
+  }
+  const duties = [one, other].map(({ kind, source }) => `the ${kind} of ${source}`).join(' and ');
+  return {
+    ...common,
+    wallet,
+    what: `${enough} custodians are enough to read the shares of both ${one.node} and ${other.node} of ${wallet}, instead of ${needed}: ${who} ${both.length === 1 ? 'is a custodian' : 'are custodians'} of ${duties}`,
+    nodes: [one, other].map(({ node }) => ({ wallet, node })),
+    mend: `Replace ${who} in wallets.${wallet}.nodes.${backup.node}.backup.custodians. Then refresh the shares, back them up again, and delete the old backups, which the former custodians can still decrypt.`,
+  };
+}

@@ -1,0 +1,82 @@
+import { generateKeyPairSync, randomUUID } from 'node:crypto';
+import { QuorateError } from '../../core/errors.ts';
+import { Secret } from '../../core/secret.ts';
+import type { Wallet } from '../shares/epochs.ts';
+import { createDecryptorFromPem, hpkeEncrypt } from '../shares/hpke.ts';
+import type { MpcNode } from '../shares/node-interfaces.ts';
+import { isStatementSignedWithKey, signNodeStatement } from '../shares/signed-node-statement.ts';
+import type { SignedBackupManifest } from './manifest.ts';
+
+/** The way of a piece from a remote custodian to the restoring node: HPKE to a key that exists for one invitation. */
+
+const FORMAT = 'quorate-restore-request/1';
+const INFO = new TextEncoder().encode(FORMAT);
+
+export interface PassphrasePieceRequest {
+  readonly nonce: string;
+  readonly recipient: string;
+  readonly signature: string;
+}
+
+/** In base64. */
+interface EncryptedPiece {
+  readonly enc: string;
+  readonly ciphertext: string;
+}
+
+/** The private key is never stored, so the receipts in a record cannot be opened once the process has ended. */
+export async function createPassphrasePieceReceiver(
+  node: MpcNode,
+  backup: SignedBackupManifest,
+): Promise<{ readonly request: PassphrasePieceRequest; readonly open: (piece: EncryptedPiece) => Promise<Secret> }> {
+  const opener = createDecryptorFromPem(
+    generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+  );
+  const unsigned = { nonce: randomUUID(), recipient: opener.key };
+  const { signature } = await signNodeStatement(FORMAT, requestText(unsigned, backup), node.name, node.keys.signer);
+  const open = async ({ enc, ciphertext }: EncryptedPiece): Promise<Secret> => {
+    const sealed = { enc: Buffer.from(enc, 'base64'), ciphertext: Buffer.from(ciphertext, 'base64') };
+    const bytes = await opener.open(sealed, INFO, new TextEncoder().encode(unsigned.nonce));
+    try {
+      return new Secret(bytes);
+    } finally {
+      bytes.fill(0);
+    }
+  };
+  return { request: { ...unsigned, signature }, open };
+}
+
+/** Only the node's present key counts: a former one may be stolen. @throws QuorateError `invitation-invalid`. */
+export function verifyPassphrasePieceRequest(
+  wallet: Wallet,
+  backup: SignedBackupManifest,
+  request: PassphrasePieceRequest,
+): void {
+  const { node } = backup.manifest.header;
+  const signed = { node, text: requestText(request, backup), signature: request.signature };
+  if (isStatementSignedWithKey(FORMAT, signed, wallet.nodes.get(node))) return;
+  throw new QuorateError(
+    'invitation-invalid',
+    `the restore invitation was not signed with ${node}'s signing key in your quorate.yaml`,
+    {
+      hint: 'Do not submit your piece of the backup passphrase. If the node has a new signing key, first get the reviewed quorate.yaml from its usual source.',
+    },
+  );
+}
+
+export async function encryptPassphrasePiece(
+  { nonce, recipient }: PassphrasePieceRequest,
+  piece: Secret,
+): Promise<EncryptedPiece> {
+  const { enc, ciphertext } = await piece.expose((bytes) =>
+    hpkeEncrypt(recipient, bytes, INFO, new TextEncoder().encode(nonce)),
+  );
+  return { enc: Buffer.from(enc).toString('base64'), ciphertext: Buffer.from(ciphertext).toString('base64') };
+}
+
+function requestText(
+  { nonce, recipient }: Omit<PassphrasePieceRequest, 'signature'>,
+  { hash }: SignedBackupManifest,
+): string {
+  return JSON.stringify({ nonce, recipient, manifest: hash });
+}

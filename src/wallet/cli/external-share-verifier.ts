@@ -1,0 +1,85 @@
+import type { CommandContext } from '../../cli/command-context.ts';
+import { concatBytes } from '../../core/bytes.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { ShareHeader } from '../shares/envelope.ts';
+import type { Wallet } from '../shares/epochs.ts';
+import { encodeBase64Bytes } from '../shares/exec-with-shares.ts';
+import type { MpcNode } from '../shares/node-interfaces.ts';
+
+const VERIFIER_TIMEOUT_MS = 60_000;
+
+type Headers = readonly Omit<ShareHeader, 'hash'>[];
+
+/**
+ * Runs a wallet's verifier on an epoch's public data, and on a node's share where one is given.
+ * @throws QuorateError `commitment-mismatch` when it refuses; `program-missing`, `program-failed`.
+ */
+export async function runShareVerifier(
+  context: CommandContext,
+  program: string,
+  headers: Headers,
+  own?: { readonly node: string; readonly share: Uint8Array },
+): Promise<void> {
+  const { run } = await context.programs();
+  const [first] = headers;
+  const { wallet, epoch, scheme, threshold, previous, commitment, run: runId } = first ?? {};
+  const nodes = headers.map(({ node, index }) => ({ node, index }));
+  const json = JSON.stringify({
+    wallet,
+    epoch,
+    scheme,
+    threshold,
+    previous,
+    commitment,
+    run: runId,
+    nodes,
+    node: own?.node,
+  });
+  const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
+  const share = own && encodeBase64Bytes(own.share);
+  const stdin = share
+    ? concatBytes([encode(`${json.slice(0, -1)},"share":"`), share, encode('"}\n')])
+    : encode(`${json}\n`);
+  try {
+    const { status, stdout } = await run({
+      program,
+      args: [],
+      stdin,
+      statuses: [0, 1],
+      timeout: VERIFIER_TIMEOUT_MS,
+      signal: context.signal,
+      hint: 'The share verifier program must exit with 0 for valid input, and with 1 for invalid input.',
+    });
+    stdout.fill(0);
+    if (status === 0) return;
+  } finally {
+    share?.fill(0);
+    stdin.fill(0);
+  }
+  const what = own === undefined ? 'public commitment' : `share on ${own.node}`;
+  throw new QuorateError(
+    'commitment-mismatch',
+    `the verifier program reports that epoch ${epoch ?? 0} has an invalid ${what}`,
+    {
+      hint: 'Do not use these shares. Run the MPC protocol again on all nodes.',
+    },
+  );
+}
+
+/** As `runShareVerifier` without a share. Such a verifier has never had to be installed on every machine. */
+export async function runCommitmentVerifier(context: CommandContext, program: string, headers: Headers): Promise<void> {
+  try {
+    await runShareVerifier(context, program, headers);
+  } catch (error) {
+    if (!isQuorateError(error, 'program-missing')) throw error;
+    context.output.warn(`the commitment was not checked here, because the verifier ${program} is not installed`);
+  }
+}
+
+/** The wallet's verifier as a node runs it; undefined where the wallet has none. */
+export function createShareVerifier(context: CommandContext, { verifier }: Wallet): MpcNode['verify'] {
+  if (verifier === undefined) return undefined;
+  const { program, readsShare } = verifier;
+  return (headers, own) =>
+    readsShare ? runShareVerifier(context, program, headers, own) : runCommitmentVerifier(context, program, headers);
+}

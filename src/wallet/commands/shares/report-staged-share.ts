@@ -1,0 +1,44 @@
+import * as v from 'valibot';
+import type { CommandContext } from '../../../cli/command-context.ts';
+import { parseIntegerOption } from '../../../cli/integer-option.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../../core/errors.ts';
+import type { MpcNode } from '../../shares/node-interfaces.ts';
+import { epochSchema } from '../../shares/signed-node-statement.ts';
+import { parseWaitDeadline, runShareRefreshUntilDone, reportRefreshProgress } from './refresh-loop.ts';
+import { warnIfNoRedundancy } from './status-report.ts';
+import type { ResolvedWallet } from '../../cli/load-wallet.ts';
+
+/** The parts that the commands which stage an epoch have in common. */
+
+export const epochOption = {
+  epoch: {
+    value: 'N',
+    description: 'epoch (version number) of the new share (default: the next one; an unfinished refresh is abandoned)',
+  },
+} as const;
+
+export function parseEpoch(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const epoch = parseIntegerOption(text, '--epoch');
+  if (v.is(epochSchema, epoch)) return epoch;
+  throw new QuorateError('usage', '--epoch must be below 2^32');
+}
+
+/** Prints that an epoch is staged. With `wait`, the node first follows it until it is settled. */
+export async function reportStagedEpoch(
+  context: CommandContext,
+  known: ResolvedWallet,
+  node: MpcNode,
+  { epoch, wait, note }: { readonly epoch: number; readonly wait: string | undefined; readonly note: string },
+): Promise<ExitStatus> {
+  const result = { wallet: known.wallet.name, node: node.name, epoch, staged: true };
+  const line = `staged epoch ${epoch} of ${known.wallet.name}: ${note}`;
+  if (wait === undefined) {
+    context.output.result(result, () => [line]);
+    warnIfNoRedundancy(context, known);
+    return EXIT.done;
+  }
+  context.output.say(line);
+  const progress = await runShareRefreshUntilDone(context, known, node, parseWaitDeadline(wait), { staged: epoch });
+  return reportRefreshProgress(context, known, node, progress, result);
+}

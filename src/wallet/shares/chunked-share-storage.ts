@@ -1,0 +1,112 @@
+import * as v from 'valibot';
+import { mapConcurrent } from '../../core/map-concurrent.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { PeerSession } from '../../vault/cluster/peer.ts';
+import { updateKvV2Entry, readKvV2Entry, type KvV2Location } from '../../vault/kv/check-and-set.ts';
+import { hashEpochStatementText, SHARE_ENVELOPE_FORMAT } from './envelope.ts';
+import {
+  parseNodeStatement,
+  type SignedNodeStatement,
+  signedNodeStatementSchema,
+  serialiseNodeStatement,
+} from './signed-node-statement.ts';
+
+/*
+ * Integrated storage limits an entry to 1 MiB, so the ciphertext of a large share is stored in entries of its own. The
+ * rest of the envelope stays in the list. Without the encapsulated key in that rest the parts cannot be decrypted, so
+ * access to the list is still the only way to a share.
+ */
+
+const PART_CHARACTERS = 512 << 10;
+const MAX_PARTS = 12;
+const CONCURRENT_PARTS = 4;
+
+/** An item of the list of envelopes. With `parts`, the ciphertext in its text is empty. */
+export const storedShareEnvelopeSchema = v.strictObject({
+  ...signedNodeStatementSchema.entries,
+  parts: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_PARTS))),
+});
+export type StoredShareEnvelope = v.InferOutput<typeof storedShareEnvelopeSchema>;
+
+const partSchema = v.strictObject({ part: v.string() });
+
+export class ChunkedShareEnvelopeStore {
+  readonly #session: PeerSession;
+  readonly #mount: string;
+  readonly #wallet: string;
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(session: PeerSession, mount: string, wallet: string, signal?: AbortSignal) {
+    this.#session = session;
+    this.#mount = mount;
+    this.#wallet = wallet;
+    this.#signal = signal;
+  }
+
+  /** Writes the parts and reads them back. @returns the item for the list, which is written after them. */
+  async write(envelope: SignedNodeStatement): Promise<StoredShareEnvelope> {
+    const { ciphertext, ...rest } = parseNodeStatement(SHARE_ENVELOPE_FORMAT, envelope.text);
+    const parts = Math.ceil(ciphertext.length / PART_CHARACTERS);
+    const stored = {
+      ...envelope,
+      text: serialiseNodeStatement(SHARE_ENVELOPE_FORMAT, { ...rest, ciphertext: '' }),
+      parts,
+    };
+    await mapConcurrent([...partNames(stored).entries()], CONCURRENT_PARTS, ([number, name]) => {
+      const entry = { part: ciphertext.slice(number * PART_CHARACTERS, (number + 1) * PART_CHARACTERS) };
+      const change = (data: unknown): object | undefined => (readPart(data) === entry.part ? undefined : entry);
+      return updateKvV2Entry(this.#session, this.#place(name), change, this.#signal);
+    });
+    return stored;
+  }
+
+  /** The whole envelope; undefined when a part is missing. Its signature covers the parts. */
+  async read(stored: StoredShareEnvelope): Promise<SignedNodeStatement | undefined> {
+    if (stored.parts === undefined) return stored;
+    const parts = await mapConcurrent(partNames(stored), CONCURRENT_PARTS, async (name) =>
+      readPart((await readKvV2Entry(this.#session, this.#place(name), this.#signal)).data),
+    );
+    if (parts.includes(undefined)) return undefined;
+    const text = JSON.stringify({
+      ...parseNodeStatement(SHARE_ENVELOPE_FORMAT, stored.text),
+      ciphertext: parts.join(''),
+    });
+    return { node: stored.node, text, signature: stored.signature };
+  }
+
+  /** Deletes the parts of epochs up to `epoch` that no item of `kept` needs, those of killed writes included. */
+  async deleteUnused(epoch: number, kept: readonly StoredShareEnvelope[]): Promise<void> {
+    const folder = `${this.#mount}/metadata/${this.#wallet}/parts`;
+    const needed = new Set(kept.flatMap(partNames));
+    const options = { signal: this.#signal };
+    try {
+      const unused = (await this.#session.list(`${folder}/`, options)).filter(
+        (name) => /^\d+-[0-9a-f]+-\d+$/.test(name) && Number.parseInt(name, 10) <= epoch && !needed.has(name),
+      );
+      await mapConcurrent(unused, CONCURRENT_PARTS, (name) => this.#session.delete(`${folder}/${name}`, options));
+    } catch (error) {
+      if (!isQuorateError(error, 'denied')) throw error;
+      throw new QuorateError('denied', error.message, { hint: this.#hint() });
+    }
+  }
+
+  #place(name: string): KvV2Location {
+    return { mount: this.#mount, path: `${this.#wallet}/parts/${name}`, hint: this.#hint() };
+  }
+
+  #hint(): string {
+    return `Large shares are stored in parts, which the node's policy must allow: run quorate shares setup ${this.#wallet}.`;
+  }
+}
+
+/** The names differ from envelope to envelope, so a second attempt never overwrites the parts of the first. */
+function partNames({ text, parts = 0 }: StoredShareEnvelope): string[] {
+  if (parts === 0) return [];
+  const prefix = `${parseNodeStatement(SHARE_ENVELOPE_FORMAT, text).header.epoch}-${hashEpochStatementText(text).slice(0, 16)}`;
+  return Array.from({ length: parts }, (_, number) => `${prefix}-${number + 1}`);
+}
+
+function readPart(data: unknown): string | undefined {
+  const result = v.safeParse(partSchema, data);
+  return result.success ? result.output.part : undefined;
+}

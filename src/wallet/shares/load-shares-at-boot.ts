@@ -1,0 +1,183 @@
+import { omitUndefined } from '../../core/omit-undefined.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { type CommitmentCheckResult, verifyShareCommitment } from './feldman-commitment.ts';
+import {
+  computeEpochChallenge,
+  listNodesWithoutBackup,
+  publishEpochConfirmation,
+  listUnconfirmedNodes,
+} from './epoch-confirmation-checks.ts';
+import type { ShareHeader } from './envelope.ts';
+import {
+  isAcknowledgedByAllNodes,
+  type EpochState,
+  type PublishedEpochStatement,
+  computeWalletState,
+  type Wallet,
+  type WalletState,
+} from './epochs.ts';
+import {
+  limitWalletStateToAcceptedEpoch,
+  missingNodeStateError,
+  saveCommittedEpoch,
+  requireCommittedEpoch,
+  requireNodeState,
+} from './node-state.ts';
+import { publishEpochAcknowledgement, withDecryptedShare } from './stored-share.ts';
+import type { MpcNode, NodeState } from './node-interfaces.ts';
+
+/** One share as it is handed over. The receiver wipes it. */
+export interface DecryptedBootShare {
+  readonly epoch: number;
+  readonly header: ShareHeader;
+  readonly share: Uint8Array;
+  readonly commitment: CommitmentCheckResult;
+  /** The index of every node, by name. */
+  readonly indexes: Readonly<Record<string, ShareHeader['index']>>;
+  /** The message of the epoch's test signature, in hexadecimal. */
+  readonly challenge: string;
+}
+
+export interface NodeBootResult {
+  /** The committed epoch first; the one before it too while not every node has acknowledged the move. */
+  readonly shares: readonly [DecryptedBootShare, ...DecryptedBootShare[]];
+  /** Why the acknowledgement could not be published; the next boot or `shares refresh` tries again. */
+  readonly unacknowledged?: QuorateError;
+}
+
+/** What stands in for a node's state where that is missing. */
+export interface BootWithoutLocalStateOptions {
+  /** Believe the store: there was no epoch before that this node could be rolled back to. */
+  readonly firstBoot?: boolean;
+  /**
+   * What each node's store holds. Only the others' count, and all of them have to be there: a thief may have rolled this
+   * node's back as a whole, and in it is what the others had acknowledged then.
+   */
+  readonly elsewhere?: ReadonlyMap<string, readonly PublishedEpochStatement[]>;
+}
+
+/**
+ * What a node starts with: checks signatures, commit record, epoch and commitment, decrypts, and acknowledges.
+ * @throws QuorateError `state-missing`, `epoch-stale`, `epoch-uncommitted`, `epoch-conflict`, `statement-invalid`,
+ * `share-undecryptable`, `share-invalid`, `commitment-mismatch`, `node-busy`; as the store does while it is read.
+ */
+export async function bootNode(
+  wallet: Wallet,
+  node: MpcNode,
+  missing: BootWithoutLocalStateOptions = {},
+): Promise<NodeBootResult> {
+  const known = computeWalletState(wallet, await node.store.statements());
+  const remembered = await node.state.read();
+  const state = remembered ?? assumedState(wallet, node.name, known, missing);
+  const view = limitWalletStateToAcceptedEpoch(wallet, state, known);
+  const current = requireCommittedEpoch(wallet, view);
+  try {
+    return await start(wallet, node, view, current);
+  } catch (error) {
+    const before = epochBefore(view, current);
+    const behind = before !== undefined && state.committed <= before.epoch && !current.acknowledged.has(node.name);
+    if (!behind || !isQuorateError(error, 'share-undecryptable')) throw error;
+    // It cannot follow the others, but they hold the epoch before as long as it does not.
+    return { ...(await start(wallet, node, view, before)), unacknowledged: error };
+  }
+}
+
+function epochBefore({ epochs }: WalletState, current: EpochState): EpochState | undefined {
+  const before = epochs.get(current.previous);
+  return before?.commit === undefined ? undefined : before;
+}
+
+async function start(wallet: Wallet, node: MpcNode, view: WalletState, current: EpochState): Promise<NodeBootResult> {
+  const shares: [DecryptedBootShare, ...DecryptedBootShare[]] = [await boot(wallet, node, current)];
+  try {
+    const before = epochBefore(view, current);
+    if (!isAcknowledgedByAllNodes(wallet, current) && before !== undefined) {
+      // A node that was restored has only the committed epoch.
+      await boot(wallet, node, before).then(
+        (share) => shares.push(share),
+        (error: unknown) => {
+          if (!isQuorateError(error, 'share-undecryptable')) throw error;
+        },
+      );
+    }
+    const isUnconfirmed = listUnconfirmedNodes(wallet, view, current).includes(node.name);
+    const isChecked = shares[0].commitment === 'checked';
+    await remember(wallet, node, current, isUnconfirmed && !isChecked);
+    const confirms = isUnconfirmed && isChecked && listNodesWithoutBackup(wallet, current).length === 0;
+    const unacknowledged = await acknowledgeLate(wallet, node, current, confirms);
+    return { shares, ...omitUndefined({ unacknowledged }) };
+  } catch (error) {
+    for (const { share } of shares) share.fill(0);
+    throw error;
+  }
+}
+
+/** The state is on disk before a share is handed over: from then on an older epoch is refused. */
+async function remember(wallet: Wallet, node: MpcNode, current: EpochState, awaitsSignature: boolean): Promise<void> {
+  const state = await node.state.read();
+  if (state?.committed === current.epoch && (!awaitsSignature || state.booted === current.epoch)) return;
+  await node.state.exclusively(async () => {
+    await saveCommittedEpoch(wallet, node, current);
+    if (awaitsSignature) await node.state.write({ ...(await requireNodeState(node)), booted: current.epoch });
+  });
+}
+
+function boot(wallet: Wallet, node: MpcNode, view: EpochState): Promise<DecryptedBootShare> {
+  return withDecryptedShare(wallet, node, view, async ({ header, share }) => ({
+    epoch: view.epoch,
+    header,
+    commitment: await verifyShareCommitment(header, share),
+    indexes: Object.fromEntries([...view.staged].map(([name, staged]) => [name, staged.header.index])),
+    challenge: computeEpochChallenge(view),
+    share: Uint8Array.from(share),
+  }));
+}
+
+/** The acknowledgement may come later: a store that takes no writes, or a lost signing key, is no reason not to start. */
+async function acknowledgeLate(
+  wallet: Wallet,
+  node: MpcNode,
+  current: EpochState,
+  confirms: boolean,
+): Promise<QuorateError | undefined> {
+  if (current.acknowledged.has(node.name)) return undefined;
+  try {
+    await publishEpochAcknowledgement(wallet, node, current);
+    if (confirms) await publishEpochConfirmation(wallet, node, current, { type: 'commitment' });
+    return undefined;
+  } catch (error) {
+    if (isQuorateError(error)) return error;
+    throw error;
+  }
+}
+
+function assumedState(
+  wallet: Wallet,
+  node: string,
+  view: WalletState,
+  missing: BootWithoutLocalStateOptions,
+): NodeState {
+  if (missing.firstBoot === true) return { committed: 0 };
+  if (missing.elsewhere !== undefined) {
+    const others = [...wallet.nodes.keys()].filter((name) => name !== node);
+    const away = others.filter((name) => missing.elsewhere?.has(name) !== true);
+    if (away.length > 0) {
+      throw new QuorateError(
+        'state-missing',
+        `${node} has no local state, and the export lacks the store of ${away.join(', ')}`,
+        {
+          hint: 'Export it again (quorate shares status --export) when the stores of all other nodes are reachable.',
+        },
+      );
+    }
+    const seen = computeWalletState(
+      wallet,
+      others.flatMap((name) => missing.elsewhere?.get(name) ?? []),
+    );
+    const known = seen.epochs.get(seen.committed);
+    const agreed = known !== undefined && others.every((name) => known.acknowledged.has(name));
+    if (agreed && known.commit === view.epochs.get(view.committed)?.commit) return { committed: seen.committed };
+    if (agreed && seen.committed > view.committed) return { committed: seen.committed }; // refused as rolled back
+  }
+  throw missingNodeStateError(node);
+}

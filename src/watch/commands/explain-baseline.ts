@@ -1,0 +1,51 @@
+import type { CommandContext } from '../../cli/command-context.ts';
+import { EXIT, type ExitStatus, QuorateError } from '../../core/errors.ts';
+import { UsageBaseline, type IdentityBaselineSummary } from '../baseline/baseline.ts';
+import {
+  groupBaselinesByIdentity,
+  filterBaselinesByIdentity,
+  formatBaselineJson,
+  formatBaselineOverview,
+  formatWeeklyBaseline,
+} from '../baseline/format.ts';
+import { readWatchState } from '../follow/state-file.ts';
+
+/** `quorate watch --explain`: what a running watch has learnt of everybody, or of those who are named. */
+export async function explainBaseline(
+  { output }: CommandContext,
+  who: readonly string[],
+  stateFile: string,
+  falseAlarms: number,
+): Promise<ExitStatus> {
+  const normals = await readSavedBaselines(stateFile, falseAlarms);
+  const found = who.length === 0 ? normals : filterBaselinesByIdentity(normals, who);
+  if (who.length > 0 && found.length === 0) {
+    throw new QuorateError('usage', `there is no usage baseline for ${who.join(' ')}`, {
+      hint: 'A baseline needs one day of logs. Specify a role, user or entity ID; quorate watch --explain lists the busiest.',
+    });
+  }
+  output.result({ normal: found.map(formatBaselineJson) }, () =>
+    who.length === 0
+      ? formatBaselineOverview(found)
+      : [...groupBaselinesByIdentity(found).values()].flatMap((one) => [...formatWeeklyBaseline(one), '']),
+  );
+  return EXIT.done;
+}
+
+/** @throws QuorateError `file-missing`, `file-invalid`, and as files do. */
+async function readSavedBaselines(stateFile: string, falseAlarms: number): Promise<readonly IdentityBaselineSummary[]> {
+  const state = await readWatchState(stateFile);
+  if (state === undefined) {
+    throw new QuorateError('file-missing', `the state file ${stateFile} does not exist`, {
+      hint: "quorate watch creates it while following a log. To read a service's state file, pass --state FILE.",
+    });
+  }
+  const baseline = new UsageBaseline(falseAlarms);
+  const saved = state.rules['spike'];
+  if (saved !== undefined && !baseline.restore(saved)) {
+    throw new QuorateError('file-invalid', `the usage baseline in ${stateFile} is corrupt`, {
+      hint: 'Run quorate watch to rebuild it.',
+    });
+  }
+  return baseline.normal();
+}

@@ -1,0 +1,38 @@
+import * as v from 'valibot';
+import { getClientIdentity } from '../../vault/audit/entry.ts';
+import { LruMap } from '../lru-map.ts';
+import { type WatchRuleAlertTemplate, createRequestFinding, getNamespacedPath, type WatchRule } from '../rule.ts';
+import type { WalletSharePathDetector } from './wallet-share-paths.ts';
+
+const ADVICE: WatchRuleAlertTemplate = {
+  rule: 'several-shares',
+  severity: 'critical',
+  why: 'One identity requested the key shares of several MPC nodes. With a threshold of shares, it could sign for the wallet.',
+  next: 'Block this identity, and run quorate separation prove. Then refresh the shares: quorate shares refresh.',
+  quiet: 3600,
+};
+
+const MAX_IDENTITIES = 5000;
+const MAX_STORES_PER_IDENTITY = 16;
+
+/** One login asks for the key shares of several nodes, whatever its policies say. */
+export function createMultipleShareAccessRule(shares: WalletSharePathDetector): WatchRule {
+  const known = new LruMap(MAX_IDENTITIES, v.array(v.string()));
+  return {
+    see(entry, at, report) {
+      const share = shares.find(entry);
+      const who = getClientIdentity(entry);
+      if (share === undefined || who === undefined) return;
+      const { wallet, store } = share;
+      const places = known.get(`${who} ${wallet}`, () => []);
+      const path = getNamespacedPath(entry);
+      // Saved state may have whole paths in place of stores.
+      const isKnown = places.some((one) => one === store || one.startsWith(`${store}data/${wallet}/`));
+      if (!isKnown && places.length < MAX_STORES_PER_IDENTITY) places.push(store);
+      if (places.length < 2) return;
+      const what = `key shares of ${places.length} nodes of the wallet ${wallet}, the last at ${path}`;
+      report(createRequestFinding(ADVICE, entry, at, { subject: `${who} ${wallet}`, what, labels: { wallet } }));
+    },
+    ...known.memory,
+  };
+}

@@ -1,0 +1,39 @@
+import { getAuthRoleName } from '../../vault/audit/entry.ts';
+import {
+  type WatchRuleAlertTemplate,
+  buildAlertDeduplicationKey,
+  describeAuditedRequest,
+  createRequestFinding,
+  getNamespacedPath,
+  type WatchRule,
+} from '../rule.ts';
+import { hasMpcNodePolicy, type WalletSharePathDetector } from './wallet-share-paths.ts';
+
+const ADVICE: WatchRuleAlertTemplate = {
+  rule: 'foreign-share',
+  severity: 'critical',
+  why: 'Only an MPC node itself should access its key share. An attacker with a threshold of shares can sign for the wallet.',
+  next: "Block this identity. If the share was returned, refresh the wallet's shares: quorate shares refresh.",
+  quiet: 3600,
+};
+
+/**
+ * A key share is asked for by anybody but its node.
+ * @param roles the roles that a wallet's nodes log in as; without them, the policy of a node is enough.
+ */
+export function createNonOwnerShareAccessRule(
+  shares: WalletSharePathDetector,
+  roles: (wallet: string) => readonly string[] | undefined = () => undefined,
+): WatchRule {
+  return {
+    see(entry, at, report) {
+      const wallet = shares.find(entry)?.wallet;
+      if (wallet === undefined) return;
+      const role = getAuthRoleName(entry);
+      if (hasMpcNodePolicy(entry, wallet) && (role === undefined || (roles(wallet)?.includes(role) ?? true))) return;
+      const what = `a key share of the wallet ${wallet}: ${describeAuditedRequest(entry)}`;
+      const subject = buildAlertDeduplicationKey(entry, `${entry.request.operation} ${getNamespacedPath(entry)}`);
+      report(createRequestFinding(ADVICE, entry, at, { subject, what, labels: { wallet } }));
+    },
+  };
+}
