@@ -1,8 +1,12 @@
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { expect } from 'vitest';
+import type { Roster } from '../../src/ceremony/roster/schema.ts';
 import { PEER_FILES } from '../../src/local-cluster/cluster-files.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
+import { faultsOf } from './completion.ts';
 import { at } from './http.ts';
+import { prepareRotation } from './rotation.ts';
 import { waitUntil } from './wait.ts';
 
 const VALUE = 'quorate/data/witness';
@@ -52,3 +56,12 @@ export const handsOn =
       throw new Error(`nobody knows how to: ${say}`);
     }
   };
+
+/** Runs `recover` from the record of a failed rotation, then starts the other peers with empty storage. */
+export async function recoverFromRecord(live: LiveCluster, roster: Roster, record: string): Promise<void> {
+  const script = { ceremony: 'recover', record };
+  const recovery = await prepareRotation({ live, roster, script, onAct: handsOn(live) });
+  const { folder } = await recovery.start();
+  expect(await faultsOf(folder)).toEqual([]);
+  for (const index of live.cluster.peers.keys()) if (index > 0) await live.cluster.start(index);
+}

@@ -1,13 +1,14 @@
+import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
 import { QuorateError } from '../../src/core/errors.ts';
 import type { Peer } from '../../src/vault/cluster/peer.ts';
 import { peersOf } from './ceremony.ts';
 import { callPeer, type LiveCluster, leaderIndex, unsealPeer, waitForVoters } from './cluster.ts';
-import { type CuttingProxy, startCuttingProxy } from './cutting-proxy.ts';
+import { type CuttingProxy, type Fault, startCuttingProxy } from './cutting-proxy.ts';
 import { codeOf } from './errors.ts';
 import { at } from './http.ts';
 import type { RotationCeremony, RotationTest } from './rotation.ts';
-import { type Write, writesOn } from './partial-writes.ts';
+import { putBack, type Write, writesOn } from './partial-writes.ts';
 import { waitUntil } from './wait.ts';
 
 /** Whether a new share is asked for. */
@@ -99,11 +100,38 @@ export async function withProxy(
 const OF_EVERY_SEAL: readonly Write[] = ['core/hsm/barrier-unseal-keys', 'core/keyring'];
 
 /**
- * Does what a ceremony does whose quorum is frozen in the last call of a rotation. An election can come between two
- * writes of the root key, too far for a repair: then all peers have sealed themselves, and the snapshot must be named.
+ * Crashes all peers before the reply to the final request of a rotation, and starts them with a partly written root key.
+ * @param unwritten the storage entries that keep their old values.
+ */
+export function crashBeforeWriting({ cluster }: LiveCluster, unwritten: readonly Write[]): Fault {
+  const readDisks = () => cluster.peers.map(({ dataFolder }) => writesOn(dataFolder, unwritten));
+  const waitForReplication = () =>
+    waitUntil('all peers have stored the same entries', () => {
+      const [first, ...others] = readDisks();
+      return others.every((other) => isDeepStrictEqual(other, first)) && first;
+    });
+  let old: ReadonlyMap<string, Uint8Array> = new Map();
+  return {
+    kind: 'before-reply',
+    async before() {
+      old = await waitForReplication();
+    },
+    async after() {
+      // A peer that lags would complete the writes from its Raft log.
+      await waitForReplication();
+      await cluster.stop();
+      for (const { dataFolder } of cluster.peers) putBack(dataFolder, old);
+      await Promise.all(cluster.peers.map((_, index) => cluster.start(index)));
+    },
+  };
+}
+
+/**
+ * Runs a rotation whose final request is interrupted. If that leaves the root key partly written beyond repair, the
+ * error must name the recovery command. With a frozen quorum this is rare: it takes an election between two writes.
  * @returns the code of its error, as `codeOf` does.
  */
-export async function throughFreeze(
+export async function runInterruptedRotation(
   { cluster }: LiveCluster,
   ceremony: RotationCeremony,
   work: () => Promise<unknown>,

@@ -3,11 +3,12 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
-import { callPeer, type LiveCluster, temporaryFolder, waitForAll } from '../../support/cluster.ts';
+import { type LiveCluster, temporaryFolder, waitForAll, waitForVoters } from '../../support/cluster.ts';
 import { eventsOf, faultsOf, liveBy } from '../../support/completion.ts';
 import { codeOf } from '../../support/errors.ts';
 import { smallDisk } from '../../support/full-disk.ts';
-import { at } from '../../support/http.ts';
+import { ROOT_KEY } from '../../support/partial-writes.ts';
+import { recoverFromRecord, valueOf, writeValue } from '../../support/recovery.ts';
 import {
   prepareRotation,
   restarting,
@@ -16,20 +17,19 @@ import {
   type RotationTest,
   underWay,
 } from '../../support/rotation.ts';
-import { leader, throughFreeze, withProxy } from '../../support/rotation-faults.ts';
+import { crashBeforeWriting, leader, runInterruptedRotation, withProxy } from '../../support/rotation-faults.ts';
 import { FLAVOUR, PATHS } from '../../support/server.ts';
-import { waitUntil } from '../../support/wait.ts';
 
 const SCRIPT = { ceremony: 'rotate-root-key', seal: 'auto' };
 
-/** Judged by a restart of every peer: all unseal themselves, and what was written is there. */
-async function opensItself(live: LiveCluster): Promise<void> {
-  const { cluster, rootToken } = live;
+/** Restarts every peer, and checks that the cluster auto-unseals and holds `value`. */
+async function expectAutoUnseal(live: LiveCluster, value: string): Promise<void> {
+  const { cluster } = live;
   await cluster.stop();
   await Promise.all(cluster.peers.map((_, index) => cluster.start(index)));
   await waitForAll(cluster, 'is unsealed', (status) => status['sealed'] === false);
-  const { body } = await callPeer(cluster, await leader(live), 'GET', 'quorate/data/kept', { token: rootToken });
-  expect(at(body, 'data', 'data', 'written')).toBe('before');
+  await waitForVoters(live);
+  expect(await valueOf(live)).toBe(value);
 }
 
 /* What it makes of everything else that servers answer: test/ceremony/rotation/auto-unseal-root-key.test.ts. */
@@ -40,16 +40,19 @@ describe('rotate-root-key of a cluster that unseals itself', () => {
   beforeAll(async () => {
     live = await autoUnsealed(3);
     roster = await rosterOf(live, ['Alice', 'Bo', 'Cleo']);
-    const leading = await leader(live);
-    const body = { data: { written: 'before' } };
-    await waitUntil('it is written', async () => {
-      const reply = await callPeer(live.cluster, leading, 'POST', 'quorate/data/kept', { token: live.rootToken, body });
-      return reply.status === 200;
-    });
+    await writeValue(live, 'before');
   });
 
   const prepare = (changes: Partial<RotationTest> = {}): Promise<RotationCeremony> =>
     prepareRotation({ live, roster, script: SCRIPT, onAct: restarting(live), ...changes });
+
+  /** Follows the hint of `outcome-unknown`. After a restart the cluster auto-unseals and holds `value`. */
+  async function expectRecovery(rotation: RotationCeremony, value: string): Promise<void> {
+    await recoverFromRecord(live, roster, rotation.folder);
+    await waitForAll(live.cluster, 'is unsealed', (status) => status['sealed'] === false);
+    await waitForVoters(live);
+    await expectAutoUnseal(live, value);
+  }
 
   it('ends when the disk for the snapshot is full; resumed, it is authorised by recovery shares, issues none, and is proved by a restart', async () => {
     const folder = join(await temporaryFolder(), 'small');
@@ -76,10 +79,11 @@ describe('rotate-root-key of a cluster that unseals itself', () => {
     expect(events.filter((one) => one.event === 'snapshot')).toHaveLength(1);
     expect(events.some((one) => one.event === 'check' && one.code === 'cold' && one.ok)).toBe(true);
     expect(await underWay(live)).toEqual([]);
-    await opensItself(live);
+    await expectAutoUnseal(live, 'before');
   });
 
-  it('is repaired when the followers freeze in the last call, and resumed after a kill (L3), or names the snapshot', async () => {
+  it('is repaired when the followers freeze in the last call, and resumed after a kill (L3), or recovers from the snapshot', async () => {
+    await writeValue(live, 'before the freeze');
     const { proxy, peers } = await withProxy(live);
     const leading = await leader(live);
     const followers = [0, 1, 2].filter((index) => index !== leading);
@@ -104,16 +108,30 @@ describe('rotate-root-key of a cluster that unseals itself', () => {
         },
       },
     });
-    const code = await throughFreeze(live, ceremony, async () => {
+    const code = await runInterruptedRotation(live, ceremony, async () => {
       await expect(ceremony.start()).rejects.toThrow('killed');
       await ceremony.resume();
     });
-    if (code === 'outcome-unknown') return;
-    expect(code).toBe('nothing was thrown');
-    // Vault has no such call: there the recovery shares are given again.
-    const repair = FLAVOUR === 'openbao' ? 'rotating the root key once more' : 'the reply';
-    expect(liveBy(await eventsOf(ceremony.folder))).toBe(repair);
     await proxy.close();
-    await opensItself(live);
+    if (code === 'outcome-unknown') {
+      await expectRecovery(ceremony, 'before the freeze');
+    } else {
+      expect(code).toBe('nothing was thrown');
+      // Vault has no such call: there the recovery shares are given again.
+      const repair = FLAVOUR === 'openbao' ? 'rotating the root key once more' : 'the reply';
+      expect(liveBy(await eventsOf(ceremony.folder))).toBe(repair);
+      await expectAutoUnseal(live, 'before the freeze');
+    }
+  });
+
+  it('recovers from the snapshot when all peers crash after the first write of the root key', async () => {
+    await writeValue(live, 'before the crash');
+    const { proxy, peers } = await withProxy(live);
+    const fault = crashBeforeWriting(live, ['core/keyring', ROOT_KEY]);
+    void proxy.cut({ path: `${PATHS.rotateRoot}/update`, method: 'PUT', skip: 1, fault });
+    const ceremony = await prepare({ peers });
+    expect(await runInterruptedRotation(live, ceremony, () => ceremony.start())).toBe('outcome-unknown');
+    await proxy.close();
+    await expectRecovery(ceremony, 'before the crash');
   });
 });

@@ -5,11 +5,20 @@ import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import type { SimulatedCustodian } from '../../../src/local-cluster/simulated-custodians.ts';
-import { callPeer, type LiveCluster, sharedCluster, temporaryFolder, waitForVoters } from '../../support/cluster.ts';
+import {
+  callPeer,
+  type LiveCluster,
+  sharedCluster,
+  temporaryFolder,
+  unsealAll,
+  waitForVoters,
+} from '../../support/cluster.ts';
 import { eventsOf, faultsOf, liveBy } from '../../support/completion.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { codeOf } from '../../support/errors.ts';
 import { auditDisk } from '../../support/full-disk.ts';
+import { WRITES } from '../../support/partial-writes.ts';
+import { recoverFromRecord, valueOf, writeValue } from '../../support/recovery.ts';
 import {
   opensCold,
   prepareRotation,
@@ -20,7 +29,7 @@ import {
   type RotationTest,
   underWay,
 } from '../../support/rotation.ts';
-import { leader, throughFreeze, withProxy } from '../../support/rotation-faults.ts';
+import { crashBeforeWriting, leader, runInterruptedRotation, withProxy } from '../../support/rotation-faults.ts';
 import { PATHS } from '../../support/server.ts';
 
 const HOLDERS = ['Alice', 'Bo', 'Cleo'];
@@ -59,6 +68,14 @@ describe('rotate-root-key on three peers', () => {
       live = fresh;
     } else await opensCold(live, live, { shares });
     return events;
+  }
+
+  /** Follows the hint of `outcome-unknown`. After a restart only the old shares unseal the cluster, which holds `value`. */
+  async function expectRecovery(rotation: RotationCeremony, value: string): Promise<void> {
+    await recoverFromRecord(live, roster, rotation.folder);
+    await unsealAll(live);
+    await opensCold(live, live, { shares: [...rotation.newShares().values()] });
+    expect(await valueOf(live)).toBe(value);
   }
 
   it('takes the cluster from 2 of 3 to 3 of 4 other people, proved by a cold unseal', async () => {
@@ -126,7 +143,8 @@ describe('rotate-root-key on three peers', () => {
     await judge(ceremony);
   });
 
-  it('repairs the torn write of a quorum that is frozen in the last call (L3), or names the snapshot', async () => {
+  it('repairs the torn write of a quorum that is frozen in the last call (L3), or recovers from the snapshot', async () => {
+    await writeValue(live, 'before the freeze');
     const { proxy, peers } = await withProxy(live);
     const leading = await leader(live);
     const send = async (signal: 'SIGSTOP' | 'SIGCONT'): Promise<void> => {
@@ -136,9 +154,24 @@ describe('rotate-root-key on three peers', () => {
     const fault = { kind: 'around', before: () => send('SIGSTOP'), after: () => send('SIGCONT') } as const;
     void proxy.cut({ path: `${PATHS.rotateRoot}/verify`, method: 'PUT', skip: 1, fault });
     const ceremony = await prepare({ peers });
-    const code = await throughFreeze(live, ceremony, () => ceremony.start());
-    if (code === 'outcome-unknown') return;
-    expect(['nothing was thrown', 'ceremony-interrupted']).toContain(code);
-    expect(liveBy(await judge(ceremony))).not.toBe('the reply');
+    const code = await runInterruptedRotation(live, ceremony, () => ceremony.start());
+    if (code === 'outcome-unknown') {
+      await expectRecovery(ceremony, 'before the freeze');
+    } else {
+      // The number of writes before the freeze decides whether the new or the old shares are valid.
+      expect(['nothing was thrown', 'ceremony-interrupted']).toContain(code);
+      expect(liveBy(await judge(ceremony))).not.toBe('the reply');
+      expect(await valueOf(live)).toBe('before the freeze');
+    }
+  });
+
+  it('recovers from the snapshot when all peers crash after the first write of the root key', async () => {
+    await writeValue(live, 'before the crash');
+    const { proxy, peers } = await withProxy(live);
+    const fault = crashBeforeWriting(live, WRITES.slice(1));
+    void proxy.cut({ path: `${PATHS.rotateRoot}/verify`, method: 'PUT', skip: 1, fault });
+    const ceremony = await prepare({ peers });
+    expect(await runInterruptedRotation(live, ceremony, () => ceremony.start())).toBe('outcome-unknown');
+    await expectRecovery(ceremony, 'before the crash');
   });
 });
