@@ -42,6 +42,7 @@ const NEEDS = {
   ],
   'postgresql': [() => globSync('/usr/lib/postgresql/*/bin/initdb').length > 0, 'the Debian package postgresql'],
   'haproxy': [() => existsSync('/usr/sbin/haproxy'), 'the Debian package haproxy'],
+  'systemd': [() => onPath('systemd-analyze'), 'systemd-analyze: the Debian package systemd'],
   'kubectl': [
     () => forged('kubernetes', 'kubectl') !== undefined && forged('go', 'go') !== undefined,
     'kubectl, kube-apiserver and Go: bin/setup --extended installs them from conda-forge where micromamba is on PATH',
@@ -61,7 +62,7 @@ const NEEDS = {
   ],
 } as const satisfies Record<string, readonly [isMet: () => boolean, description: string]>;
 
-type Need = keyof typeof NEEDS;
+export type Need = keyof typeof NEEDS;
 
 /** The further needs of test files, by their paths. */
 const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
@@ -87,6 +88,11 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
 export function missingFor(file: string, server: ServerName | undefined, isThroughEdge = false): readonly string[] {
   const edge: readonly Need[] = isThroughEdge ? ['haproxy'] : [];
   const needs = [server ?? [], edge, ...BY_PATH.flatMap(([path, ...more]) => (path.test(file) ? more : []))].flat();
+  return describeMissing(needs);
+}
+
+/** The descriptions of the needs that this machine does not meet. */
+export function describeMissing(needs: readonly Need[]): readonly string[] {
   return needs.flatMap((need) => (NEEDS[need][0]() ? [] : [NEEDS[need][1]]));
 }
 

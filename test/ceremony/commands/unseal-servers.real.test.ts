@@ -53,7 +53,6 @@ describe(SERVER, () => {
   });
 
   // OpenBao's: unseal-wire.real.test.ts.
-  if (FLAVOUR === 'openbao') return;
   itOn('vault')('three peers after a restart', async () => {
     const cluster = await freshCluster();
     const live = await initialise(cluster, { shares: 3, threshold: 2 });

@@ -67,9 +67,20 @@ describe(`a plan on ${SERVER}`, () => {
         read('sys/policies/acl/app', { name: 'app' }),
         remove('nowhere/roles/x'),
       ];
-      // A plugin that OpenBao does not come with.
-      const missing = FLAVOUR === 'openbao' ? [expect.stringContaining('has no plugin github') as string] : [];
-      expect([[], missing]).toContainEqual(await faults(...plan));
+      // OpenBao has no GitHub plugin, but the ceremony token may not read the plugin catalog.
+      expect(await faults(...plan)).toEqual([]);
+    });
+
+    it('reports a missing plugin if the token may read the plugin catalog', async () => {
+      const root = session.peer.session(Secret.fromText(shared().rootToken));
+      const findErrors = async (type: string): Promise<readonly string[]> =>
+        (await diffPlanAgainstServer(root, [write('sys/auth/extra', { type })])).flatMap(({ severity, message }) =>
+          severity === 'error' ? [message] : [],
+        );
+      expect(await findErrors('github')).toEqual(
+        FLAVOUR === 'openbao' ? [expect.stringContaining('has no plugin github')] : [],
+      );
+      expect(await findErrors('unknown')).toEqual([expect.stringContaining('has no plugin unknown')]);
     });
 
     it('is told what only the other kind of server takes', async () => {

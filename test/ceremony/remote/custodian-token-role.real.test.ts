@@ -97,9 +97,7 @@ describe.each([
     ];
     for (const body of requests) {
       const reply = await call(login, 'POST', CREATE, body);
-      // Servers drop `default` from a request instead of refusing it.
-      const outcome = reply.status === 200 ? at(reply.body, 'auth', 'policies') : reply.status;
-      expect([400, [CUSTODIAN_TOKEN_ROLE]], JSON.stringify(body)).toContainEqual(outcome);
+      expect(reply.status, JSON.stringify(body)).toBe(400);
     }
     await expectDenied(login, [
       ['POST', 'auth/token/create', {}],

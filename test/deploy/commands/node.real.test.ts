@@ -1,6 +1,5 @@
 // Servers: none
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -8,9 +7,9 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../src/core/documents/yaml.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
+import { skipWithout } from '../../support/skip-without.ts';
 
 const KEY = 'ed25519:oJql9HpnWYAv+VX43C0qFKXJnSO+l/hkEn/5ODRVpPA=';
-const ANALYZE = '/usr/bin/systemd-analyze';
 let folder: string;
 
 const run = (...args: readonly string[]): Promise<Ended> =>
@@ -38,13 +37,15 @@ beforeAll(async () => {
   await describeWallet(() => ({}));
 });
 
-/** What systemd says of a unit. Where it is not installed, the lines are checked by the unit tests alone. */
+/** Returns systemd's warnings about a unit. Skips the test if systemd is not installed. */
 async function faultsIn(name: string, text: string): Promise<string[]> {
-  if (!existsSync(ANALYZE)) return [];
+  skipWithout('systemd');
   await mkdir(join(folder, 'units'), { recursive: true });
   const unit = join(folder, 'units', name);
   await writeFile(unit, text);
-  const checked = await promisify(execFile)(ANALYZE, ['verify', '--man=no', unit]).catch((error: unknown) => error);
+  const checked = await promisify(execFile)('systemd-analyze', ['verify', '--man=no', unit]).catch(
+    (error: unknown) => error,
+  );
   const said = (checked as { stderr: string }).stderr;
   // What it says of other units on the machine, or of a bus that is not there, is not ours.
   return said.split('\n').filter((line) => line.includes(`${name}:`));

@@ -15,6 +15,7 @@ import { getNodeHostName, verifyNodeRootCertificate } from '../../../../src/wall
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { NO_GO } from '../../../support/go.ts';
 import { type Ended, errorCode, quorate, startQuorate } from '../../../support/quorate.ts';
+import { skipWithout } from '../../../support/skip-without.ts';
 import { softHsm } from '../../../support/softhsm.ts';
 import { waitUntil } from '../../../support/wait.ts';
 import {
@@ -248,6 +249,7 @@ describe('node tls --check', () => {
 });
 
 it('is carried by units that systemd takes', async () => {
+  skipWithout('systemd');
   await mkdir(join(folder, 'units'));
   const files = {
     'quorate-node.service': 'node',
@@ -262,7 +264,6 @@ it('is carried by units that systemd takes', async () => {
     expect(status, stderr).toBe(0);
     await writeFile(join(folder, 'units', file), stdout);
   }
-  if (!existsSync('/usr/bin/systemd-analyze')) return;
   const units = Object.keys(files).map((file) => join(folder, 'units', file));
   const checked = promisify(execFile)('systemd-analyze', ['verify', '--man=no', ...units]);
   const { stderr } = (await checked.catch((error: unknown) => error)) as { readonly stderr: string };
