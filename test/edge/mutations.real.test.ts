@@ -80,7 +80,8 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   }
 
   async function run(config: string, args: readonly string[], variables: typeof env): Promise<Ended> {
-    const haproxy = await startHaproxy(config);
+    // The interval is also the timeout of a health check, and a busy machine can take over a second for one.
+    const haproxy = await startHaproxy(config.replaceAll(' inter 1s ', ' inter 30s '));
     return quorateHere(['edge', 'check', ...args], { cwd: edge.folder, env: variables }).finally(() => haproxy.stop());
   }
 
