@@ -3,7 +3,7 @@ export const childProgramOptions = {
   'drain': {
     value: 'TIME',
     description:
-      'how long before credentials expire to stop the program (default: 1/4 of the TTL, at most 30s) or replace them (2/5)',
+      'time before credentials expire at which to stop the program (default: 1/4 of the TTL, at most 30s) or replace them (default: 2/5)',
   },
   'watch-interval': {
     value: 'TIME',

@@ -79,7 +79,7 @@ function findUnsafeNodeSetting({ execArgv, env }: Guarded): string | undefined {
   if (flag !== undefined) return `Node.js was started with ${flag.split('=')[0] ?? flag}, which can expose secrets`;
   // NODE_DEBUG=http prints headers, and so tokens, from inside Node.
   const printing = ['NODE_DEBUG', 'NODE_DEBUG_NATIVE'].find((name) => (env[name] ?? '') !== '');
-  if (printing !== undefined) return `${printing} is set, which can print secrets`;
+  if (printing !== undefined) return `${printing} is set, which can make Node.js print secrets`;
   const options = (env['NODE_OPTIONS'] ?? '').split(/\s+/).filter((one) => one !== '');
   if (options.every((one) => SAFE_NODE_OPTIONS.test(one))) return undefined;
   return 'NODE_OPTIONS contains an option that is not known to be safe and could expose secrets';

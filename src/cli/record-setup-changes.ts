@@ -19,7 +19,7 @@ export async function recordPlannedSetupChanges(
   if (config === undefined || paths.length === 0) return;
   const warn = (why: string): void => {
     context.output.warn(
-      `quorate watch will alert on these changes, because they could not be recorded as planned: ${why}`,
+      `quorate watch will alert on these changes, because quorate could not record that they are planned: ${why}`,
     );
   };
   try {

@@ -50,7 +50,7 @@ export async function findStaleResourcesIfPermitted<T>(
     return await find();
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
-    output.warn(`${what} that are no longer in the file were not checked: ${error.message}`);
+    output.warn(`${what} that are no longer in the setup file were not checked: ${error.message}`);
     return [];
   }
 }

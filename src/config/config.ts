@@ -131,7 +131,7 @@ export const configSchema = v.pipe(
   }),
   v.check(
     ({ clusters, edge }) => Object.keys(edge).every((key) => Object.hasOwn(clusters, key)),
-    'edge refers to a cluster that is not defined under clusters',
+    'edge (the HAProxy settings) refers to a cluster that is not defined under clusters',
   ),
   v.check(
     ({ clusters, edge }) => Object.keys(edge).every((key) => clusters[key]?.kubernetes === undefined),

@@ -60,7 +60,7 @@ const refuse = v.strictObject({
         only: codes,
         not: codes,
       }),
-      v.check(({ only, not }) => (only === undefined) !== (not === undefined), 'set exactly one of "only" and "not"'),
+      v.check(({ only, not }) => (only === undefined) !== (not === undefined), 'set either "only" (allowed countries) or "not" (blocked countries)'),
     ),
   ),
 });

@@ -78,7 +78,7 @@ const signingKey = v.pipe(
   v.string(),
   v.regex(
     /^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/,
-    "expected the node's public key, as printed by quorate shares enroll",
+    "expected the MPC node's public key, as printed by quorate shares enroll",
   ),
 );
 
@@ -111,7 +111,7 @@ export function createWalletSchema<A extends v.GenericSchema>(auth: A) {
               v.string(),
               v.regex(
                 /^[A-Za-z0-9+/]{200,8000}={0,2}$/,
-                'expected a certificate as printed by quorate node tls --root',
+                "expected the MPC node's root certificate, as printed by quorate node tls --root",
               ),
             ),
           ),

@@ -352,7 +352,7 @@ function checkUnusedKeyLabel({ settings, place }: ParsedSealStanza): readonly Fi
   return [
     warningFinding(
       'seal',
-      `key_label is not used: each HSM token has its own key label (${place})`,
+      `the shared key_label is not used: each HSM token has its own key label (${place})`,
       'Remove either the shared key_label or the per-token ones.',
     ),
   ];

@@ -78,7 +78,7 @@ export async function checkHsmTokenForSeal(
     // A library shows no tokens to somebody who may not open their files or devices, or does not start.
     const isHidden = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
     const rights = isHidden
-      ? ` If it works as your user, check that ${user.name} can access the HSM token's files and devices.`
+      ? ` If the check passes as your own user, check that ${user.name} can access the HSM token's files and devices.`
       : '';
     const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
     const toCome = isToCome ? ' A new server creates the key when it is initialised (generate_key).' : '';

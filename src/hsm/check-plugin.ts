@@ -83,7 +83,7 @@ export async function checkPluginFile(
       errorFinding(
         'plugin',
         `the SHA-256 of ${path} does not match sha256sum`,
-        `If it is the right file, set sha256sum = "${is}"`,
+        `If this is the correct plugin binary, set sha256sum = "${is}"`,
       ),
     );
   }

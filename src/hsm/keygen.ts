@@ -123,7 +123,7 @@ async function assertLabelAndIdUnused(session: IsolatedPkcs11Session, label: str
   if (taken === undefined) return;
   const what = taken.label === label ? `a key with the label "${label}"` : `a key with the id ${id} ("${taken.label}")`;
   throw new QuorateError('hsm-key-exists', `the token already has ${what}`, {
-    hint: 'Choose another label or id: with duplicates, a server may use either key. quorate hsm inspect shows the existing one.',
+    hint: 'Choose another label or id: with duplicates, a server may use either key. quorate hsm inspect shows the existing key.',
   });
 }
 

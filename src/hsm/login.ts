@@ -21,7 +21,7 @@ export function checkPinLockout(
   }
   if (flags.userPinLocked) {
     throw new QuorateError('pin-locked', `the PIN of ${named(label)} is locked after too many wrong attempts`, {
-      hint: "Only the token's security officer can set a new one. The keys are not lost.",
+      hint: "Ask the HSM token's security officer to set a new PIN. The keys are not lost.",
     });
   }
   if (flags.userPinFinalTry) {
@@ -31,7 +31,7 @@ export function checkPinLockout(
     });
   }
   if (flags.protectedPath) {
-    return `the PIN of ${named(label)} may have to be entered on the device (--without-pin), or here (Luna: the challenge secret)`;
+    return `the PIN of ${named(label)} may have to be entered on the device (--without-pin), or given to quorate (on a Luna HSM, the challenge secret)`;
   }
   if (flags.userPinCountLow) return `${named(label)} has had wrong PINs since the last login`;
   return undefined;
@@ -68,9 +68,9 @@ export async function logInToHsmOnce(
 }
 
 function describeLockoutRisk(flags: HsmToken['flags']): string {
-  if (flags.userPinLocked) return 'The PIN is now locked: only the security officer can set a new one.';
+  if (flags.userPinLocked) return 'The PIN is now locked: only the security officer can set a new PIN.';
   if (flags.userPinFinalTry) return 'One more wrong PIN locks the token.';
-  if (flags.userPinCountLow) return 'The token counted this attempt, and locks the PIN after a few failures.';
+  if (flags.userPinCountLow) return 'The HSM token counted this attempt, and locks the PIN after a few failures.';
   return 'The number of attempts left before the token locks is unknown.';
 }
 

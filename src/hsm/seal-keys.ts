@@ -85,7 +85,7 @@ async function describeAvailableKeys(session: IsolatedPkcs11Session): Promise<st
     const { label, id } = await session.describeKey({ handle });
     names.add(label === '' ? `(id ${bytesToHex(id)})` : `"${label}"`);
   }
-  if (names.size === 0) return 'The token has no keys. Create one with quorate hsm keygen.';
+  if (names.size === 0) return 'The HSM token has no keys. Create one with quorate hsm keygen.';
   const shown = [...names].slice(0, MAX_LISTED_KEYS);
   const more =
     handles.length > 2 * MAX_LISTED_KEYS || names.size > MAX_LISTED_KEYS
@@ -217,10 +217,10 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
   if (flags.sensitive !== true && !isKept)
     faults.push(unfit(told(flags.sensitive, "the key's value is not protected (CKA_SENSITIVE)", 'sensitive')));
   if (flags.neverExtractable === false && flags.extractable === false) {
-    faults.push(historyWarning('it was extractable before'));
+    faults.push(historyWarning('the key was extractable in the past'));
   }
   if (flags.alwaysSensitive === false && flags.sensitive === true) {
-    faults.push(historyWarning('its value was unprotected before'));
+    faults.push(historyWarning("the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false)"));
   }
   if (flags.local === false)
     faults.push(historyWarning('the token does not report that it generated the key (some tokens never do)'));
@@ -237,15 +237,15 @@ function findKeyProblems(key: Pkcs11KeyInfo, publicKey: Pkcs11KeyInfo | undefine
     if (flags.encrypt !== true || flags.decrypt !== true)
       faults.push(unfit('the key is not allowed to both encrypt and decrypt'));
     if (bits !== undefined && bits < RECOMMENDED_AES_BITS)
-      faults.push(keyWarning(`it has ${bits} bits; AES-256 is recommended`));
+      faults.push(keyWarning(`the key has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
     if (flags.decrypt !== true) faults.push(unfit('the key is not allowed to decrypt'));
     // quorate-kms makes the public key of what the private one tells; OpenBao's own plugins want the object.
     if (publicKey === undefined)
-      faults.push(keyWarning('its public key is not on this token, but the built-in pkcs11 seals need it'));
+      faults.push(keyWarning("the public key is not on this HSM token, but the server's built-in pkcs11 seal needs it"));
     if (bits !== undefined && bits < MIN_RSA_BITS) faults.push(unfit(`the key size of ${bits} bits is too small`));
     else if (bits !== undefined && bits < RECOMMENDED_RSA_BITS)
-      faults.push(keyWarning(`it has ${bits} bits; 3072 or more are recommended`));
+      faults.push(keyWarning(`the key has ${bits} bits; 3072 or more are recommended`));
   } else {
     faults.push(unfit('a seal needs an AES or RSA key'));
   }
@@ -260,7 +260,7 @@ const historyWarning = (cause: string): KeyProblem => ({
 });
 
 function told(value: boolean | undefined, words: string, attribute: string): string {
-  return value === undefined ? `the token does not report whether it is ${attribute}` : words;
+  return value === undefined ? `the HSM token does not report whether the key is ${attribute}` : words;
 }
 
 /** `0a1b`, for CKA_ID. */

@@ -180,7 +180,7 @@ describe('the check of a configuration', () => {
       [
         'warning: seal "quorate-kms" is disabled (bao.hcl:12): a migration is in progress',
         'fault: plugin_directory is not an absolute path',
-        'fault: lib is missing: the path of the PKCS#11 library (bao.hcl:12)',
+        'fault: lib is missing: set it to the path of the PKCS#11 library (bao.hcl:12)',
       ],
     ],
     [
@@ -217,8 +217,8 @@ describe('the check of a configuration', () => {
   it("reads the variables of the server, and of the plugin's stanza, before the seal's stanza", () => {
     const bare = SEAL.replace('lib = "/x.so"', '').replace('pin_file = "/pin"', '');
     const missing = [
-      'lib is missing: the path of the PKCS#11 library (bao.hcl:6)',
-      'pin_file is missing (or pin_env, or pin): where the PIN is (bao.hcl:6)',
+      'lib is missing: set it to the path of the PKCS#11 library (bao.hcl:6)',
+      'pin_file is missing: set it, pin_env or pin to supply the HSM PIN (bao.hcl:6)',
     ];
     expect(faults(PLUGIN + bare, 'openbao', 'unknown')).toEqual(missing.map((text) => `warning: ${text}`));
     expect(faults(PLUGIN + bare, 'openbao', {})).toEqual(missing.map((text) => `fault: ${text}`));

@@ -34,7 +34,7 @@ it('finds nothing wrong with a key as keygen makes it', () => {
 
 it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
   [{ extractable: true }, 'unfit: the key can be extracted'],
-  [{ extractable: undefined }, 'unfit: the token does not report whether it is extractable'],
+  [{ extractable: undefined }, 'unfit: the HSM token does not report whether the key is extractable'],
   [{ sensitive: false }, "unfit: the key's value is not protected (CKA_SENSITIVE)"],
   [{ decrypt: false }, 'unfit: the key is not allowed to both encrypt and decrypt'],
   [{ token: false }, 'unfit: it is a session key, not stored on the token'],
@@ -43,8 +43,8 @@ it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
 });
 
 it.each<[Partial<Record<Pkcs11KeyFlag, boolean | undefined>>, string]>([
-  [{ alwaysSensitive: false }, 'warning: its value was unprotected before: copies may exist'],
-  [{ neverExtractable: false }, 'warning: it was extractable before: copies may exist'],
+  [{ alwaysSensitive: false }, "warning: the key's value was readable in the past (CKA_ALWAYS_SENSITIVE is false): copies may exist"],
+  [{ neverExtractable: false }, 'warning: the key was extractable in the past: copies may exist'],
   [
     { local: false },
     'warning: the token does not report that it generated the key (some tokens never do): copies may exist',
@@ -72,7 +72,7 @@ it("drops only the warnings about a key's history", () => {
 it('prints only the severity and text of a problem in JSON', () => {
   const [json] = evaluateHsmKeys([key({ neverExtractable: false })]).map(hsmKeyToJson);
   expect(json?.['faults']).toStrictEqual([
-    { severity: 'warning', text: 'it was extractable before: copies may exist' },
+    { severity: 'warning', text: 'the key was extractable in the past: copies may exist' },
   ]);
 });
 

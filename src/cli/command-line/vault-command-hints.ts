@@ -13,7 +13,7 @@ const VAULT_COMMAND_EQUIVALENTS: Readonly<Record<string, readonly [instead: stri
   'operator rotate-keys': ['quorate rotate-root-key', 'issues new unseal key shares'],
   'operator generate-root': [
     'quorate root-token',
-    'generates a root token, runs one reviewed plan of requests, then revokes the token',
+    'generates a root token, runs a reviewed list of API requests, then revokes the token',
   ],
   'operator rotate': ['quorate rotate-keyring', 'rotates the encryption key for new writes'],
   'operator key-status': ['bao operator key-status', 'shows the encryption key; quorate rotate-keyring rotates it'],

@@ -10,7 +10,7 @@ export async function readCeremonyTemplate(kind: string): Promise<{ readonly tex
   if (!existsSync(file)) {
     throw new QuorateError(
       'file-missing',
-      `the script template for the ${kind} ceremony is missing from this installation`,
+      `the template for the ${kind} ceremony script is missing from this installation`,
       {
         hint: 'Reinstall quorate.',
       },

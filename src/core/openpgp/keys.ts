@@ -63,7 +63,7 @@ async function checkPublicKey(input: Uint8Array, options: PgpKeyCheckOptions): P
 /** Reads the only public key in a file. @throws QuorateError `key-unusable`. */
 export async function readPublicKey(input: Uint8Array): Promise<Key> {
   const notKey = new QuorateError('key-unusable', 'the file is not an OpenPGP public key', {
-    hint: 'Export it with `gpg --armor --export FINGERPRINT`.',
+    hint: 'Export the public key with `gpg --armor --export FINGERPRINT`.',
   });
   const keys = await parsePgpKeys(input).catch((error: unknown) => {
     throw error instanceof QuorateError ? error : notKey;
@@ -189,7 +189,7 @@ function checkValidity(expires: Date | null, { now, minimumValidityDays }: PgpKe
     'key-unusable',
     `the key expires on ${expires.toISOString().slice(0, 10)}, in ${days} days; at least ${minimumValidityDays} are required`,
     {
-      hint: 'Ask its owner to extend it and its encryption subkeys with `gpg --quick-set-expire`, and to export it again.',
+      hint: "Ask the key's owner to extend the expiry of the key and its encryption subkeys with `gpg --quick-set-expire`, and to export it again.",
     },
   );
 }
@@ -222,7 +222,7 @@ async function trialEncrypt(binary: Uint8Array, fingerprint: string, date: Date)
 
 function unusable(why: string): QuorateError {
   return new QuorateError('key-unusable', `the key cannot be used: ${why}`, {
-    hint: 'Ask its owner to export a valid key that can encrypt. To create one: `gpg --quick-generate-key NAME future-default default 3y`.',
+    hint: "Ask the key's owner to export a valid key that can encrypt. To create one: `gpg --quick-generate-key NAME future-default default 3y`.",
   });
 }
 

@@ -43,7 +43,7 @@ export function createAgeCli(run: SubprocessRunner): AgeCli {
       const { status, stdout } = await run({ ...common, args, stdin: plaintext, signal });
       if (status === 0) return stdout;
       throw new QuorateError('key-unusable', 'age could not encrypt to the recipients', {
-        hint: "Pass an age or SSH public key, or a file that contains one. A plugin's recipient needs its age-plugin program on PATH.",
+        hint: "Pass an age or SSH public key, or a file that contains one. For an age plugin's recipient, the age-plugin program must be on PATH.",
       });
     },
 

@@ -121,7 +121,7 @@ function failure(status: readonly StatusLine[]): QuorateError {
   if (is('noSecretKey') || has('NO_SECKEY'))
     return undecryptable(
       'gpg does not have the secret key for this message',
-      'Insert the smart card with the key, specify the GnuPG home that has it, or use the share file that is named after you.',
+      'Insert the smart card with the key, specify the GnuPG home that has the key, or use the encrypted share file that has your name in its file name.',
     );
   if (has('DECRYPTION_OKAY'))
     return undecryptable(

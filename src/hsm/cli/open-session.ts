@@ -96,7 +96,7 @@ export async function readPinFile(context: CommandContext, file: string): Promis
   if (held.expose(([first, second, third]) => first === 0xef && second === 0xbb && third === 0xbf)) {
     held.wipe();
     throw new QuorateError('pin-unusable', `${file} begins with a byte order mark, which is not part of a PIN`, {
-      hint: 'Nothing was sent to the token. Recreate the file without the mark: printf %s PIN > FILE',
+      hint: 'Nothing was sent to the HSM token. Recreate the file without the byte order mark: printf %s PIN > FILE',
     });
   }
   return validateHsmPin(held, file);
@@ -147,7 +147,7 @@ async function readCredential(env: Readonly<Record<string, string | undefined>>,
   const folder = env['CREDENTIALS_DIRECTORY'] ?? '';
   if (folder === '') {
     throw new QuorateError('usage', 'this process has no systemd credentials (CREDENTIALS_DIRECTORY)', {
-      hint: 'Add LoadCredential= to its unit, or use --pin-file.',
+      hint: "Add LoadCredential= to this process's systemd unit, or use --pin-file.",
     });
   }
   if (!/^[A-Za-z0-9_][\w.-]*$/.test(name)) throw new QuorateError('usage', 'invalid systemd credential name');

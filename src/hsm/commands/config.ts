@@ -68,9 +68,9 @@ type Values = OptionValues<typeof options>;
 const NEXT_STEPS = [
   'A new server: add this to its configuration, start it, and initialise it:',
   'quorate ceremony new init',
-  'A server with a quorate-kms seal, if enough of its tokens remain to unseal it:',
+  'A server with a quorate-kms seal that keeps enough of its HSM tokens to unseal:',
   'replace its stanza on every peer, and restart them one by one, the leader last.',
-  'Any other server that has data: quorate ceremony new migrate-seal',
+  'Any other initialised server: run quorate ceremony new migrate-seal',
 ];
 
 /** `quorate hsm config`: the stanzas that seal a server with an HSM, or what is wrong with those it has. */

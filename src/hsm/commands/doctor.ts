@@ -70,7 +70,7 @@ export const command = defineCommand({
       findings.push(
         warningFinding(
           'user',
-          `only file permissions were checked for ${user.name}`,
+          `the user ${user.name} was checked only for file permissions`,
           'Run this command as root to perform every check as that user.',
         ),
       );
@@ -249,7 +249,7 @@ function checkTokenRedundancy({ tokens, threshold }: SealSettings): Finding[] {
       warningFinding(
         'seal',
         'the seal has a single HSM token: if that token is lost, the server cannot be unsealed, even with recovery key shares',
-        'Back up its key to another HSM, or use several tokens (quorate hsm config --threshold). If you keep this token as one of them, you need a new stanza and a restart, but no migration. Afterwards run quorate rotate-root-key --auto-unseal and quorate rotate-keyring, and destroy old snapshots and disks, which this token alone can still decrypt.',
+        'Back up the seal key to another HSM, or use several HSM tokens (quorate hsm config --threshold). If you keep this token as one of them, you need a new seal stanza and a restart, but no migration. Afterwards run quorate rotate-root-key --auto-unseal and quorate rotate-keyring, and destroy old snapshots and disks, which this token alone can still decrypt.',
       ),
     ];
   }

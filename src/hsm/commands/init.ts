@@ -27,7 +27,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate hsm init --label prod-seal',
-      text: 'initialise the first unused HSM token; asks for both PINs',
+      text: 'initialise the first unused HSM token; asks for the user and security officer PINs',
     },
     {
       command: 'quorate hsm init --slot 3 --label prod-seal --so-pin-file so.pin --pin-file user.pin',
@@ -63,7 +63,7 @@ export const command = defineCommand({
       );
       context.output.result({ label: made.label, serial: made.serial, slot: made.slot.toString() }, () => [
         `${context.output.paint.good('ok')}    token "${made.label}"   serial ${replaceControlCharacters(made.serial)}   slot ${formatSlotId(made.slot)}`,
-        'Keep both PINs, in different places.',
+        "Store the user PIN and the security officer's PIN in different places.",
         "Only the security officer's PIN can unlock a locked user PIN.",
         `Next: quorate hsm keygen --token ${quoteShellWord(made.label)} --label NAME`,
       ]);
@@ -168,8 +168,8 @@ async function prepareToken(
     });
   }
   if (token.flags.soPinFinalTry) {
-    throw new QuorateError('pin-last-try', `one more wrong PIN locks the security officer of token "${token.label}"`, {
-      hint: "quorate does not use the last attempt. Use the vendor's tool once you are sure of the PIN.",
+    throw new QuorateError('pin-last-try', `one more wrong attempt locks the security officer's PIN of token "${token.label}"`, {
+      hint: "quorate will not risk the last PIN attempt. Use the vendor's tool once you are sure of the PIN.",
     });
   }
   const count = await library.withSession(token, {}, (session) => session.countObjects());

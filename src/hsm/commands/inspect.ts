@@ -37,7 +37,7 @@ function head({ label, model, serial, slot }: HsmToken): string {
 }
 
 function keyLines(keys: readonly EvaluatedHsmKey[], paint: TextColours): string[] {
-  if (keys.length === 0) return ['The token has no keys. Create one with quorate hsm keygen.'];
+  if (keys.length === 0) return ['The HSM token has no keys. Create one with quorate hsm keygen.'];
   const answer = (is: boolean | undefined, good: boolean): string => {
     const word = is === undefined ? 'unknown' : is ? 'yes' : 'no';
     return is === good ? word : paint.bad(word === 'unknown' ? word : word.toUpperCase());

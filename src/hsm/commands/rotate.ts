@@ -33,7 +33,7 @@ export const command = defineCommand({
     snapshot: {
       value: 'FILE',
       repeat: true,
-      description: 'show which HSM keys a Raft snapshot needs; exit 5 if they differ from CONFIG',
+      description: "show which HSM keys a Raft snapshot needs; exit 5 if they are not the seal's keys",
     },
     credentials: { value: 'DIR', description: 'folder with the systemd credentials of the running server' },
   },
@@ -176,7 +176,7 @@ async function verifySnapshots(
       ? paint.good('The configured keys are in use, and no others are needed.')
       : only
         ? paint.bad(
-            "No other keys are needed, but some HSM tokens cannot help decrypt the server's stored keys. The server re-encrypts them when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.",
+            "No other keys are needed, but the server's stored keys were encrypted without some of the HSM tokens. The server re-encrypts them when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.",
           )
         : paint.bad('Do not destroy any old key: a snapshot needs it, or could not be checked.'),
   ]);

@@ -177,14 +177,14 @@ export function validateSealSettings(
     readWhole(common.get(key), key, { least, most, otherwise }, faults);
   const count = tokens.length;
   if (count > 1 && (common.get('threshold') ?? '') === '')
-    faults.push({ message: 'threshold is missing: how many of the tokens it takes to decrypt' });
+    faults.push({ message: 'threshold is missing: set it to the number of HSM tokens required to decrypt' });
   const threshold = whole('threshold', 1, count, 1);
   const encryptMin = whole('encrypt_min', threshold, count, count);
   const timeout = whole('timeout', 1, 300, DEFAULT_TIMEOUT_SECONDS);
   const names = tokens.map(({ name }) => name);
   for (const name of new Set(names.filter((one, index) => names.indexOf(one) !== index))) {
     faults.push({
-      message: `two tokens are called ${JSON.stringify(name)}; identify them by serial instead of token_label`,
+      message: `two HSM tokens are named ${JSON.stringify(name)}; identify them by serial instead of token_label`,
     });
   }
   if (faults.length > 0) {
@@ -220,13 +220,13 @@ function severalTokens(
   faults: SettingProblem[],
 ): [number, ReadonlyMap<string, string>][] {
   const numbers = [...numbered.keys()].sort((a, b) => a - b);
-  if (numbers.length > MAX_TOKENS) faults.push({ message: `at most ${MAX_TOKENS} tokens` });
+  if (numbers.length > MAX_TOKENS) faults.push({ message: `a seal can have at most ${MAX_TOKENS} HSM tokens` });
   if (numbers.some((number, index) => number !== index + 1)) {
-    faults.push({ message: `tokens have to be numbered from 1 without gaps, but are ${numbers.join(', ')}` });
+    faults.push({ message: `HSM tokens must be numbered from 1 without gaps, but the numbers are ${numbers.join(', ')}` });
   }
   for (const key of common.keys()) {
     if (isTokenKey(key) && !COMMON.has(key))
-      faults.push({ message: `${key} has to be set for each token: token1_${key}` });
+      faults.push({ message: `${key} must be set for each HSM token, as in token1_${key}` });
   }
   const shared = [...common].filter(([key]) => COMMON.has(key));
   return numbers.map((number) => [number, new Map([...shared, ...(numbered.get(number) ?? [])])]);
@@ -249,18 +249,18 @@ function readToken(
     faults.push({ message: `${prefix}${key} ${what}`, ...(canBeSupplied && { missingSetting }) });
   };
   const lib = text('lib');
-  if (lib === undefined) fault('lib', 'is missing: the path of the PKCS#11 library', 'lib');
+  if (lib === undefined) fault('lib', 'is missing: set it to the path of the PKCS#11 library', 'lib');
   else if (!isAbsolute(lib)) fault('lib', 'is not an absolute path');
   const [label, serial, slotText] = [text('token_label'), text('serial'), text('slot')];
   const slot = slotText === undefined ? undefined : parseSlot(slotText);
   if (slotText !== undefined && slot === undefined) fault('slot', 'is not a number');
   if (label === undefined && serial === undefined && slotText === undefined) {
-    fault('token_label', 'is missing (or slot, or serial): which token', 'token_label');
+    fault('token_label', 'is missing: set it, slot or serial to select the HSM token', 'token_label');
   }
   const keyLabel = text('key_label');
   const keyId = text('key_id')?.replace(/^0x/i, '').toLowerCase();
   if (keyLabel === undefined && keyId === undefined)
-    fault('key_label', 'is missing (or key_id): which key', 'key_label');
+    fault('key_label', 'is missing: set it or key_id to select the HSM key', 'key_label');
   if (keyId !== undefined && !/^([0-9a-f]{2})+$/.test(keyId)) fault('key_id', 'is not hexadecimal');
   const mechanismText = text('mechanism');
   const mechanism = mechanismText === undefined ? undefined : parseMechanism(mechanismText);
@@ -272,7 +272,7 @@ function readToken(
   if (oaepHash === undefined) fault('rsa_oaep_hash', `is not one of ${OAEP_HASHES.join(', ')}`);
   const flag = (key: TokenKey): boolean =>
     readFlag(text(key), () => {
-      fault(key, 'is neither true nor false');
+      fault(key, 'must be true or false');
     });
   return {
     name: label ?? (serial === undefined ? `slot ${slotText ?? '?'}` : `serial ${serial}`),
@@ -298,7 +298,7 @@ function readPinSource(
 ): PinSource {
   const [pin, file, variable] = [text('pin'), text('pin_file'), text('pin_env')];
   const given = [pin, file, variable].filter((one) => one !== undefined).length;
-  if (given === 0) fault('pin_file', 'is missing (or pin_env, or pin): where the PIN is', 'pin');
+  if (given === 0) fault('pin_file', 'is missing: set it, pin_env or pin to supply the HSM PIN', 'pin');
   if (given > 1) fault('pin_file', 'cannot be combined with pin_env or pin');
   // OpenBao's own seal reads these two forms of `pin`.
   const path = file ?? (pin?.startsWith('file://') === true ? pin.slice('file://'.length) : undefined);
@@ -307,7 +307,7 @@ function readPinSource(
     const folder = env['CREDENTIALS_DIRECTORY'];
     const credential = /^\$\{?CREDENTIALS_DIRECTORY\}?\/(.+)$/.exec(path)?.[1];
     if (credential !== undefined && folder === undefined) {
-      fault('pin_file', 'is a systemd credential, but the server has none (CREDENTIALS_DIRECTORY)');
+      fault('pin_file', 'refers to a systemd credential, but CREDENTIALS_DIRECTORY is not set for the server');
     }
     const resolved = credential === undefined ? path : join(folder ?? '/', credential);
     if (!isAbsolute(resolved)) fault('pin_file', 'is not an absolute path');
@@ -332,6 +332,6 @@ function readWhole(
   if (text === undefined || text === '') return otherwise;
   const value = Number(text);
   if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  faults.push({ message: `${key} is not a whole number from ${least} to ${most}` });
+  faults.push({ message: `${key} must be a whole number from ${least} to ${most}` });
   return otherwise;
 }

@@ -115,7 +115,7 @@ async function runSelfTest(path: string, node: string): Promise<void> {
   if (verdict === ADDON_CHECK_RESULTS.loaded) return;
   if (verdict === ADDON_CHECK_RESULTS.refused) {
     throw new QuorateError('program-failed', `${node} cannot load the plugin's PKCS#11 addon`, {
-      hint: 'The addon was built for another processor or C library. Build it on this machine: in a checkout, run sh bin/setup --package.',
+      hint: "The plugin's PKCS#11 addon was built for another processor or C library. Build it on this machine: in a source checkout, run sh bin/setup --package.",
     });
   }
   throw new QuorateError('program-failed', `the plugin does not run with ${node}`, {
@@ -139,7 +139,7 @@ export function renderPluginStanza({ path, sha256 }: Pick<InstalledPlugin, 'path
 async function buildPluginFile(node: string): Promise<Buffer> {
   const template = await readFile(TEMPLATE).catch(() => {
     throw new QuorateError('program-missing', 'this installation has no KMS plugin', {
-      hint: 'Build it in a checkout with sh bin/setup --package, which needs a C++ compiler.',
+      hint: "Build the plugin in a checkout of quorate's source with sh bin/setup --package, which needs a C++ compiler.",
     });
   });
   // The mark is in the second line only; what follows is the program, byte for byte.
@@ -181,7 +181,7 @@ async function checkedFolder(folder: string): Promise<string> {
   const info = await stat(path).catch(() => undefined);
   if (info?.isDirectory() !== true) {
     throw new QuorateError('file-missing', `the folder ${folder} does not exist`, {
-      hint: "Create it, owned by root, with mode 755. It is the server's plugin_directory.",
+      hint: "Create the folder, owned by root, with mode 755. It is the server's plugin_directory.",
     });
   }
   if ((info.mode & OTHERS_WRITE) !== 0) {

@@ -33,7 +33,7 @@ export function validateHsmPin(held: Secret, source: string): Secret {
       const why = pin.length === 0 ? 'contains no PIN' : findPinProblem(pin);
       if (why === undefined) return new Secret(pin);
       throw new QuorateError('pin-unusable', `${source} ${why}`, {
-        hint: 'Nothing was sent to the token. A PIN is one line of text: printf %s PIN > FILE creates such a file.',
+        hint: 'Nothing was sent to the HSM token. A PIN must be one line of text. To create a PIN file: printf %s PIN > FILE',
       });
     });
   } finally {
@@ -49,11 +49,11 @@ function withoutLineEnd(bytes: Uint8Array): number {
 function findPinProblem(pin: Uint8Array): string | undefined {
   // U+FFFD stands for what was not UTF-8 where only its text is to be had, as in the environment.
   if (!isUtf8(pin) || Buffer.from(pin.buffer, pin.byteOffset, pin.length).includes('\ufffd')) {
-    return 'is not valid UTF-8, so the token would get another PIN';
+    return 'is not valid UTF-8, so the HSM token would receive a different PIN';
   }
   const isControl = (byte: number, at: number): boolean =>
     byte < 0x20 || byte === 0x7f || (byte < 0xa0 && pin[at - 1] === 0xc2);
-  return pin.some(isControl) ? 'contains a second line or another control character, which no PIN has' : undefined;
+  return pin.some(isControl) ? 'contains a second line or a control character, which is not allowed in a PIN' : undefined;
 }
 
 function fromSource(source: PinSource, env: Environment): Secret {
@@ -85,23 +85,23 @@ function readFile(path: string, env: Environment): Secret {
     // A FIFO that nobody writes to must not hang the token.
     file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const stat = fstatSync(file);
-    if (!stat.isFile()) throw new QuorateError('file-invalid', `${path}, which should contain the PIN, is not a file`);
+    if (!stat.isFile()) throw new QuorateError('file-invalid', `the PIN file ${path} is not a regular file`);
     if ((stat.mode & OTHERS) !== 0 && !isSystemdCredential(path, env)) {
       const mode = (stat.mode & 0o777).toString(8);
       throw new QuorateError(
         'file-mode',
-        `${path}, which contains the PIN, can be read by other users (mode ${mode}): chmod 600`,
+        `the PIN file ${path} can be read by other users (mode ${mode}): run chmod 600`,
       );
     }
     const length = readSync(file, buffer, 0, buffer.length, 0);
-    if (length > MAX_PIN_BYTES) throw new QuorateError('file-invalid', `${path} is too long for a PIN`);
+    if (length > MAX_PIN_BYTES) throw new QuorateError('file-invalid', `the PIN file ${path} is larger than ${MAX_PIN_BYTES} bytes`);
     return new Secret(buffer.subarray(0, length));
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     const code = (error as NodeJS.ErrnoException).code ?? 'unknown error';
     if (code === 'ENOENT')
-      throw new QuorateError('file-missing', `${path}, which should contain the PIN, does not exist`);
-    throw new QuorateError('file-invalid', `${path}, which should contain the PIN, cannot be read (${code})`);
+      throw new QuorateError('file-missing', `the PIN file ${path} does not exist`);
+    throw new QuorateError('file-invalid', `the PIN file ${path} cannot be read (${code})`);
   } finally {
     buffer.fill(0);
     if (file !== undefined) closeSync(file);

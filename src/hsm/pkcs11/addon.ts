@@ -23,6 +23,6 @@ export function loadPkcs11js(): Pkcs11js {
     }
   }
   throw new QuorateError('program-missing', 'the PKCS#11 addon, which quorate needs for an HSM, cannot be loaded', {
-    hint: `In a checkout, sh bin/setup --hsm compiles it. quorate's package contains it only for the system that built the package. On others (this is ${PLATFORM}), install Python 3, make, g++ and the headers of Node.js, and run npm install pkcs11js next to quorate.`,
+    hint: `In a source checkout, compile the addon with sh bin/setup --hsm. quorate's package contains it only for the platform that built the package. On other platforms (this is ${PLATFORM}), install Python 3, make, g++ and the headers of Node.js, and run npm install pkcs11js next to quorate.`,
   });
 }

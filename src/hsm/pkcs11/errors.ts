@@ -39,7 +39,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     named('PIN_INCORRECT PIN_INVALID PIN_LEN_RANGE'),
     {
       code: 'pin-wrong',
-      words: 'the token refused the PIN',
+      words: 'the HSM token refused the PIN',
       hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
     },
   ],
@@ -48,7 +48,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     {
       code: 'pin-locked',
       words: 'the PIN is locked after too many wrong attempts',
-      hint: "Only the token's security officer can set a new one. The keys are not lost.",
+      hint: "Ask the HSM token's security officer to set a new PIN. The keys are not lost.",
     },
   ],
   [
@@ -56,23 +56,23 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     named('USER_PIN_NOT_INITIALIZED'),
     {
       code: 'hsm-token-uninitialised',
-      words: 'the token has no PIN yet',
-      hint: "Set one with the vendor's tool, or with quorate hsm init if the token is still empty.",
+      words: 'the HSM token has no user PIN yet',
+      hint: "Set a new user PIN with the vendor's tool, or with quorate hsm init if the HSM token is still empty.",
     },
   ],
   [
     named('PIN_EXPIRED PIN_TOO_WEAK'),
     {
       code: 'pin-unusable',
-      words: 'the token requires another PIN',
-      hint: "Set one with the vendor's tool, or with quorate hsm init if the token is still empty.",
+      words: "the HSM token's PIN has expired or is too weak",
+      hint: "Set a new user PIN with the vendor's tool, or with quorate hsm init if the HSM token is still empty.",
     },
   ],
   [
     named('TOKEN_NOT_PRESENT DEVICE_REMOVED SLOT_ID_INVALID TOKEN_NOT_RECOGNIZED'),
     {
       code: 'hsm-token-missing',
-      words: 'the token is not available',
+      words: 'the HSM token is not available',
       hint: 'Check that the HSM is connected, powered on and reachable. quorate hsm tokens lists the available tokens.',
     },
   ],
@@ -80,21 +80,21 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     named(
       'SESSION_HANDLE_INVALID SESSION_CLOSED CRYPTOKI_NOT_INITIALIZED OBJECT_HANDLE_INVALID KEY_HANDLE_INVALID USER_NOT_LOGGED_IN OPERATION_ACTIVE OPERATION_NOT_INITIALIZED OPERATION_CANCEL_FAILED',
     ),
-    { code: 'hsm-session-lost', words: 'the session with the token has ended', hint: 'Run the command again.' },
+    { code: 'hsm-session-lost', words: 'the session with the HSM token is no longer valid', hint: 'Run the command again.' },
   ],
   [
     named('MECHANISM_INVALID MECHANISM_PARAM_INVALID FUNCTION_NOT_SUPPORTED'),
     {
       code: 'hsm-mechanism-missing',
-      words: 'the token does not support this mechanism, or not with these parameters',
-      hint: 'quorate hsm tokens --mechanisms lists what it supports; some tokens support less in FIPS mode.',
+      words: 'the HSM token does not support this PKCS#11 mechanism or its parameters',
+      hint: 'Run quorate hsm tokens --mechanisms to list the supported mechanisms; some HSMs support fewer in FIPS mode.',
     },
   ],
   [
     named('KEY_FUNCTION_NOT_PERMITTED KEY_TYPE_INCONSISTENT KEY_SIZE_RANGE ACTION_PROHIBITED'),
     {
       code: 'hsm-key-unfit',
-      words: 'the key is not allowed to do this',
+      words: "the HSM key's attributes, type or size do not allow this operation",
       hint: "Run quorate hsm inspect to see the key's attributes.",
     },
   ],
@@ -102,16 +102,16 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     named('ENCRYPTED_DATA_INVALID ENCRYPTED_DATA_LEN_RANGE AEAD_DECRYPT_FAILED'),
     {
       code: 'hsm-decryption-failed',
-      words: 'this was not encrypted with this key, or was modified',
+      words: 'the ciphertext was not encrypted with this key, or was modified',
     },
   ],
-  [named('TOKEN_WRITE_PROTECTED SESSION_READ_ONLY'), { code: 'hsm-failed', words: 'the token is write-protected' }],
+  [named('TOKEN_WRITE_PROTECTED SESSION_READ_ONLY'), { code: 'hsm-failed', words: 'the HSM token is write-protected' }],
   [
     named('SESSION_EXISTS SESSION_COUNT TOKEN_RESOURCE_EXCEEDED'),
     {
       code: 'hsm-failed',
-      words: 'other programs have too many sessions with the token',
-      hint: 'Close other sessions (a server that uses the token has some), or wait and try again.',
+      words: 'other programs have too many open sessions with the HSM token',
+      hint: 'Close other PKCS#11 sessions (a running server keeps some open), or wait and try again.',
     },
   ],
 ];
@@ -154,7 +154,7 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
   const meant = name === 'CKR_ARGUMENTS_BAD' && call.endsWith('cryptInit') ? 'CKR_MECHANISM_PARAM_INVALID' : name;
   const known = MEANINGS.find(([names]) => names.includes(meant))?.[1];
   if (call === 'C_Login' && !NOT_THE_PIN.has(name) && !isOfLogin(known?.code)) {
-    return new QuorateError('pin-unclear', `the login failed, perhaps because of a wrong PIN (${name} from ${call})`, {
+    return new QuorateError('pin-unclear', `the HSM login failed, perhaps because of a wrong PIN (${name} from ${call})`, {
       hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
     });
   }
@@ -164,10 +164,10 @@ export function toPkcs11Error(call: string, error: unknown): QuorateError {
   if (call === 'C_Decrypt' && VAGUE.has(name)) {
     return new QuorateError(
       'hsm-decryption-failed',
-      `the token could not decrypt: this was not encrypted with this key, or the token failed (${name} from ${call})`,
+      `the HSM token could not decrypt: the ciphertext was not encrypted with this key, or the token failed (${name} from ${call})`,
     );
   }
-  return new QuorateError('hsm-failed', `the token or its library failed (${name} from ${call})`, {
+  return new QuorateError('hsm-failed', `the HSM token or its PKCS#11 library failed (${name} from ${call})`, {
     hint: "Try again. If it still fails, see the vendor's log.",
   });
 }

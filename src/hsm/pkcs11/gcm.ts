@@ -72,7 +72,7 @@ export class Pkcs11GcmCipher {
     if (appended !== 0 && (appended < GCM_IV_BYTES || appended > MAX_APPENDED_IV_BYTES)) {
       throw new QuorateError(
         'hsm-failed',
-        `the token made ${made.length} bytes of ${plaintext.length}, where AES-GCM makes ${length}`,
+        `the HSM token returned ${made.length} bytes of AES-GCM ciphertext for ${plaintext.length} bytes of plaintext; expected ${length}`,
       );
     }
     // Read only now: the token may have written its own over the one given.
@@ -81,7 +81,7 @@ export class Pkcs11GcmCipher {
     if (used.every((byte) => byte === 0)) {
       throw new QuorateError(
         'hsm-mechanism-missing',
-        'the token neither accepts an IV for AES-GCM nor returns its own',
+        'the HSM token neither accepts an IV for AES-GCM nor returns one that it generated',
       );
     }
     return { iv: used, ciphertext: made.slice(0, length) };

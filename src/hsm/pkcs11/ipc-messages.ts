@@ -68,7 +68,7 @@ export function serialiseError(error: unknown): Extract<Pkcs11HostReply, { error
   if (!(error instanceof QuorateError)) {
     return {
       code: 'bug',
-      message: `the library's process failed (${error instanceof Error ? error.name : 'unknown'})`,
+      message: `the process that runs the PKCS#11 library failed (${error instanceof Error ? error.name : 'unknown'})`,
     };
   }
   const { code, message, hint } = error;

@@ -284,7 +284,7 @@ function assertLabel(label: string): number {
   }
   if (label.endsWith(' ') || /\p{Cc}/u.test(label)) {
     throw new QuorateError('usage', "a token's label cannot end with a space or contain a control character", {
-      hint: 'The token was not changed.',
+      hint: 'The HSM token was not changed.',
     });
   }
   return bytes;

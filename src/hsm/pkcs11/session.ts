@@ -216,7 +216,7 @@ export class Pkcs11Session {
       return this.#encrypt(buildRsaOaepMechanism(this.#pkcs11js, hash), key.handle, plaintext, (key.bits ?? 8192) / 8);
     const modulus = this.modulus(key);
     if (modulus === undefined)
-      throw new QuorateError('hsm-key-unfit', 'the token does not reveal the modulus of the key');
+      throw new QuorateError('hsm-key-unfit', "the HSM token does not return the RSA key's modulus");
     return encryptOaep(createRsaPublicKey(modulus, this.publicExponent(key) ?? RSA_PUBLIC_EXPONENT), plaintext, hash);
   }
 

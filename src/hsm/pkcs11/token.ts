@@ -130,7 +130,7 @@ export function selectHsmToken(tokens: readonly HsmToken[], choice: HsmTokenSele
     });
   }
   if (others.length > 0) {
-    throw new QuorateError('hsm-token-ambiguous', `there are ${fitting.length} tokens, not one: ${what}`, {
+    throw new QuorateError('hsm-token-ambiguous', `more than one ${what} was found (${fitting.length})`, {
       hint: `Choose one by its serial number: ${fitting.map((one) => one.serial).join(', ')}.`,
     });
   }
@@ -140,7 +140,7 @@ export function selectHsmToken(tokens: readonly HsmToken[], choice: HsmTokenSele
 /** What there is in place of the token that is meant. */
 function describeAvailableTokens(tokens: readonly HsmToken[], { label, slot }: HsmTokenSelector): string {
   if (slot !== undefined) {
-    return 'quorate hsm tokens lists the slots. Their numbers can change, unlike labels and serial numbers.';
+    return 'Run quorate hsm tokens to list the slots. Slot numbers can change, unlike labels and serial numbers.';
   }
   const there = tokens.filter(({ flags }) => flags.initialised);
   if (there.length === 0) {
@@ -149,7 +149,7 @@ function describeAvailableTokens(tokens: readonly HsmToken[], { label, slot }: H
   const successor = there.find((one) => one.label === label);
   return successor === undefined
     ? `Available tokens: ${there.map((one) => `"${one.label}"`).join(', ')}.`
-    : `Another token has this label, with the serial number ${successor.serial}: if it is the replacement, use that number.`;
+    : `An HSM token with the serial number ${successor.serial} has this label: if it is the replacement, use that serial number.`;
 }
 
 /** A slot whose token does not say what it is. */

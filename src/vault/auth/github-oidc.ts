@@ -52,7 +52,7 @@ function serviceAddress(text: string): URL {
   const near = url?.hostname === '127.0.0.1' || url?.hostname === '[::1]' || url?.hostname === 'localhost';
   if (url !== null && (url.protocol === 'https:' || (url.protocol === 'http:' && near))) return url;
   throw new QuorateError('environment-hostile', 'ACTIONS_ID_TOKEN_REQUEST_URL is not an https address', {
-    hint: "Use the value that the runner sets. Otherwise the job's OIDC token would be requested in plaintext.",
+    hint: "Use the URL that the GitHub Actions runner sets. Otherwise the job's OIDC token would be requested in plaintext.",
   });
 }
 

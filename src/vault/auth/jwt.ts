@@ -52,7 +52,7 @@ async function readJwt(auth: AuthMethodSettings<'jwt'>, { env, signal }: LoginEn
   const value = env[variable]?.trim() ?? '';
   if (value !== '') return Secret.fromText(value);
   throw new QuorateError('token-missing', `the variable ${variable} is empty or not set: it must contain a JWT`, {
-    hint: 'In GitLab, define it under id_tokens, with aud. Jobs started from a fork do not get one.',
+    hint: 'In GitLab, define the variable under id_tokens, with aud. Jobs started from a fork do not get an ID token.',
   });
 }
 

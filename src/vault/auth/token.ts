@@ -24,7 +24,7 @@ export const loginWithExistingToken: AuthMethodHandler<'token'> = async (peer, _
   const login = mayBeAgent ? await loginWithAutoAuth(peer, options) : undefined;
   if (login !== undefined) return login;
   throw new QuorateError('token-missing', 'no token was found', {
-    hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or configure an auth method under auth in quorate.yaml. An agent needs use_auto_auth_token = true.`,
+    hint: `Log in with ${getVaultCliName()} login, set ${getVaultVariableName('TOKEN')}, or configure an auth method under auth in quorate.yaml. Vault Agent needs use_auto_auth_token = true.`,
   });
 };
 

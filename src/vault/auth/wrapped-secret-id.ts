@@ -71,6 +71,6 @@ function isSecretIdPath(path: string, mount: string): boolean {
 
 function unusableWrappingTokenError(why: string): QuorateError {
   return new QuorateError('login-wrap-opened', `the wrapped secret ID cannot be used: ${why}`, {
-    hint: "Unless it expired or an earlier run unwrapped it, treat it as stolen: destroy the role's secret IDs, search the audit log for sys/wrapping/unwrap, and issue a new one.",
+    hint: "Unless the wrapping token expired or an earlier run unwrapped it, treat the secret ID as stolen: destroy the role's secret IDs, search the audit log for sys/wrapping/unwrap, and issue a new secret ID.",
   });
 }

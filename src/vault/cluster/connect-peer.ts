@@ -203,7 +203,7 @@ function initBody(request: InitRequest): Readonly<Record<string, unknown>> {
 function initError(name: string, reply: VaultResponseWithTiming): QuorateError {
   if (reply.errors.some((line) => line.includes('already initialized'))) {
     return new QuorateError('already-initialised', `${name} is already initialised`, {
-      hint: 'Its key shares were issued when it was initialised. Run quorate status to see its state.',
+      hint: 'The key shares were issued when the server was initialised. Run quorate status to see its state.',
     });
   }
   const said = reply.errors.length === 0 ? '' : `: ${reply.errors.join('; ')}`;

@@ -184,7 +184,7 @@ function assertTlsVerificationEnabled(env: Environment): void {
   if (NO.has(text)) return;
   if (YES.has(text)) {
     throw new QuorateError('environment-hostile', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY turns TLS verification off', {
-      hint: `Unset it, and specify the CA (${getVaultVariableName('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
+      hint: `Unset the variable, and specify the CA (${getVaultVariableName('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
     });
   }
   throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY must be true or false');

@@ -245,7 +245,7 @@ async function create(
       'init-reply-lost',
       `the request to create namespace ${namespace} was sent to ${name}, but no response arrived`,
       {
-        hint: 'If the namespace exists now, its key shares are lost.',
+        hint: 'Check whether the namespace was created. If so, its unseal key shares were in the lost response and cannot be recovered.',
       },
     );
   }

@@ -46,7 +46,7 @@ export function resolveEndpointPath(
   if (path !== undefined) return path;
   const server = `${SERVER_PRODUCT_NAMES[flavour]} ${version}`.trimEnd();
   throw new QuorateError('server-unsupported', `${server} does not support sealable namespaces`, {
-    hint: `They require OpenBao 2.${since} or later. Omit the namespace.`,
+    hint: `Sealable namespaces require OpenBao 2.${since} or later. Omit the namespace.`,
   });
 }
 

@@ -142,7 +142,7 @@ export function parseCertificatePin(text: string): string {
     .replaceAll(':', '')
     .toLowerCase();
   if (!/^[0-9a-f]{64}$/.test(digits)) {
-    throw new QuorateError('usage', "a peer's pin is not a SHA-256 certificate fingerprint", {
+    throw new QuorateError('usage', "a peer's certificate pin is not a SHA-256 fingerprint", {
       hint: 'To get the fingerprint, run: openssl x509 -in peer.pem -noout -fingerprint -sha256',
     });
   }
@@ -240,7 +240,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
       'file-invalid',
       `${clientCertificate} and ${clientKey} are not a matching certificate and key`,
       {
-        hint: 'Both files must be PEM, and the key must not have a passphrase.',
+        hint: 'The client certificate and its key must be PEM files, and the key must not have a passphrase.',
       },
     );
   } finally {

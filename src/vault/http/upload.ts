@@ -33,6 +33,6 @@ function drained(outgoing: ClientRequest): Promise<void> {
 
 function fileChangedError(name: string): QuorateError {
   return new QuorateError('file-invalid', `the file changed size during the upload to ${name}`, {
-    hint: 'The server did not receive a complete file. Find the process that is writing to it.',
+    hint: 'The server did not receive a complete file. Find the process that is writing to the file.',
   });
 }

@@ -65,7 +65,7 @@ export class Kubectl {
       return JSON.parse(output);
     } catch {
       throw new QuorateError('program-failed', `cannot ${action}: kubectl's output is not JSON`, {
-        hint: `Check that this prints JSON only: ${this.formatCommand('get pods --output json')}`,
+        hint: `Check that this command prints only JSON: ${this.formatCommand('get pods --output json')}`,
       });
     }
   }

@@ -101,7 +101,7 @@ function chooseStatefulSet(
   if (others.length > 0) {
     throw refuse(
       `matches pods that are not servers of a StatefulSet: ${others.join(', ')}`,
-      "Exclude the agent injector and the CSI provider: the Helm charts' servers have app.kubernetes.io/name=vault or app.kubernetes.io/name=openbao.",
+      "Exclude the agent injector and the CSI provider from the selector: the Helm charts' servers have app.kubernetes.io/name=vault or app.kubernetes.io/name=openbao.",
     );
   }
   const owners = pods.flatMap((pod) => findOwner(pod, 'StatefulSet') ?? []);
@@ -133,6 +133,6 @@ function parseObject<Schema extends v.GenericSchema>(schema: Schema, value: unkn
   const result = v.safeParse(schema, value);
   if (result.success) return result.output;
   throw new QuorateError('program-failed', 'kubectl printed an object that is not a pod or a StatefulSet', {
-    hint: 'Check that the program named kubectl on PATH is kubectl.',
+    hint: 'Check that the kubectl on PATH is the Kubernetes CLI and not another program.',
   });
 }

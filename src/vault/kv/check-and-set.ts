@@ -69,7 +69,7 @@ export async function updateKvV2Entry(
     // Whatever came of it, a write counts only when it was read back.
     if (tries > 0) await new Promise((resolve) => setTimeout(resolve, Math.random() * 20 * tries));
   }
-  throw new QuorateError('outcome-unknown', `${dataPath(place)} could not be written and read back`, {
+  throw new QuorateError('outcome-unknown', `could not confirm the write to ${dataPath(place)} by reading it back`, {
     hint: 'Repeated check-and-set conflicts, or the server is not responding. Try again: a completed write is not repeated.',
   });
 }
@@ -120,7 +120,7 @@ function dataPath({ mount, path }: KvV2Location): string {
 
 function missingKvMountError({ mount, hint }: KvV2Location): QuorateError {
   return new QuorateError('server-unsupported', `no KV version 2 secrets engine is mounted at ${mount}/`, {
-    hint: hint ?? `Enable it: POST sys/mounts/${mount} with {"type": "kv", "options": {"version": "2"}}.`,
+    hint: hint ?? `Enable the KV engine: POST sys/mounts/${mount} with {"type": "kv", "options": {"version": "2"}}.`,
   });
 }
 

@@ -17,15 +17,15 @@ export function findEdgeRefusal(
   { status, errors }: VaultResponse,
 ): QuorateError | undefined {
   const [text] = errors;
-  const refused = `the edge's clients frontend refused ${method} ${path}`;
+  const refused = `the HAProxy frontend "clients" refused ${method} ${path}`;
   if (status === 403 && text === EDGE_ERROR_TEXTS.unlistedPath) {
     return new QuorateError('edge-refused', `${refused}: the path is not on its allowlist`, {
-      hint: 'Add the path to clients.paths of the edge in quorate.yaml (for an auth method: limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
+      hint: 'In quorate.yaml, add the path to clients.paths under edge (for an auth method: limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
     });
   }
   if (status === 400 && text === EDGE_ERROR_TEXTS.ambiguousPath) {
     return new QuorateError('edge-refused', `${refused}: the path is ambiguous`, {
-      hint: "Use a name without a backslash, or connect to the active node's HAProxy frontend.",
+      hint: "Use a path without a backslash, or connect to the active node's HAProxy frontend.",
     });
   }
   return undefined;

@@ -74,7 +74,7 @@ const CONCURRENT_CHANGE_HINT =
 
 function chooseWriteHint(path: string): string | undefined {
   if (path.includes('/config/')) {
-    return 'Check that the server can reach the database with the address, TLS mode and password in the setup file. For a private CA, the server needs its certificate too: ca-on-server for PostgreSQL, ca for others.';
+    return 'Check that the server can reach the database with the address, TLS mode and password in the setup file. If the database uses a private CA, set ca-on-server (PostgreSQL) or ca (other databases) to its certificate.';
   }
   return path.startsWith('auth/') && path.endsWith('/config')
     ? 'Check that the server can reach the JWT issuer. If it cannot, put the keys in the setup file: public-keys: FILE.'

@@ -64,7 +64,7 @@ const jwt = {
     v.record(text, v.union([text, v.pipe(v.array(text), v.minLength(1))])),
     v.check(
       (claims) => bindsProjectClaim(claims),
-      'bind a JWT claim that identifies your project, such as repository, project_path or sub: jobs of any project can match the other claims',
+      'bind a JWT claim that identifies your project, such as repository, project_path or sub: otherwise CI jobs of any project could log in',
     ),
   ),
 };
@@ -120,7 +120,7 @@ export function createAuthRoleSchema<const E extends v.ObjectEntries>(own: E, ke
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority === undefined || (dns === undefined && common === undefined);
-      }, 'omit dns-names and common-names when authority is set: certificates are then issued for the role'),
+      }, 'omit dns-names and common-names when authority is set: that PKI engine issues certificates specifically for this role'),
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority !== undefined || dns !== undefined || common !== undefined;

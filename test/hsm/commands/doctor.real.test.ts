@@ -213,7 +213,7 @@ it("tries another maker's plugin, whose settings it does not know", async () => 
 it('tries a wrong PIN once, and starts no plugin with it', async () => {
   const [status, faults] = await doctor('one.hcl', (text) => text.replace('user.pin', 'wrong.pin'));
   expect(status).toBe(5);
-  expect(faults.join('\n')).toMatch(/token "one": the token refused the PIN \(CKR_PIN_INCORRECT from C_Login\)/);
+  expect(faults.join('\n')).toMatch(/token "one": the HSM token refused the PIN \(CKR_PIN_INCORRECT from C_Login\)/);
   expect(faults.join('\n')).not.toContain('round trip');
 });
 

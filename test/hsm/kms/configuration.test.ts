@@ -62,7 +62,7 @@ describe('the stanza of one token', () => {
       kind: 'file',
       path: '/run/credentials/bao/pin',
     });
-    expect(faults({ ...ONE, pin: '', pin_file: '$CREDENTIALS_DIRECTORY/pin' })).toMatch(/the server has none/);
+    expect(faults({ ...ONE, pin: '', pin_file: '$CREDENTIALS_DIRECTORY/pin' })).toMatch(/CREDENTIALS_DIRECTORY is not set for the server/);
     expect(faults({ ...ONE, pin_file: '/run/pin' })).toMatch(/cannot be combined with pin_env or pin/);
   });
 
@@ -119,11 +119,11 @@ describe('the stanza of several tokens', () => {
     expect(faults({ ...several, threshold: '' })).toMatch(/threshold is missing/);
     const { threshold: _, ...without } = several;
     expect(faults(without)).toMatch(/threshold is missing/);
-    expect(faults({ ...several, threshold: '4' })).toMatch(/threshold is not a whole number from 1 to 3/);
-    expect(faults({ ...several, encrypt_min: '1' })).toMatch(/encrypt_min is not a whole number from 2 to 3/);
-    expect(faults({ ...several, token5_pin: '5' })).toMatch(/without gaps, but are 1, 2, 3, 5/);
-    expect(faults({ ...several, token2_token_label: 'a' })).toMatch(/two tokens are called "a"/);
-    expect(faults({ ...several, pin: '1' })).toMatch(/pin has to be set for each token: token1_pin/);
+    expect(faults({ ...several, threshold: '4' })).toMatch(/threshold must be a whole number from 1 to 3/);
+    expect(faults({ ...several, encrypt_min: '1' })).toMatch(/encrypt_min must be a whole number from 2 to 3/);
+    expect(faults({ ...several, token5_pin: '5' })).toMatch(/without gaps, but the numbers are 1, 2, 3, 5/);
+    expect(faults({ ...several, token2_token_label: 'a' })).toMatch(/two HSM tokens are named "a"/);
+    expect(faults({ ...several, pin: '1' })).toMatch(/pin must be set for each HSM token, as in token1_pin/);
   });
 
   it('has a key id that differs by threshold, tokens and keys', () => {

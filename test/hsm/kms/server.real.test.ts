@@ -108,14 +108,14 @@ describe('a server whose seal is one token', () => {
     await cluster.start(0);
     await waitForLog(
       cluster,
-      '[WARN]  kms.quorate-kms: token hsm-a/seal does not respond: the token refused the PIN (CKR_PIN_INCORRECT from C_Login)',
+      '[WARN]  kms.quorate-kms: token hsm-a/seal does not respond: the HSM token refused the PIN (CKR_PIN_INCORRECT from C_Login)',
       from,
     );
     expect(await hsm.flags('hsm-a')).toContain('PIN count low');
     // A right one takes the flag away; had the plugin tried again, it would be back.
     await hsm.tool('--token-label', 'hsm-a', '--login', '--pin', token(0).pin, '--list-objects');
     const again =
-      'the token refused the PIN (CKR_PIN_INCORRECT from C_Login); quorate-kms will not try this PIN again)';
+      'the HSM token refused the PIN (CKR_PIN_INCORRECT from C_Login); quorate-kms will not try this PIN again)';
     await waitForLog(cluster, `decryption needs the token (hsm-a/seal: ${again}`, from);
     await waitForLog(cluster, again, (await logOf(cluster)).length);
     expect(await hsm.flags('hsm-a')).not.toContain('PIN count low');
@@ -169,7 +169,7 @@ describe('a server whose seal is one token', () => {
       return String((error as { hint?: string }).hint);
     };
     expect(await fault({ lib: 'softhsm.so', token_label: 'hsm-a', key_lable: 'seal' })).toContain(
-      'seal configuration: unknown key "key_lable"; lib is not an absolute path; key_label is missing (or key_id): which key; pin_file is missing (or pin_env, or pin): where the PIN is',
+      'seal configuration: unknown key "key_lable"; lib is not an absolute path; key_label is missing: set it or key_id to select the HSM key; pin_file is missing: set it, pin_env or pin to supply the HSM PIN',
     );
     expect(await fault(oneToken(token(0), { lib: '/nowhere/lib.so' }))).toContain(
       '/nowhere/lib.so: there is no such file',

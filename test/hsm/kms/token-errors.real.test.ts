@@ -89,7 +89,7 @@ describe('a seal whose key is not what it should be', () => {
     await hsm.addKey(token(), 'rsa:2048', 'pair', '15', '--sensitive');
     const onToken = { disable_software_encryption: 'true' };
     const unsupported = (call: string): string =>
-      `the token does not support this mechanism, or not with these parameters (CKR_ARGUMENTS_BAD from ${call})`;
+      `the HSM token does not support this PKCS#11 mechanism or its parameters (CKR_ARGUMENTS_BAD from ${call})`;
     expect(await key('pair', { rsa_oaep_hash: 'sha512' })).toBe(why('hsm-a/pair', unsupported('C_DecryptInit')));
     expect(await key('pair', { rsa_oaep_hash: 'sha512', ...onToken })).toBe(
       why('hsm-a/pair', unsupported('C_EncryptInit')),
@@ -138,13 +138,13 @@ describe('a seal that cannot log in', () => {
     await chmod(join(folder, 'open'), 0o644);
     const { pin: _pin, ...stanza } = oneToken(token()) as Record<string, string>;
     const faults: readonly (readonly [name: string, says: string])[] = [
-      ['none', 'PATH, which should contain the PIN, does not exist'],
+      ['none', 'the PIN file PATH does not exist'],
       ['empty', 'PATH contains no PIN'],
-      ['long', 'PATH is too long for a PIN'],
-      ['lines', 'PATH contains a second line or another control character, which no PIN has'],
-      ['latin', 'PATH is not valid UTF-8, so the token would get another PIN'],
-      ['', 'PATH, which should contain the PIN, is not a file'],
-      ['empty/pin', 'PATH, which should contain the PIN, cannot be read (ENOTDIR)'],
+      ['long', 'the PIN file PATH is larger than 1024 bytes'],
+      ['lines', 'PATH contains a second line or a control character, which is not allowed in a PIN'],
+      ['latin', 'PATH is not valid UTF-8, so the HSM token would receive a different PIN'],
+      ['', 'the PIN file PATH is not a regular file'],
+      ['empty/pin', 'the PIN file PATH cannot be read (ENOTDIR)'],
     ];
     for (const [name, says] of faults) {
       const path = join(folder, name);

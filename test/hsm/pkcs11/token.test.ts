@@ -10,7 +10,7 @@ describe('the choice of a token', () => {
     expect(() => selectHsmToken(there, { label: 'hsm-b', serial: 'b1' })).toThrow(
       expect.objectContaining({
         code: 'hsm-token-missing',
-        hint: 'Another token has this label, with the serial number b2: if it is the replacement, use that number.',
+        hint: 'An HSM token with the serial number b2 has this label: if it is the replacement, use that serial number.',
       }) as Error,
     );
   });
