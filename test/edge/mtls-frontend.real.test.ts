@@ -132,7 +132,7 @@ describe('the frontend for programs, at layer 7', () => {
       const ended = await run('exec', ...source, '--', 'true');
       const said = ended.stderr.replaceAll(/\s+/g, ' ');
       expect([ended.status, errorCode(ended)], said).toEqual([125, 'edge-refused']);
-      expect(said).toMatch(/clients frontend refused .* not on its allowlist .* clients\.paths/);
+      expect(said).toMatch(/frontend "clients" refused .* not on its allowlist .* clients\.paths/);
       expect(said).not.toContain('token_bound_cidrs');
     }
     const due = await run('secrets', 'due', 'store');

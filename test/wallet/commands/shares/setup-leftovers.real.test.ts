@@ -141,7 +141,7 @@ describe('the leftovers of shares setup', () => {
     await shared().describe({ clusters: { north: { auth: { method: 'token-file', file: 'reader.token' } } } });
     const { status, stderr } = await setup('--check');
     expect(status, stderr).toBe(0);
-    expect(stderr).toContain('on the cluster of north that are no longer in the file were not checked');
+    expect(stderr).toContain('on the cluster of north that are no longer in the setup file were not checked');
   });
 
   itOn('openbao')('are searched for in the namespace of each node', async () => {
