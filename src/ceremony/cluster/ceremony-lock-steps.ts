@@ -126,7 +126,7 @@ export async function acquireAndRecordLock(run: CeremonyContext): Promise<void> 
         event: 'exception',
         expected: 'a free ceremony lock',
         happened: `it was held by ${describeLockHolder(from)}`,
-        decision: 'took over the lock after verifying that every peer is idle',
+        decision: 'took over the lock after verifying that no peer has a key operation in progress',
         by: claim.who,
       });
     }
@@ -163,7 +163,7 @@ export async function releaseAndRecordLock(
     return undefined;
   });
   if (freed === undefined)
-    await run.record({ event: 'note', text: 'there is no ceremony lock to release (overridden with --accept)' });
+    await run.record({ event: 'note', text: 'there is no ceremony lock to release: the lock check was overridden with --accept' });
   else await run.record({ event: 'lock', state: freed || isRepeat ? 'released' : 'lost' });
 }
 
@@ -212,7 +212,7 @@ export async function offerLockTakeover(run: CeremonyContext): Promise<string | 
   const state = await withLeaderRetry(run, (session) => readCeremonyLock(session, { signal: run.signal }));
   if (state.kind !== 'held') return undefined;
   if (await cleanUpKilledCeremony(run, state.holder))
-    return 'the ceremony that holds the lock was killed on this machine';
+    return 'the process of the ceremony that holds the lock was killed on this machine';
   return (await confirmAbandoned(run, state.holder)) ? 'confirmed at the terminal' : undefined;
 }
 
@@ -222,7 +222,7 @@ async function cleanUpKilledCeremony(run: CeremonyContext, holder: CeremonyLockH
   if (left === undefined) return false;
   await cancelRecordedKeyOperations(run, left);
   run.people.say(
-    `The ceremony ${holder.ceremony} was killed on this machine. Taking over its lock; you can resume it after this ceremony.`,
+    `The process of the ceremony ${holder.ceremony} was killed on this machine. Taking over its lock; you can resume it after this ceremony.`,
   );
   return true;
 }

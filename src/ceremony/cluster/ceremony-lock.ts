@@ -152,7 +152,7 @@ export async function checkCeremonyLock(session: PeerSession): Promise<Preflight
     return failedCheck(
       'lock',
       `the token is not permitted to read the ceremony lock at ${ENTRY}`,
-      `Grant create, read and update on ${ENTRY} in its policy.`,
+      `Grant create, read and update on ${ENTRY} in the token's policy.`,
     );
   }
   switch (state.kind) {
@@ -163,7 +163,7 @@ export async function checkCeremonyLock(session: PeerSession): Promise<Preflight
         'lock',
         `another ceremony holds the lock: ${describeLockHolder(state.holder)}`,
         'Resume that ceremony, or wait until it finishes. If it was abandoned, take over the lock: confirm ' +
-          'at a terminal, or use --accept lock. Every peer must be idle.',
+          'at a terminal, or use --accept lock. No peer may have a key operation in progress.',
       );
     case 'missing':
       return failedCheck(
@@ -181,6 +181,6 @@ export function describeLockHolder({ ceremony, kind, who, nonce }: CeremonyLockH
 
 function locked(holder: CeremonyLockHolder): QuorateError {
   return new QuorateError('ceremony-locked', `another ceremony holds the lock: ${describeLockHolder(holder)}`, {
-    hint: 'Resume that ceremony, or wait until it finishes. --accept lock takes over the lock if every peer is idle.',
+    hint: 'Resume that ceremony, or wait until it finishes. --accept lock takes over the lock if no peer has a key operation in progress.',
   });
 }

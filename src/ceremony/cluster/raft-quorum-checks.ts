@@ -151,7 +151,7 @@ export async function stepDownActiveNode(
   });
   if (refusing === undefined) return;
   await promptUntilManualStepVerified(run, {
-    say: `The token is not permitted to make ${refusing} step down. With a token that is, run on that peer: ${getVaultCliName()} operator step-down.`,
+    say: `The token is not permitted to make ${refusing} step down. With a token that has that permission, run on that peer: ${getVaultCliName()} operator step-down.`,
     why: async () => ((await isDone()) ? undefined : `${refusing} is still the active node`),
   });
 }

@@ -152,7 +152,7 @@ async function resume(
     if (getOpeningEvent(recorder.lines).script !== sha256(loaded.text)) {
       throw new QuorateError(
         'record-invalid',
-        `${SCRIPT_FILE} differs from the script that this ceremony was started with`,
+        `${SCRIPT_FILE} differs from the ceremony script that this ceremony was started with`,
         {
           hint: 'Restore the approved script.',
         },

@@ -37,7 +37,7 @@ export async function loadCeremonyScript(text: string, file: string): Promise<Lo
   if (faults.length > 0) {
     throw new QuorateError('document-invalid', `${file} is not a valid ceremony script`, {
       faults: faults.map((message) => ({ message })),
-      hint: 'Correct the script; nothing was changed.',
+      hint: 'Correct the ceremony script; nothing was changed.',
     });
   }
   return { kind, script, text };
@@ -74,7 +74,7 @@ export function checkPlaceholderSshKeys(script: BaseCeremonyScript): PreflightFi
         failedCheck(
           'ssh-key',
           `the SSH key fingerprint of ${names.join(', ')} is still the template's placeholder`,
-          'Replace it with the fingerprint from `ssh-keygen -lf` for their public key, or remove `ssh`.',
+          'Replace the placeholder with the fingerprint from `ssh-keygen -lf` for their public key, or remove `ssh`.',
         ),
       ];
 }

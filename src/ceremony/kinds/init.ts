@@ -35,7 +35,7 @@ function validatePgpKeys(script: InitScript): string[] {
   }
   return [
     ...keyless.map((name) => `${name} has no OpenPGP key, so their share would leave the server in plaintext`),
-    ...(script['root-token'] === undefined && script.namespace === undefined ? ['root-token has no OpenPGP key'] : []),
+    ...(script['root-token'] === undefined && script.namespace === undefined ? ['root-token in the ceremony script has no OpenPGP key to encrypt the initial root token to'] : []),
   ];
 }
 
@@ -45,8 +45,8 @@ function checkBreakGlassAccess(script: InitScript): PreflightFinding[] {
   return [
     failedCheck(
       'way-back',
-      'the script has no ceremony-login, so the ceremony would stop before revoking the root token',
-      'Generate a script that has one with `quorate ceremony new init`.',
+      'the ceremony script has no ceremony-login (the credentials for later ceremonies), so the ceremony would stop before revoking the root token',
+      'Generate a ceremony script that has a ceremony-login with `quorate ceremony new init`.',
     ),
   ];
 }
@@ -78,7 +78,7 @@ function checkAuditDevice(script: InitScript, surveys: readonly PeerStatus[]): P
   return [
     failedCheck(
       'audit',
-      'the script enables no audit device, and HashiCorp Vault has none by default',
+      'the ceremony script enables no audit device, and HashiCorp Vault has none by default',
       'Add to first-writes: { path: sys/audit/file, data: { type: file, options: { file_path: /var/log/vault/audit.log } } }',
     ),
   ];

@@ -88,8 +88,8 @@ export const migrateSealCeremony: CeremonyKind<MigrateSealScript> = {
           : [
               failedCheck(
                 'seal-type',
-                `${peer.name} has the seal type ${seal.type}, but the script has from: ${script.from}`,
-                'If a ceremony has already begun this migration, resume it. Otherwise correct the script.',
+                `${peer.name} has the seal type ${seal.type}, but the ceremony script has from: ${script.from}`,
+                'If a ceremony has already begun this migration, resume it. Otherwise correct the ceremony script.',
               ),
             ],
       ),

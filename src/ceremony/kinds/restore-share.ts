@@ -32,9 +32,9 @@ export const restoreShareCeremony: CeremonyKind<RestoreShareScript> = {
     ...validateParticipants(script),
     ...(script.namespace === undefined
       ? []
-      : ["namespace: not supported here; the node's namespace is set in quorate.yaml"]),
+      : ["namespace: not supported here; the MPC node's namespace is set in quorate.yaml"]),
     ...(script.trial && script['go-back']
-      ? ['trial (only test the backup) and go-back (revert to an earlier epoch) cannot be combined']
+      ? ['trial (only test the backup) and go-back (revert to an earlier key share version) cannot be combined']
       : []),
   ],
   preflight,
@@ -71,21 +71,21 @@ async function preflight(script: RestoreShareScript, run: PreflightContext): Pro
   return [
     passedCheck(
       'manifest',
-      `${header.node} signed this backup of epoch ${header.epoch}, ${made}; its ${BACKUP_SHARES_FILE} is intact`,
+      `${header.node} signed this backup of key share epoch ${header.epoch}, ${made}; its ${BACKUP_SHARES_FILE} is intact`,
     ),
     subject.cluster === script.cluster
       ? passedCheck('cluster', `${script.node} stores its shares in the cluster ${script.cluster}`)
       : failedCheck(
           'cluster',
           `${script.node} does not store its shares in the cluster ${script.cluster}`,
-          "Set cluster in the script to the node's cluster.",
+          "Set cluster in the ceremony script to the cluster that stores the MPC node's key shares.",
         ),
     ...(run.remote !== undefined && signers < threshold
       ? [
           failedCheck(
             'ssh-keys',
             `only ${signers} custodians have an SSH key, which is needed to sign a remote submission`,
-            'Omit --remote, and have the custodians enter their pieces of the backup passphrase on the node.',
+            'Omit --remote, and have the custodians enter their pieces of the backup passphrase on the MPC node.',
           ),
         ]
       : []),
@@ -101,42 +101,42 @@ function epochFindings(
 ): PreflightFinding[] {
   const { epoch } = signed.manifest.header;
   if (isPresent && epoch < committed) {
-    const next = `Revert the other nodes to that epoch too. Then run quorate shares refresh ${script.wallet} on all nodes.`;
-    return [failedCheck('share-lost', `${script.node} has already reverted to its share of epoch ${epoch}`, next)];
+    const next = `Revert the other MPC nodes to the same key share version (epoch). Then run quorate shares refresh ${script.wallet} on all nodes.`;
+    return [failedCheck('share-lost', `${script.node} has already reverted to its key share of epoch ${epoch}`, next)];
   }
   if (isPresent) {
     return [
       failedCheck(
         'share-lost',
-        `${script.node} can read this share, so there is nothing to restore`,
+        `${script.node} can still read the key share that this backup holds, so there is nothing to restore`,
         'To test the backup, use --trial.',
       ),
     ];
   }
   if (script['go-back']) {
     return epoch < committed
-      ? [passedCheck('epoch', `the nodes revert from epoch ${committed} to the shares of epoch ${epoch}`)]
+      ? [passedCheck('epoch', `the MPC nodes revert their key shares from epoch ${committed} to epoch ${epoch}`)]
       : [
           failedCheck(
             'epoch',
-            `the backup's epoch ${epoch} is not earlier than the epoch that the nodes have committed`,
+            `the backup's key share epoch ${epoch} is not earlier than the epoch that the MPC nodes have committed`,
             'Omit --go-back.',
           ),
         ];
   }
   if (epoch < committed) {
-    const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must revert: use --go-back.`;
+    const fix = `Use the backup of key share version (epoch) ${committed}. If there is none, all MPC nodes must revert: use --go-back.`;
     return [
-      failedCheck('epoch', `this backup is from epoch ${epoch}, but the nodes have committed epoch ${committed}`, fix),
+      failedCheck('epoch', `this backup is from key share epoch ${epoch}, but the MPC nodes have committed epoch ${committed}`, fix),
     ];
   }
-  const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every node's store is lost, override this check with --accept.`;
+  const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every MPC node's KV store is lost, override this check with --accept.`;
   return [
     isInStore
-      ? passedCheck('commit-record', `epoch ${epoch} is the last committed one in the node's store`)
+      ? passedCheck('commit-record', `key share epoch ${epoch} is the last committed one in the MPC node's KV store`)
       : failedCheck(
           'commit-record',
-          `the node's store does not record epoch ${epoch} as committed, so a later epoch may exist`,
+          `the MPC node's KV store does not record key share epoch ${epoch} as committed, so a later epoch may exist`,
           fix,
         ),
   ];
@@ -144,7 +144,7 @@ function epochFindings(
 
 /** Collecting, opening and storing are one step, because the pieces and the share exist only in memory. */
 function openStep(script: RestoreShareScript): CeremonyStep {
-  const end = script.trial ? 'checked' : script['go-back'] ? 'staged as the next epoch' : 'stored again';
+  const end = script.trial ? 'checked' : script['go-back'] ? 'staged as the next key share version (epoch)' : 'stored again';
   return {
     id: 'open',
     title: `custodians submit their pieces of the backup passphrase; the share is decrypted and ${end}`,
@@ -173,7 +173,7 @@ function openStep(script: RestoreShareScript): CeremonyStep {
 async function recordOpened(run: CeremonyContext, { signed }: RestoreTarget, salted: Uint8Array): Promise<void> {
   const { header } = signed.manifest;
   const commitment = await verifyShareCommitment(header, stripShareSalt(salted));
-  const finding = `the backup holds the share that ${header.node} staged for epoch ${header.epoch}`;
+  const finding = `the backup holds the key share that the MPC node ${header.node} staged for epoch ${header.epoch}`;
   const facts = { wallet: header.wallet, epoch: header.epoch, manifest: `sha256:${signed.hash}`, commitment };
   await run.record({ event: 'check', code: OPENED, ok: true, finding, facts });
   run.people.say(`  ${finding}`);
@@ -182,14 +182,14 @@ async function recordOpened(run: CeremonyContext, { signed }: RestoreTarget, sal
 function readBackStep(script: RestoreShareScript): CeremonyStep {
   return {
     id: 'read-back',
-    title: 'read the share back from the store, and decrypt it as the node does at boot',
+    title: 'read the key share back from the KV store, and decrypt it as the MPC node does at boot',
     who: 'administrator',
     done: (run) => findRecordedChecks(run.events, READ_BACK).length > 0,
     async run(run) {
       const { isPresent, signed } = await inspect(script, run);
       if (!isPresent) {
         throw new QuorateError('share-undecryptable', `${script.node} cannot read the share that was just stored`, {
-          hint: "Find out what else writes to the node's store, then resume the ceremony.",
+          hint: "Find out what else writes to the MPC node's KV store, then resume the ceremony.",
         });
       }
       const { epoch } = signed.manifest.header;
@@ -197,13 +197,13 @@ function readBackStep(script: RestoreShareScript): CeremonyStep {
         event: 'check',
         code: READ_BACK,
         ok: true,
-        finding: `${script.node} can read its share of epoch ${epoch}`,
+        finding: `${script.node} can read its key share of epoch ${epoch}`,
       });
       const { wallet, node } = script;
       run.people.say(
         script['go-back']
-          ? `  Next, revert every other node to epoch ${epoch} too, with quorate shares revert or quorate shares restore --go-back. ` +
-              `Then run quorate shares refresh ${wallet} on all nodes and as an operator.`
+          ? `  Next, revert every other MPC node to key share version (epoch) ${epoch} too, with quorate shares revert or quorate shares restore --go-back. ` +
+              `Then run quorate shares refresh ${wallet} on every MPC node, and also as an operator.`
           : `  Next, start ${node}, sign a test message, and refresh the shares with the MPC program.`,
       );
     },

@@ -101,14 +101,14 @@ export const rootTokenCeremony: CeremonyKind<RootTokenScript> = {
 
   steps: (script): readonly CeremonyStep[] => [
     needingLogin(acquireLockStep, (run) =>
-      recordAndShowNote(run, 'Without authentication, the ceremony lock is taken later, with the root token.'),
+      recordAndShowNote(run, 'This ceremony started without a token, so it takes the ceremony lock later, with the new root token.'),
     ),
     needingLogin(withLockReleaseOnError(countStep()), recordServerTime),
     withLockReleaseOnError(planStep(script)),
     withLockReleaseOnError(useStep(script), leftNothing),
     needingLogin(withLockReleaseOnError(compareStep(), leftNothing), closeWithoutLogin),
     needingLogin(releaseLockStep, (run) =>
-      recordAndShowNote(run, 'Without authentication, the ceremony lock was held only while the root token was valid.'),
+      recordAndShowNote(run, 'This ceremony started without a token, so it held the ceremony lock only while the new root token was valid.'),
     ),
   ],
 };
@@ -125,7 +125,7 @@ function needingLogin(step: CeremonyStep, instead: CeremonyStep['run']): Ceremon
 async function closeWithoutLogin(run: CeremonyContext): Promise<void> {
   await recordAndShowNote(
     run,
-    'The check for extra root tokens used the new root token, just before that token was revoked.',
+    'The check for unexpected root tokens ran with the new root token, just before that token was revoked.',
   );
   await reportStaleRootGenerations(run);
   const advice = await explainDisablingUnauthenticatedAccess(await requireActivePeer(run));

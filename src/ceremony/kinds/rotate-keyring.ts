@@ -114,7 +114,7 @@ async function send(session: PeerSession, path: string): Promise<'done' | 'broke
     if (reply.status === 200 || reply.status === 204) return 'done';
     if (reply.status === 403) {
       throw new QuorateError('denied', 'the token is not permitted to rotate the keyring', {
-        hint: `Grant update and sudo on ${path} in its policy.`,
+        hint: `Grant update and sudo on ${path} in the token's policy.`,
       });
     }
     // A 500 can mean that the audit device failed after the rotation (OpenBao 2.7.2).

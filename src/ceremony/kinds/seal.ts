@@ -116,7 +116,7 @@ async function proveUnsealable(run: CeremonyContext): Promise<void> {
     return run.record({ event: 'note', text: 'the cluster is already out of service; the seal was not tested' });
   }
   const peer = await assertAutoUnsealWorks(run, surveys);
-  const finding = `the auto-unseal seal of ${peer} has encrypted a test value; decryption was not tested`;
+  const finding = `the auto-unseal mechanism of ${peer} has encrypted a test value; decryption was not tested`;
   await run.record({ event: 'check', code: QUORUM, ok: true, finding });
 }
 
@@ -125,7 +125,7 @@ const hasActive = (surveys: readonly PeerStatus[]): boolean => surveys.some(({ s
 const hasMajority = (surveys: readonly PeerStatus[]): boolean =>
   surveys.filter(isPeerUnsealed).length > surveys.length / 2;
 
-const EXPECTED_UNSEAL_QUORUM = 'an unseal quorum at hand';
+const EXPECTED_UNSEAL_QUORUM = 'enough custodians are available to unseal the cluster again';
 
 async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
   const question = 'It has not been verified that this cluster can be unsealed again. It may stay sealed permanently.';
@@ -139,7 +139,7 @@ async function confirmSealWithoutQuorum(run: CeremonyContext): Promise<void> {
     event: 'exception',
     expected: EXPECTED_UNSEAL_QUORUM,
     happened: 'no custodian was asked for a share',
-    decision: 'the cluster is sealed after a typed confirmation',
+    decision: 'the administrator typed a confirmation to seal the cluster anyway',
     by: 'administrator',
   });
 }

@@ -86,7 +86,7 @@ function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly 
   return [
     failedCheck(
       SEALED_NAMESPACES,
-      `${formatCount(count, 'namespace has its', 'namespaces have their')} own seal, which recovery mode cannot open`,
+      `${formatCount(count, 'namespace has its', 'namespaces have their')} own seal, which a server in recovery mode cannot unseal`,
       `To verify the rest, add --accept ${SEALED_NAMESPACES} --reason TEXT.`,
     ),
   ];
@@ -166,6 +166,6 @@ async function recordResult(
   }
   throw new QuorateError('snapshot-invalid', finding, {
     faults: failures.map((message) => ({ message })),
-    hint: 'The checksums match, so the cluster had these entries when the snapshot was taken. Verify an older snapshot too.',
+    hint: 'The checksums match, so the snapshot file is intact: the cluster already had these entries when the snapshot was taken. Verify an older snapshot too.',
   });
 }

@@ -63,7 +63,7 @@ async function readAndCheck(
   await run.record({ event: 'check', code: 'plan-read', ok, finding: `${title}: found ${names}`.slice(0, 390) });
   if (ok) return;
   throw new QuorateError('server-response', `${title}: the server's data does not match what the plan expects`, {
-    hint: 'No later action was applied. Review the plan against the server.',
+    hint: 'No later action was applied. Review the plan in the ceremony script against the server.',
   });
 }
 

@@ -46,7 +46,7 @@ export async function diffPlanAgainstServer(
       ...(ok
         ? {}
         : {
-            fix: 'This action of the plan would fail after the shares were submitted. Correct the plan or the server.',
+            fix: 'This planned root token action would fail after the shares were submitted. Correct the plan in the ceremony script, or the server.',
           }),
     });
     for (const line of lines) findings.push(passedCheck('plan', printable(`    ${line}`)));

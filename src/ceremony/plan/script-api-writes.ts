@@ -41,7 +41,7 @@ export async function applyScriptApiWrites(
   for (const { path, data } of writes) {
     const before = await findDifferingFields(session, path, data);
     if (before === 'none') {
-      await run.record({ event: 'note', text: `POST ${path}: skipped, the server already matches the script` });
+      await run.record({ event: 'note', text: `POST ${path}: skipped, the server already matches the ceremony script` });
       continue;
     }
     if (before !== 'unreadable' && wasWritten(run, path) && (await confirmKeepManualFix(run, path, before))) continue;
@@ -70,16 +70,16 @@ function wasWritten(run: CeremonyContext, path: string): boolean {
 }
 
 async function confirmKeepManualFix(run: CeremonyContext, path: string, fields: string): Promise<boolean> {
-  const happened = `${path} has changed since the script wrote it: ${fields}`.slice(0, 390);
+  const happened = `${path} has changed since the ceremony script wrote it: ${fields}`.slice(0, 390);
   run.people.say(`${happened}.`);
   if (!(await run.people.acceptException("Keep the server's current values, and skip this write.", 'fixed'))) {
     return false;
   }
   await run.record({
     event: 'exception',
-    expected: 'the server matches what the script wrote',
+    expected: 'the server matches what the ceremony script wrote',
     happened,
-    decision: "kept the server's values after a typed confirmation",
+    decision: "the administrator typed a confirmation to keep the server's values",
     by: 'administrator',
   });
   return true;

@@ -110,7 +110,7 @@ export function checkThresholdPolicy(shares: number, threshold: number, policy: 
         failedCheck(
           'threshold',
           `the threshold ${threshold} is below the policy's minimum of ${smallest}`,
-          'Raise the threshold in the script; the limit is policy.smallest-threshold in quorate.yaml.',
+          'Raise the threshold in the ceremony script; the minimum is policy.smallest-threshold in quorate.yaml.',
         ),
       ];
 }

@@ -28,7 +28,7 @@ export function assertNoSecretsInRecordedSettings(
 }
 
 function refused(what: string): QuorateError {
-  return new QuorateError('usage', `${what} cannot be recorded: it looks like a share or a token, or is too long`, {
+  return new QuorateError('usage', `${what} cannot be written to the ceremony record: it looks like a share or a token, or is too long`, {
     hint: 'Nothing was changed. Change that value; if it is a share or a token, treat it as compromised.',
   });
 }

@@ -47,11 +47,11 @@ export async function collectSharesRemotely(
         fell: !over && now.nonce !== nonce,
         // Each of these receipts was signed before this look.
         lost: !knowsShares && !over && now.nonce === nonce && now.progress < given,
-        peers: [{ name: peer, status: wanting ? `${status}, but no receipt contains the result yet` : status }],
+        peers: [{ name: peer, status: wanting ? `${status}, but no custodian's signed receipt contains the result yet` : status }],
       };
     };
     const { kind, receipts } = await collectRemoteShares(run, remote, { task: task(nonce), set, look });
-    if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further receipt arrived');
+    if (kind === 'nobody') throwTooFewShares(set, 'more', 'no further receipt arrived from a remote custodian');
     if (kind === 'over') {
       const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
       if (last?.decides === true && !yes)

@@ -72,7 +72,7 @@ export async function collectShares(
       const now = await operation.status(run.signal);
       if (now.state !== 'collecting' || now.nonce !== before.nonce || now.progress !== progress) {
         if (now.state === 'collecting')
-          run.people.say(`  The progress on ${peer} has changed, so this share was not sent.`);
+          run.people.say(`  The number of shares submitted on ${peer} has changed, so this share was not sent.`);
         continue;
       }
       await last?.sending();

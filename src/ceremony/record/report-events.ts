@@ -33,7 +33,7 @@ const TITLES: Readonly<Record<RecordEventName, string>> = {
   'lock': 'Ceremony lock',
   'operation.starting': 'Key operation about to start',
   'operation.not-started': 'Key operation not started: another was in progress',
-  'capability.testing': 'Key operation about to start, to test the capability',
+  'capability.testing': "Key operation about to start, to test the token's permissions",
   'operation.gone': 'Key operation no longer in progress',
   'share.offered': 'Submitting a new share for verification',
   'last-share.sending': 'Submitting the last share, which completes the operation',

@@ -8,8 +8,8 @@ import { listParticipants, type ParticipantRole } from './participants.ts';
 const PURPOSES = new Map([
   ['init', 'initialise'],
   ['unseal', 'unseal'],
-  ['drill', 'test that the custodians can open'],
-  ['root-token', 'carry out a reviewed plan with a temporary root token on'],
+  ['drill', "test that the custodians' key shares are valid for"],
+  ['root-token', 'carry out reviewed actions with a temporary root token on'],
   ['rotate-keyring', 'rotate the data encryption key of'],
   ['seal', 'seal'],
   ['restart', 'restart the servers of'],

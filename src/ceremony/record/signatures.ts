@@ -59,7 +59,7 @@ export async function signRecord(options: SignOptions): Promise<RecordSignature>
   const record = await readValidRecord(place.record);
   if (!record.closed) {
     throw new QuorateError('usage', 'cannot sign the record: the ceremony is not closed yet', {
-      hint: 'Finish it with `quorate ceremony resume`.',
+      hint: 'Finish the ceremony with `quorate ceremony resume`.',
     });
   }
   const person = findParticipant(listParticipants(record.lines), options.name);
@@ -123,7 +123,7 @@ function findParticipant(people: readonly Participant[], name: string): Particip
   const found = exact ?? (similar.length === 1 ? similar[0] : undefined);
   const hint =
     people.length === 0
-      ? 'The record has no participants. Only people who were named in the script or with --as, or who submitted a share, can sign.'
+      ? 'The record has no participants. Only people who were named in the ceremony script or with --as, or who submitted a share, can sign.'
       : `The participants are ${people.map((person) => person.name).join(', ')}.`;
   if (found === undefined) throw new QuorateError('usage', 'the record has no participant with that name', { hint });
   if (toSignatureFileStem(found.name) === '' || similar.length > 1) {

@@ -195,7 +195,7 @@ async function outputFindings(place: RecordLocation, record: ParsedRecord): Prom
       createRecordFinding(
         'outputs',
         'ok',
-        `${sums.size} files unchanged, ${Object.keys(outputs).length} of them covered by the record`,
+        `${sums.size} files unchanged, ${Object.keys(outputs).length} of them with a checksum in the ceremony record`,
       ),
     );
   }

@@ -82,7 +82,7 @@ export async function cancelRootGeneration(session: PeerSession, nonce: string):
 export function createRootGenerationConflictError(status?: RootGenerationStatus): QuorateError {
   const which = status === undefined ? '' : ` (nonce ${status.nonce}, ${status.progress} shares submitted)`;
   return new QuorateError('ceremony-locked', `another root token generation is in progress${which}`, {
-    hint: 'Find out who started it: a share submitted now would count towards their token. Cancel it, then resume.',
+    hint: "Find out who started that attempt: a share submitted now would count towards that person's root token. Cancel the attempt, then resume.",
   });
 }
 

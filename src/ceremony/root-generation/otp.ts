@@ -54,6 +54,6 @@ export function decodeRootToken(encoded: string, otp: Secret, flavour: keyof typ
 
 function notAToken(): QuorateError {
   return new QuorateError('server-response', "cannot decode a root token from the server's response", {
-    hint: 'An unreadable root token was generated. quorate finds it by its accessor and revokes it.',
+    hint: 'A root token was generated, but cannot be read. quorate finds it by its accessor and revokes it.',
   });
 }

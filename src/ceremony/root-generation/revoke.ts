@@ -122,7 +122,7 @@ export async function revokeUnexpectedRootTokens(
       event: 'exception',
       expected: 'no additional root tokens',
       happened: `a new root token appeared, ${how}: accessor ${accessor}`,
-      decision: 'revoked after a typed confirmation',
+      decision: 'revoked after the administrator typed a confirmation',
       by: 'administrator',
     });
     await revokeByAccessor(run, session, accessor);
@@ -158,14 +158,14 @@ async function revokeWithoutBaseline(run: CeremonyContext, session: PeerSession)
       event: 'exception',
       expected: EXPECTED,
       happened: `the response was lost; a root token without a known owner was ${which}`,
-      decision: 'revoked after a typed confirmation',
+      decision: 'revoked after the administrator typed a confirmation',
       by: 'administrator',
     });
     await revokeByAccessor(run, session, accessor);
     return;
   }
   if (tokens === undefined)
-    await confirmManualSearch(run, 'the ceremony token lacks the capabilities to search for it');
+    await confirmManualSearch(run, 'the ceremony token lacks the capabilities to search for root tokens');
   else if (tokens.length > 0) await confirmManualSearch(run, 'none of the listed root tokens was revoked');
   await recordNoRootTokenLeft(run);
 }

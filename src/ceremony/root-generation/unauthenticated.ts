@@ -67,5 +67,5 @@ export async function explainDisablingUnauthenticatedAccess(peer: Peer): Promise
   const { flavour, version } = await peer.sealStatus();
   if (isVersionOlderThan(version, flavour === 'openbao' ? '2.5' : '2.0')) return undefined;
   const setting = flavour === 'openbao' ? 'disable_unauthed_generate_root_endpoints' : 'enable_unauthenticated_access';
-  return `Once an auth method works, remove ${setting} from the server's configuration: with it, any client can start or cancel a root generation.`;
+  return `Once an auth method works, remove ${setting} from the server's configuration: with that setting, any client can start or cancel a root token generation.`;
 }

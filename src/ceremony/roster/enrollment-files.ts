@@ -58,7 +58,7 @@ export function parseEnrollmentClaimFile(text: string, file: string): Claim {
 
 export function renderEnrollmentClaimFile(one: Claim): string {
   return renderYaml(one, {
-    comment: 'A claimed share, for `quorate custodian enroll --merge`. Nothing here is secret.',
+    comment: "A custodian's claim to hold a share, for `quorate custodian enroll --merge`. Nothing here is secret.",
   });
 }
 
@@ -144,6 +144,6 @@ function conflict(there: RosterEntry, claimed: RosterEntry): QuorateError {
       ? `${claimed.holder} is already in the roster with a different share or fingerprint`
       : `${there.holder} and ${claimed.holder} enrolled shares with the same x-coordinate, ${claimed.x}`;
   return new QuorateError('share-duplicate', what, {
-    hint: 'Enrolling twice creates two different salted fingerprints. Keep the first, or remove its entry from the roster.',
+    hint: 'Enrolling a share twice gives it two different fingerprints. Keep the first enrollment, or remove its entry from the roster.',
   });
 }

@@ -72,7 +72,7 @@ export function createRosterForNewShares(
 ): Roster {
   if ((roster.unlisted ?? 0) > 0 && options.leaveUnlisted !== true) {
     throw new QuorateError('roster-invalid', `the roster of ${roster.cluster} does not list all current shares`, {
-      hint: 'Ask the remaining custodians to enroll first. Otherwise their old shares will look like typing errors later.',
+      hint: 'Ask the remaining custodians to enroll first. Otherwise quorate cannot recognise their old shares later, and reports them as typing errors.',
     });
   }
   const { unlisted: _, ...kept } = roster;

@@ -108,10 +108,10 @@ function unknownHint(roster: Roster, like: string | undefined): string {
 }
 
 function describeLikelyCause(roster: Roster, like: string | undefined): string {
-  if (like !== undefined) return `The share ends like ${like}'s share, so check it for a typing error.`;
+  if (like !== undefined) return `The share has the same last byte as ${like}'s share, so check it for a typing error.`;
   if ((roster.unlisted ?? 0) > 0)
     return `${roster.unlisted ?? 0} of the cluster's shares are not in the roster yet; this may be one of them, or a typing error.`;
-  return `Check that the share is for ${roster.cluster} and not from a rehearsal.`;
+  return `Check that the share is for ${roster.cluster} and not from a rehearsal on a throwaway cluster.`;
 }
 
 /** Fingerprints of shares that the roster lists as current, and that a server has refused: of an older generation. */

@@ -91,7 +91,7 @@ export async function recordFinalRotationRequest(
   run: Pick<CeremonyContext, 'record' | 'remote'>,
   { peer, term }: ActiveNodeSession,
 ): Promise<void> {
-  const finding = `${peer.name} is the active node for the rotation's final request`;
+  const finding = `${peer.name} is the active node, and receives the request that completes the rotation`;
   const facts = { leader: term ?? null, [IN_HAND]: run.remote === undefined };
   await run.record({ event: 'check', code: LAST_CALL, ok: true, finding, facts });
   await run.record({ event: 'last-share.sending', operation: 'rotation' });

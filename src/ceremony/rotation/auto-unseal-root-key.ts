@@ -38,7 +38,7 @@ const CANCELLED =
   'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
 
 const LIMITS = [
-  "The recovery shares are unchanged. The seal's key still decrypts snapshots from before this rotation.",
+  "The recovery shares are unchanged. The auto-unseal key still decrypts snapshots from before this rotation.",
   'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
 ];
 
@@ -56,7 +56,7 @@ export function createAutoUnsealRotationSteps(plan: AutoPlan): readonly Ceremony
 function rotateStep(plan: AutoPlan): CeremonyStep {
   return {
     id: 'rotate',
-    title: 'submit the recovery key shares, with a snapshot before the last one; no new shares are issued',
+    title: 'submit the recovery key shares, saving a snapshot before the last share; no new shares are issued',
     who: 'custodians',
     done: (run) => getCurrentRotationAttempt(run.events)?.lastCallSent === true,
     async run(run) {
@@ -109,7 +109,7 @@ const recordRefused = (run: CeremonyContext): Promise<void> =>
 function settleStep(plan: AutoPlan): CeremonyStep {
   return {
     id: 'settle',
-    title: 'confirm that the new root key is in effect, and repair a partial write',
+    title: 'confirm that the new root key is in effect; rotate it again if it was only partly written',
     who: 'administrator',
     done: (run) => getCurrentRotationAttempt(run.events)?.live !== undefined,
     run: (run) => settle(run, plan),

@@ -44,7 +44,7 @@ export async function cancelStaleKeyOperations(
   const why = unknown.map(({ peer, why: reason }) => `${peer}: ${reason}`).join('; ');
   if (options.tolerate !== true) {
     throw new QuorateError('not-ready', `cannot check every peer for key operations in progress: ${why}`, {
-      hint: 'An unchecked peer may have a pending operation that resumes later. Fix the peer, then resume. If no shares unseal it, remove it from Raft, wipe its data and let it join again.',
+      hint: 'An unchecked peer may have a pending key operation that resumes later. Fix the peer, then resume the ceremony. If no shares unseal the peer, remove it from Raft, wipe its data and let it join again.',
     });
   }
   await run.record({
@@ -101,7 +101,7 @@ export function confirmCancelOperation(
 const WHY = {
   own: { whose: 'started by this ceremony', decision: 'cancelled', by: 'quorate' },
   agreed: { whose: 'started outside this ceremony', decision: 'cancelled after confirmation', by: 'administrator' },
-  left: { whose: 'left by a ceremony that was killed', decision: 'cancelled', by: 'quorate' },
+  left: { whose: 'left by a ceremony whose process was killed', decision: 'cancelled', by: 'quorate' },
 } as const;
 
 /** Cancels that operation and no other, and sees that it is gone. */

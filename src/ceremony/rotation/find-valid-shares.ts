@@ -64,7 +64,7 @@ export async function findValidShareSet(
   const outcome = await leading((leadership) => rotateRootKeyWithoutShares(run, leadership));
   if (outcome === 'denied') throw mayNotRotate();
   if (outcome === 'unknown call') {
-    run.people.say('!!  This server has no endpoint that can make the old shares valid again.');
+    run.people.say('!!  This server cannot rotate the root key without shares, so the old shares cannot be made valid again.');
   } else {
     if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
     if (fits && (await isLive(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
@@ -127,7 +127,7 @@ async function isLive(run: CeremonyContext, plan: RotationPlan, set: ShareSet): 
 }
 
 function mayNotRotate(): QuorateError {
-  return new QuorateError('denied', 'permission denied to rotate the root key again, which the repair requires', {
+  return new QuorateError('denied', 'permission denied to rotate the root key again, which is needed because it was only partly written', {
     hint: "Do not restart or seal any peer. Grant the token's policy update and sudo on sys/rotate/root (a root token can do that), then resume.",
   });
 }
@@ -136,7 +136,7 @@ function mayNotRotate(): QuorateError {
 export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'): QuorateError {
   const first =
     serves === 'serves'
-      ? 'A peer still serves requests, but only with the keys in its memory: copy the data that you need now, and restart it only for the recovery.'
+      ? 'A peer still serves requests, but only with the keys in its memory. Copy the data that you need now, and do not restart that peer until you restore the snapshot.'
       : 'Waiting loses no data. Do not change anything on the disks.';
   return new QuorateError('outcome-unknown', `neither the new nor the old shares unseal ${run.cluster.name}`, {
     hint: `${first} ${formatRestoreHint(run, 'the old shares')}`,
@@ -150,14 +150,14 @@ export function createNoValidSharesError(run: CeremonyContext, serves?: 'serves'
 function lostRecoveryKey(run: CeremonyContext): QuorateError {
   const text = `neither the new nor the old recovery shares of ${run.cluster.name} are valid: the new recovery key was only partly written`;
   return new QuorateError('outcome-unknown', text, {
-    hint: `The cluster still works and auto-unseals, but no recovery shares can authorise an operation. Schedule the recovery: it discards all data written since the snapshot. ${formatRestoreHint(run, 'the old shares')}`,
+    hint: `The cluster still works and auto-unseals, but no recovery shares can authorise an operation. Schedule a snapshot restore, which discards all data written since the snapshot. ${formatRestoreHint(run, 'the old shares')}`,
   });
 }
 
 /** For a hint: the command that brings back what was before the last call. */
 export function formatRestoreHint(run: CeremonyContext, what: string): string {
   const snapshot = run.events.findLast(({ event }) => event === 'snapshot');
-  const file = snapshot?.event === 'snapshot' ? snapshot.file : 'taken before the final request';
+  const file = snapshot?.event === 'snapshot' ? snapshot.file : "taken before the rotation's final request";
   return `To restore ${what} from the snapshot ${file}, run: quorate recover --record ${run.folder}`;
 }
 

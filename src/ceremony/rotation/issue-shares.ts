@@ -100,7 +100,7 @@ export async function fetchSharesFromBackup(run: CeremonyContext, plan: Rotation
     await saveIssuedShares(run, plan, shares);
     await run.record({
       event: 'exception',
-      expected: 'the response to the last old share contains the new shares',
+      expected: 'the server returns the new shares when the last old share is submitted',
       happened: 'the response was lost',
       decision: "the shares were read from the server's encrypted backup, which has this rotation's nonce",
       by: 'quorate',

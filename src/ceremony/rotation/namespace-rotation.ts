@@ -24,7 +24,7 @@ export async function checkNamespaceRotationSafety(run: PreflightContext): Promi
     failedCheck(
       CODE,
       `rotating the shares of ${namespace} makes this cluster seal itself permanently at the next leader change`,
-      "OpenBao 2.7.2 overwrites the cluster's unseal key with the namespace's. To proceed, accept this finding and rotate the cluster's " +
+      "OpenBao 2.7.2 overwrites the cluster's unseal key with the namespace's. To proceed, override this check with --accept and rotate the cluster's " +
         'root key immediately afterwards, before any restart: quorate rotate-root-key, without the namespace.',
     ),
   ];

@@ -146,7 +146,7 @@ async function listPeerOperations(
     if (Date.now() > deadline) {
       throw new QuorateError(
         'not-ready',
-        `${session.peer.name} forwards requests to the active node, so its own state cannot be read`,
+        `${session.peer.name} forwards requests to the active node, so its own pending key operations cannot be read`,
       );
     }
     await sleep(POLL_INTERVAL_MS);

@@ -43,7 +43,7 @@ export async function ensureRecentSnapshot(run: CeremonyContext, plan: SnapshotP
   const { events, followsPartlyWritten } = requireRotationAttempt(run);
   if (followsPartlyWritten) {
     const text =
-      'no new snapshot was taken, because the stored key may be partly written: keep the previous snapshot for recovery';
+      'no new snapshot was taken, because the key in storage may be only partly written: keep the previous snapshot for recovery';
     await recordAndShowNote(run, text);
     return;
   }

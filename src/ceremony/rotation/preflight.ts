@@ -105,7 +105,7 @@ function unsealed(surveys: readonly PeerStatus[]): PreflightFinding[] {
       `${survey.peer.name} is ${describePeerState(survey)}`,
       isRemovedFromRaft(survey)
         ? formatRemovedPeerHint([survey.peer.name])
-        : 'Unseal it first: a peer that is sealed during a rotation accepts only the old shares afterwards.',
+        : 'Unseal the peer first: a peer that is sealed during a rotation accepts only the old shares afterwards.',
     ),
   );
 }
@@ -216,7 +216,7 @@ function unlistedNotice({ roster }: PreflightContext): readonly PreflightFinding
   if (count === 0) return [];
   const shares = formatCount(count, 'share is', 'shares are');
   return [
-    preflightNotice('roster', `${shares} not in the roster and cannot be used here. Rotate the shares if one is lost.`),
+    preflightNotice('roster', `${shares} not in the custodian roster and cannot be used in this ceremony. Rotate the shares if one is lost.`),
   ];
 }
 
@@ -262,7 +262,7 @@ export function checkNewCustodiansHaveSshKeys(
     failedCheck(
       FINDING,
       `no SSH key for ${without.join(', ')}; remote custodians must sign for their new share`,
-      "Add each custodian's SSH key to the script, under ssh, or run the ceremony without --remote.",
+      "Add each custodian's SSH key to the ceremony script, under ssh, or run the ceremony without --remote.",
     ),
   ];
 }

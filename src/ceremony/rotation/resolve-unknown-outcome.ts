@@ -162,7 +162,7 @@ async function giveAgain(
     `  ${operation.peer} is active and still has the pending verification (${count}). Nothing was cancelled.`,
   );
   run.people.say(
-    `  Submit ${held.threshold} new shares again to complete the rotation on ${operation.peer}, whatever the lost request did.`,
+    `  Submit ${held.threshold} new shares again to complete the rotation on ${operation.peer}, whether or not the interrupted request took effect.`,
   );
   await run.record({
     event: 'note',

@@ -30,7 +30,7 @@ export function createRetireOldSharesStep(plan: RotationPlan): CeremonyStep {
   return {
     id: RETIRE_OLD_SHARES_STEP,
     title:
-      "verify that the old shares are rejected, delete the server's share backup, cancel leftover operations, and update the roster",
+      "verify that the old shares are rejected, delete the server's share backup, cancel leftover key operations, and update the roster",
     who: 'administrator, custodians',
     done: (run) => getCurrentRotationAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,
     async run(run) {
@@ -93,9 +93,9 @@ async function verifyOldSharesRejected(run: CeremonyContext, plan: RotationPlan)
     if (!(await run.people.acceptException(question, 'go on'))) throw error;
     await run.record({
       event: 'exception',
-      expected: 'the old shares are refused in a drill',
+      expected: 'a test (drill) shows that the servers reject the old shares',
       happened: 'too few old shares were entered',
-      decision: 'continued without the drill',
+      decision: 'continued without testing the old shares',
       by: 'administrator',
     });
     return;

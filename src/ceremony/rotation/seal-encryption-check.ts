@@ -7,7 +7,7 @@ const CODE = 'seal-encrypts';
 
 /** What has to be done before a server can store another key, or make a snapshot. */
 export const SEAL_UNAVAILABLE_HINT =
-  "Make the seal's HSM or key service available again. If one of several HSMs stays offline, lower encrypt_min in the seal stanza, never below the threshold, and restart the peers one by one.";
+  "Make the seal's HSM or key service available again. If one of several HSMs stays offline, lower encrypt_min (the number of HSMs needed to encrypt) in the seal stanza, never below the seal's threshold, and restart the peers one by one.";
 
 type SealTrial =
   | { readonly result: 'encrypts' }

@@ -97,7 +97,7 @@ async function coldUnseal(run: CeremonyContext, plan: RotationPlan): Promise<voi
     throw new QuorateError(
       'not-ready',
       `${peer.name} requires ${seal.threshold} of ${seal.shares} shares: it missed the rotation`,
-      { hint: 'Unseal it with the old shares, wait until it has caught up, then resume.' },
+      { hint: 'Unseal the peer with the old shares, wait until it has caught up, then resume.' },
     );
   }
   const [still] = await unsealPeers(run, [{ peer, seal }], { set });
@@ -139,6 +139,6 @@ async function sealedPeer(run: CeremonyContext, peer: Peer): Promise<SealStatus>
     run.people.say(`  ${peer.name} is not sealed.`);
   }
   throw new QuorateError('not-ready', `${peer.name} was not restarted`, {
-    hint: 'Restart it and resume the ceremony.',
+    hint: 'Restart the peer and resume the ceremony.',
   });
 }

@@ -38,7 +38,7 @@ export async function loadPgpKeys(
       else
         fail(
           holder,
-          `the key in ${pgp.file} does not match the fingerprint in the script`,
+          `the key in ${pgp.file} does not match the fingerprint in the ceremony script`,
           "Confirm the fingerprint with the key's owner.",
         );
     } catch (error) {
@@ -48,7 +48,7 @@ export async function loadPgpKeys(
   }
   if (named.length > 0 && keys.size === named.length) {
     findings.push(
-      passedCheck('pgp-key', `${named.length} OpenPGP keys can encrypt and match the script's fingerprints`),
+      passedCheck('pgp-key', `${named.length} OpenPGP keys can encrypt and match the fingerprints in the ceremony script`),
     );
   }
   return { keys, findings };

@@ -109,7 +109,7 @@ async function confirmException(
     event: 'exception',
     expected: 'a share that the roster lists as current',
     happened: `${refusal.code}: a share with x-coordinate ${share.x}`,
-    decision: 'the share is submitted to the peers after a typed confirmation',
+    decision: 'a confirmation was typed to submit the share to the peers anyway',
     by: answer.who ?? 'administrator',
   });
 }

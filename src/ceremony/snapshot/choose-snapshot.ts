@@ -62,7 +62,7 @@ export async function chooseSnapshot(
       'cluster-mismatch',
       `${snapshot.path} is a snapshot of a cluster other than ${run.cluster.name}`,
       {
-        hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace one cluster with another, empty its peers and move its roster away first.`,
+        hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace one cluster with another, first restart its peers with empty data folders and move its roster file away.`,
       },
     );
   }

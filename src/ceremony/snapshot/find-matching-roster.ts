@@ -63,10 +63,10 @@ export function findSnapshotRoster(
       },
     );
   }
-  if (newest === undefined) throw createRosterMismatchError(snapshot, 'no share generation in the roster matches them');
+  if (newest === undefined) throw createRosterMismatchError(snapshot, 'no share generation in the roster matches that share type, threshold and count');
   if (plausible.length === 1 || (newest === currentFit && wasProvedBefore(current, snapshot.taken))) return newest;
   const numbers = plausible.map((one) => one.generation).join(', ');
-  throw new QuorateError('roster-invalid', `the snapshot matches several generations of shares: ${numbers}`, {
+  throw new QuorateError('roster-invalid', `the snapshot matches several share generations in the roster: ${numbers}`, {
     hint: `Pass the share generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
   });
 }

@@ -32,7 +32,7 @@ export async function loadSnapshot(path: string): Promise<SnapshotFile> {
   if (manifest === undefined) return { ...facts, path, manifest };
   if (manifest.digest !== facts.digest) {
     throw new QuorateError('snapshot-invalid', `${path} is not the snapshot that its manifest describes`, {
-      hint: `Its SHA-256 differs. Find out which file was replaced. ${without}`,
+      hint: `The snapshot's SHA-256 differs from the manifest. Find out which file was replaced. ${without}`,
     });
   }
   return { ...facts, path, manifest, flavour: manifest.server, version: manifest.version || facts.version };

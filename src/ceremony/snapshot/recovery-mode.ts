@@ -83,7 +83,7 @@ async function load(run: CeremonyContext, server: TemporaryServer, snapshot: Sna
     await uploadSnapshot(run, held.session, FORCE_RESTORE_PATH, snapshot);
     if (await waitForSnapshotApplied(run, server.peer, held, () => server.assertRunning())) return;
     throw new QuorateError('program-failed', 'the temporary server did not apply the snapshot', {
-      hint: 'It needs free space of three times the unpacked snapshot in TMPDIR.',
+      hint: 'Make sure that TMPDIR has free space of three times the unpacked snapshot.',
     });
   } finally {
     throwaway.close();
@@ -120,7 +120,7 @@ async function generateRecoveryToken({ signal }: CeremonyContext, peer: Peer, he
         });
       }
       throw new QuorateError('server-error', `the temporary server cannot open the snapshot: ${said}`.slice(0, 390), {
-        hint: 'Use the server and version that wrote the snapshot (QUORATE_BAO, QUORATE_VAULT), and its seal.',
+        hint: "Use the server program and version that wrote the snapshot (set QUORATE_BAO or QUORATE_VAULT), with the snapshot's seal.",
       });
     }
     throw new QuorateError(

@@ -69,7 +69,7 @@ async function download(source: Source, path: string): Promise<SnapshotManifest>
   const seal = await peer.sealStatus({ signal });
   if (seal.storageType !== '' && seal.storageType !== 'raft') {
     throw new QuorateError('server-unsupported', `${peer.name} stores its data in ${seal.storageType}, not in Raft`, {
-      hint: "Back it up with that storage's own tools.",
+      hint: "Back up the data with that storage backend's own tools.",
     });
   }
   const { checked } = await withPeerSession(source, peer, (session) =>

@@ -31,7 +31,7 @@ export function initialWritesStep(
   const tickets =
     ticketWrites.length === 0
       ? ''
-      : `, the ticket role and policy ${CUSTODIAN_TOKEN_ROLE}, the policy ${REMOTE_CEREMONY_POLICY}`;
+      : `, the custodians' token role and policy ${CUSTODIAN_TOKEN_ROLE}, the policy ${REMOTE_CEREMONY_POLICY}`;
   return {
     id: 'writes',
     title: `apply ${count} reviewed writes${tickets}${login === undefined ? '' : `, and create the ceremony's ${login.method} credentials`}`,
@@ -54,7 +54,7 @@ export function verifyAuditDeviceStep(script: InitScript, root: RootTokenSession
     title:
       script.audit === 'required'
         ? 'verify that an audit device works'
-        : 'check audit devices (not required by this script)',
+        : 'check audit devices (not required by this ceremony script)',
     who: 'administrator',
     done: (run) => root.finished(run),
     async run(run) {
@@ -93,10 +93,10 @@ export function verifyBreakGlassStep(
     async run(run) {
       const login = script['ceremony-login'];
       if (login === undefined) {
-        throw new QuorateError('no-way-back', 'the script has no ceremony-login, so the root token was not revoked', {
+        throw new QuorateError('no-way-back', 'the ceremony script has no ceremony-login (the credentials for later ceremonies), so the root token was not revoked', {
           hint:
-            'Revoking it without credentials that can start a rotation would lock you out. ' +
-            'Generate a script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
+            'Revoking the root token without other credentials that can start a key rotation would lock you out. ' +
+            'Generate a ceremony script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
         });
       }
       const session = await logInWithCeremonyCredentials(run, login, known);

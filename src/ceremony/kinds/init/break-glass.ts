@@ -118,7 +118,7 @@ async function startAndCancel(
       'server-error',
       `${what} was started as a test and could not be cancelled (${cancelled.status})`,
       {
-        hint: `Cancel it with a token that is permitted to: ${formatCancelCommand(session.peer, path, readNonce(after))}`,
+        hint: `Cancel the test operation with a token that has permission: ${formatCancelCommand(session.peer, path, readNonce(after))}`,
       },
     );
   }
@@ -128,7 +128,7 @@ async function startAndCancel(
       'no-way-back',
       `the ceremony token cannot start ${what} (${started === undefined ? 'no response' : `status ${started.status}`})`,
       {
-        hint: `Grant create, read, update and delete on ${path} in its policy, then resume. The root token was not revoked.`,
+        hint: `Grant create, read, update and delete on ${path} in the ceremony token's policy, then resume. The root token was not revoked.`,
       },
     );
   }
@@ -157,7 +157,7 @@ async function mustRead(session: PeerSession, path: string): Promise<Readonly<Re
   const reply = await session.request('GET', path);
   if (reply.status === 200) return getResponseData(reply);
   throw new QuorateError('no-way-back', `the ceremony token cannot read ${path} (status ${reply.status})`, {
-    hint: `Grant create, read, update and delete on ${path} in its policy, then resume. The root token was not revoked.`,
+    hint: `Grant create, read, update and delete on ${path} in the ceremony token's policy, then resume. The root token was not revoked.`,
   });
 }
 

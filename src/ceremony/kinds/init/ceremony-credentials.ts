@@ -54,7 +54,7 @@ export async function createCeremonyCredentials(
   } catch (error) {
     if (!isQuorateError(error, 'server-error')) throw error;
     throw new QuorateError('no-way-back', `cannot create the ceremony credentials: ${error.message}`, {
-      hint: `Check that first-writes enables ${login.method} at auth/${login.mount}. If not, enable it with the root token, and resume.`,
+      hint: `Check that first-writes in the ceremony script enables ${login.method} at auth/${login.mount}. If not, enable it with the root token, and resume.`,
     });
   }
 }
@@ -89,7 +89,7 @@ async function loginOnce(
     const { session, policies } = await sendLoginRequest(peer, path, body, { signal: run.signal }, ({ status }) => {
       known.forget();
       return new QuorateError('no-way-back', `login with the ceremony credentials failed (${status})`, {
-        hint: 'Check that first-writes enables the auth method. The root token was not revoked.',
+        hint: 'Check that first-writes in the ceremony script enables the auth method. The root token was not revoked.',
       });
     });
     const root = policies.includes('root');

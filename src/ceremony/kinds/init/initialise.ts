@@ -142,7 +142,7 @@ async function issueFiles(
     event: 'exception',
     expected: 'shares and root token leave the server encrypted to their holders',
     happened: 'the shares and root token were issued in plaintext, and are stored in issued/',
-    decision: 'the script sets insecure-plain-shares',
+    decision: 'the ceremony script sets insecure-plain-shares',
     by: 'the script',
   });
 }

@@ -26,7 +26,7 @@ export function namespaceWritesStep(script: InitScript): CeremonyStep {
   const writes = script['first-writes'];
   return {
     id: 'writes',
-    title: `apply ${writes.length} reviewed writes in the namespace, with the administrator's token`,
+    title: `apply ${writes.length} reviewed API writes in the namespace, with the administrator's token`,
     who: 'administrator',
     // Each is compared with the server before it is made.
     done: () => false,

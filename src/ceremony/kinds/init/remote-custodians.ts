@@ -37,7 +37,7 @@ export function warnIfCustodianTokenRoleMissing(
   return [
     preflightNotice(
       'tickets',
-      'The script does not set remote-custodians, so later remote rotations, drills and root token generations cannot issue tickets (Vault tokens for custodians). ' +
+      'The ceremony script does not set remote-custodians, so later remote rotations, drills and root token generations cannot issue tickets (Vault tokens for custodians). ' +
         'Set remote-custodians to true, or to false if the custodians will have their own credentials.',
     ),
   ];

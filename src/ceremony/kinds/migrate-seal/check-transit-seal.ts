@@ -33,7 +33,7 @@ export function validateSealTestSettings(script: MigrateSealScript): readonly st
     return ['try-seal: only a transit seal can be tested from this machine; remove this setting'];
   const settings = transitSettings(script);
   const missing = REQUIRED_SETTINGS.filter((key) => !settings.has(key));
-  return missing.length === 0 ? [] : [`try-seal: the stanza must set ${missing.join(', ')}`];
+  return missing.length === 0 ? [] : [`try-seal: to test the transit seal, the stanza must set ${missing.join(', ')}`];
 }
 
 /** The warning for a new seal that this machine cannot try; undefined where it can, or where there is none. */
@@ -41,7 +41,7 @@ export function formatUntestedSealWarning({ to, 'try-seal': trial }: MigrateSeal
   if (to === SHAMIR_SEAL_TYPE || trial !== undefined) return undefined;
   const how =
     to === TRANSIT
-      ? 'Add try-seal to the script to test the new seal first.'
+      ? 'Add try-seal to the ceremony script to test the new seal first.'
       : 'Test the new seal on every server first; for an HSM, use quorate hsm doctor.';
   return `The new seal (${to}) is not tested from this machine. A seal that can encrypt but not decrypt locks the cluster at its next restart. ${how}`;
 }
@@ -89,7 +89,7 @@ export async function checkTransitSeal(
     }
   } catch (error) {
     rethrowUnexpected(error);
-    const fix = `Check address and key_name in the stanza, and try-seal. The seal's token needs update on ${path('encrypt')} and ${path('decrypt')}.`;
+    const fix = `Check address and key_name in the seal stanza, and the try-seal setting. The seal's token needs update on ${path('encrypt')} and ${path('decrypt')}.`;
     return [failedCheck(NEW_SEAL_CHECK, `the new seal (transit) cannot ${action}: ${error.message}`, fix)];
   }
   return [

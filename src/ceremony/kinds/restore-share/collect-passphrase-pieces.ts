@@ -38,7 +38,7 @@ export async function collectBackupPassphrasePieces(
     'ceremony-interrupted',
     `only ${pieces.size} of ${threshold} pieces of the backup passphrase were submitted; nothing was changed`,
     {
-      hint: 'Passphrase pieces are never stored, so all must be submitted again: at a terminal, with --share-file, or with --remote.',
+      hint: 'The pieces of the backup passphrase are never stored, so all must be submitted again: at a terminal, with --share-file, or with --remote.',
     },
   );
 }

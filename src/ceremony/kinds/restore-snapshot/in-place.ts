@@ -76,7 +76,7 @@ export function inPlaceRestoreSteps(
     },
     {
       id: 'prove',
-      title: 'verify the shares that will be needed; shares from before a rotation are tested on a temporary server',
+      title: 'verify the shares that the snapshot needs; shares from before a rotation are tested on a temporary server',
       who: 'custodians',
       done: isRestorePending,
       run: (run) => prepareUnseal(run, script, plan, held),
@@ -103,13 +103,13 @@ async function confirmIfResumed(run: CeremonyContext): Promise<void> {
   if (!(await run.people.acceptException(question, 'restore'))) {
     throw new QuorateError(
       'ceremony-interrupted',
-      'the snapshot was not restored, and the restore was not confirmed again',
+      'the snapshot was not restored, because the restore was not confirmed again after the ceremony was resumed',
       {
         hint: "The cluster's data is unchanged. To restore after all, resume the ceremony at a terminal, or start a new one.",
       },
     );
   }
-  await run.record({ event: 'check', code: CONFIRMED, ok: true, finding: 'the resumed restore was confirmed again' });
+  await run.record({ event: 'check', code: CONFIRMED, ok: true, finding: 'the restore was confirmed again after the ceremony was resumed' });
 }
 
 /** Makes sure that the peers which have to be restarted after the restore can be restarted, and unsealed. */

@@ -115,7 +115,7 @@ async function checkCapability(
   return failedCheck(
     'rights',
     `the token lacks the ${needed} capability on ${path}`,
-    "Use an administrator's token with --login token, or have custodians grant it as docs/snapshots.md shows.",
+    "Use an administrator's token with --login token, or have custodians grant the missing capability as docs/snapshots.md shows.",
   );
 }
 

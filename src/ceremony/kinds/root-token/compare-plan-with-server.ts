@@ -23,6 +23,6 @@ export async function comparePlanWithServer(
 
 export function planMismatchError({ message: finding }: PreflightFinding): QuorateError {
   return new QuorateError('preflight-failed', `the server's state does not match the plan: ${finding}`, {
-    hint: 'Nothing was changed. Review the plan.',
+    hint: 'Nothing was changed. Review the plan in the ceremony script.',
   });
 }

@@ -153,7 +153,7 @@ async function lock(run: CeremonyContext, session: PeerSession): Promise<void> {
   } catch (error) {
     if (!isQuorateError(error, 'ceremony-locked')) throw error;
     throw new QuorateError(error.code, error.message, {
-      hint: 'The plan was not applied. Resume this ceremony when the other one has finished, or at a terminal to take over the lock.',
+      hint: 'The planned root token actions were not applied. Resume this ceremony when the other one has finished, or resume it at a terminal to take over the ceremony lock.',
     });
   }
 }

@@ -8,7 +8,7 @@ import type { PeerStatus } from '../../cluster/peer-status.ts';
 
 const OVERRIDE = 'quorate seal --without-quorum';
 const SEVERAL_HSMS =
-  'A seal with several HSMs needs encrypt_min HSMs to encrypt, but only its threshold of HSMs to unseal: quorate hsm doctor shows which respond.';
+  'A seal with several HSMs can unseal with its threshold of HSMs, but needs encrypt_min of them to encrypt. Run quorate hsm doctor to see which HSMs respond.';
 
 /**
  * Has the seal of an auto-unseal cluster encrypt a value. Without its HSM or key service, the memory of the unsealed peers
@@ -31,7 +31,7 @@ export async function assertAutoUnsealWorks(run: CeremonyContext, surveys: reado
       : `${AUTO_UNSEAL_FAILURE_HINT} To seal it at the risk of losing its data`;
   throw new QuorateError(
     'preflight-failed',
-    `nothing was sealed, because the auto-unseal seal of ${peer.name} cannot encrypt, so the peer might not unseal again: ${trial.why}`,
+    `nothing was sealed, because the auto-unseal mechanism of ${peer.name} cannot encrypt, so the peer might not unseal again: ${trial.why}`,
     { hint: `${risk}: ${OVERRIDE}` },
   );
 }

@@ -183,7 +183,7 @@ function callFindings(
   for (const { seq, request } of missing)
     said.push(['error', `missing from the logs: ${request} (line ${seq} of the record)`]);
   if (unsure.length > 0) {
-    const why = asked === undefined ? '' : ` The server did not return them: ${asked}.`;
+    const why = asked === undefined ? '' : ` The server did not return the HMACs: ${asked}.`;
     const cause = isVault2
       ? 'Vault 2 logs an HMAC of the response in place of the nonce, and the record lacks that HMAC. The requests match by path and time only'
       : `the record has no HMACs of the nonces.${why} Use --cluster to get them from a server that still has the same audit device`;
@@ -195,7 +195,7 @@ function callFindings(
   if (silent.length > 0) {
     said.push([
       'note',
-      `${formatCount(silent.length, 'request is', 'requests are')} of a kind that HashiCorp Vault does not log`,
+      `${formatCount(silent.length, 'request is', 'requests are')} of a kind that HashiCorp Vault does not write to its audit log`,
     ]);
   }
   return said;
@@ -219,7 +219,7 @@ function otherFinding(one: UnrelatedKeyOperation, alone: boolean): AuditFinding 
   // Whoever has one record alone cannot know of other ceremonies.
   return [
     alone ? 'note' : 'unchecked',
-    `operation at another time, whose ceremony record is not stored next to this one: ${what}`,
+    `operation outside the time of this ceremony, whose ceremony record is not stored next to this one: ${what}`,
   ];
 }
 
