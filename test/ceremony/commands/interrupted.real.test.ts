@@ -159,7 +159,7 @@ describe('a ceremony that ends by itself', () => {
     expect(await left()).toEqual(['', false]);
     const { lines } = await lastRecord(folder);
     expect(lines.filter(({ event }) => event === 'exception')).toMatchObject([
-      { happened: expect.stringContaining('left by a ceremony that was killed') as string },
+      { happened: expect.stringContaining('left by a ceremony whose process was killed') as string },
       { happened: expect.stringContaining(String(holder)) as string },
     ]);
   });

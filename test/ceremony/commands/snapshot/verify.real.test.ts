@@ -120,7 +120,7 @@ describe('quorate snapshot verify --open, with a snapshot from before a rotation
   it('asks for the generation where two fit', async () => {
     const ended = await open(file, old);
     expect(errorCode(ended)).toBe('roster-invalid');
-    expect(unwrap(ended.stderr)).toContain('several generations of shares: 2, 1');
+    expect(unwrap(ended.stderr)).toContain('several share generations in the roster: 2, 1');
   });
 
   it('refuses the current shares', async () => {
