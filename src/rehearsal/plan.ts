@@ -35,7 +35,7 @@ export async function loadRehearsalPlan(given: CeremonyScriptFile | undefined): 
   const { namespace, ...script } = (await loadCeremonyScript(given.text, given.file)).script;
   if (script.ceremony === 'restore-share') {
     throw new QuorateError('usage', 'a restore-share script needs a real backup, so it cannot be rehearsed', {
-      hint: 'Run the script on the node with trial: true, which tests the restore and stores nothing, or try quorate rehearse --scenario wallet.',
+      hint: 'Run the ceremony script on the MPC node with trial: true, which tests the restore and stores nothing, or try quorate rehearse --scenario wallet.',
     });
   }
   if (script.ceremony !== 'init')

@@ -61,7 +61,7 @@ export async function rehearseCeremony(
     : undefined;
   let stanzas: SealMigrationStanzas | undefined;
   if (script.ceremony === 'migrate-seal' && keyService !== undefined) {
-    say("Using a transit seal in place of each of the script's auto-unseal seals: your seal stanzas are not tested");
+    say("Using a transit seal in place of each auto-unseal seal in the ceremony script: your seal stanzas are not tested");
     stanzas = migrationStanzas(script as MigrateSealScript, keyService);
   }
   const [first] = stage.holders;
@@ -80,7 +80,7 @@ async function saveRehearsalSnapshot(
   script: BaseCeremonyScript,
   { stage, cluster, peers, say, signal }: InitialisedRehearsalCluster,
 ): Promise<string> {
-  say("Using a snapshot of the temporary cluster in place of the script's file");
+  say("Using a snapshot of the temporary cluster instead of the ceremony script's");
   const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
   if (script.ceremony === 'restore-snapshot' && !isInPlaceRestoreScript(script)) {
@@ -109,7 +109,7 @@ async function simulateFailedRotation({
 }: InitialisedRehearsalCluster): Promise<string> {
   const { shares, threshold, custodians } = init;
   const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
-  say('Simulating a rotation that fails after its snapshot, to recover from');
+  say('Simulating a key rotation that fails after its snapshot, to test recovery');
   const text = renderRehearsalExtraCeremonyScript(init, everybody, {
     ceremony,
     title: 'A rotation that fails',
@@ -125,5 +125,5 @@ async function simulateFailedRotation({
     await cluster.stop('SIGTERM');
     return stage.records.at(-1) ?? '';
   }
-  throw new QuorateError('bug', 'the rotation that the rehearsal set up to fail completed instead');
+  throw new QuorateError('bug', 'the simulated key rotation was meant to fail, but it succeeded');
 }

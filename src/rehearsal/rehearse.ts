@@ -121,7 +121,7 @@ async function runOnCluster(
   const stage = new RehearsalRunner(options, cluster, peers, everybody);
   try {
     if (namespace !== undefined)
-      say(`The script is for the namespace ${namespace}, and is rehearsed in the root namespace`);
+      say(`The ceremony script is for the namespace ${namespace}, and is rehearsed in the root namespace`);
     say(ceremony === undefined ? `Init: ${init.title}` : 'Initialising the temporary cluster');
     const secretIdFile = join(directory, SECRET_ID_FILE);
     const initText = renderRehearsalInitScript(agenda, everybody, { flavour: server.flavour, secretIdFile });
@@ -142,7 +142,7 @@ async function runOnCluster(
     }
     // The next command on a kept cluster needs an active node, and the election follows the unseal.
     if (options.keep) await waitForActivePeer({ cluster: { name: 'rehearsal', peers }, signal }, hasUnsealedStandby);
-    say("Signing the record with every participant's key, and verifying it");
+    say("Signing the ceremony record with every participant's key, and verifying it");
     const allowedSigners = join(directory, 'allowed_signers');
     const signing = { everybody, allowedSigners, sshKeygen: programs.sshKeygen, signal };
     return {

@@ -25,7 +25,7 @@ export async function readQuorateBuildInfo(): Promise<CeremonyEnvironment['quora
 
 export const acceptFailedCheckOptions = {
   'accept': { value: 'CODE', repeat: true, description: 'continue even if this check fails; requires --reason' },
-  'reason': { value: 'TEXT', description: 'the reason for --accept, saved in the record' },
+  'reason': { value: 'TEXT', description: 'the reason for --accept, saved in the ceremony record' },
   'longest-wait': {
     value: 'MINUTES',
     description:
@@ -51,7 +51,7 @@ export function parseAcceptedFailedChecks(values: {
   if (accept.length > 0 && (reason ?? '').trim() === '') {
     throw new QuorateError(
       'usage',
-      '--accept needs --reason, which the record keeps as the reason for accepting a failed check',
+      '--accept needs --reason, to save in the ceremony record why the failed check was accepted',
     );
   }
   return new Map(accept.map((code) => [code, reason ?? '']));

@@ -34,7 +34,7 @@ export async function runRestartCommand(
       ? `did not exit within ${RESTART_COMMAND_TIMEOUT_MS / 60_000} minutes`
       : `exited with status ${status}`;
     throw new QuorateError('program-failed', `the restart command for ${peer} ${how}`, {
-      hint: `Restart no other peer. Its output is above, and quorate status shows the state of ${peer}. Fix the cause and resume the ceremony.`,
+      hint: `Restart no other peer. The restart command's output is above, and quorate status shows the state of ${peer}. Fix the cause and resume the ceremony.`,
     });
   } finally {
     context.prompts.quiet(true);

@@ -17,8 +17,8 @@ const NEXT_STEP = 'After decrypting their new shares, a threshold of custodians 
 const REMOTE_ADVICE =
   'If too few custodians have their private key here, choose "stop" to continue with all of them on their own machines.';
 const NO_REMOTE_ADVICE =
-  'They need their OpenPGP key or card here, or the file from "quorate custodian decrypt FILE --output SHARE". ' +
-  'Submitting from their own machines requires an SSH key for every custodian in the script.';
+  'Each custodian needs their OpenPGP key or card here, or the file from "quorate custodian decrypt FILE --output SHARE". ' +
+  'Submitting from their own machines requires an SSH key for every custodian in the ceremony script.';
 
 /** The proofs of custodians at the administrator's terminal. */
 export interface ShareDecryptionTestPrompts {
@@ -89,7 +89,7 @@ export function createShareDecryptionTestPrompts(
     );
     if (way !== 'stop') return way;
     throw new QuorateError('ceremony-interrupted', 'stopped, to continue with remote custodians', {
-      hint: 'Run the command with --remote that is shown above. The proofs received so far are kept.',
+      hint: 'Resume the ceremony with the --remote command shown above. The proofs of decryption received so far are kept.',
     });
   }
 

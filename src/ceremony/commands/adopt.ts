@@ -54,7 +54,7 @@ export const command = defineCommand({
     },
     'audit-file': {
       value: 'PATH',
-      description: 'path for a file audit device, if there is none; without it, --yes enables no audit device',
+      description: 'the log path for a new file audit device, if the cluster has none; --yes alone enables no audit device',
     },
     ...remoteCustodiansOption,
     'check': { description: 'change nothing; exit 5 if anything is missing' },

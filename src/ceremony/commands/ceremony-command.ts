@@ -15,7 +15,7 @@ export const ceremonyOptions = {
   ca: clusterOptions.ca,
   pin: clusterOptions.pin,
   ...namespaceOption,
-  as: { value: 'NAME', description: 'your name, so that you can sign the record; only without a script' },
+  as: { value: 'NAME', description: 'your name, so that you can sign the ceremony record; not with a ceremony script' },
   records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
   ...acceptFailedCheckOptions,
 } as const;
@@ -54,13 +54,13 @@ export async function runCeremonyCommand(
   const path = script.file === undefined ? undefined : resolve(context.cwd, script.file);
   const reviewed = path === undefined ? undefined : await loadCeremonyScript(await readTextFile(path), path);
   if (reviewed !== undefined && reviewed.kind.name !== verb) {
-    throw new QuorateError('usage', `the script is for another kind of ceremony: ${reviewed.kind.name}`, {
+    throw new QuorateError('usage', `the ceremony script is of the wrong kind for this command: ${reviewed.kind.name}`, {
       hint: `Run it with: quorate ceremony run ${script.file ?? ''}`,
     });
   }
   if (reviewed !== undefined && values.as !== undefined) {
-    throw new QuorateError('usage', '--as is for ceremonies without a script', {
-      hint: 'Name the administrator in the script instead.',
+    throw new QuorateError('usage', '--as cannot be used with a ceremony script', {
+      hint: 'Remove --as, and set the administrator in the ceremony script file.',
     });
   }
   const choice = pickClusterOptions(values);
@@ -68,7 +68,7 @@ export async function runCeremonyCommand(
     Object.keys(choice).length > 0 || reviewed === undefined ? choice : { cluster: reviewed.script.cluster };
   const cluster = await context.cluster(named);
   if (reviewed !== undefined && reviewed.script.cluster !== cluster.name) {
-    throw new QuorateError('usage', `the script is for ${reviewed.script.cluster}, not for ${cluster.name}`);
+    throw new QuorateError('usage', `the ceremony script is for the cluster ${reviewed.script.cluster}, not for ${cluster.name}`);
   }
   const name = `quorate ${verb}`;
   const place = formatClusterOrNamespaceName(cluster.name, cluster.namespace);

@@ -40,17 +40,17 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate init ceremonies/init.yaml',
-      text: 'from a reviewed script (quorate ceremony new init writes one)',
+      text: 'from a reviewed ceremony script (quorate ceremony new init writes one)',
     },
     {
       command:
         'quorate init --threshold 2 --administrator Erin=erin.asc \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc --custodian Chris=chris.asc',
-      text: 'from options; the generated script is saved in the record',
+      text: 'generates the ceremony script from the options, and saves it in the record',
     },
     {
       command:
         'quorate init --namespace team/a --threshold 2 \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc',
-      text: 'a sealable namespace; needs a token for its parent',
+      text: 'initialises a namespace that has its own seal; needs a token for its parent',
     },
     {
       command: 'quorate init --insecure-plain-shares --threshold 2 --custodian A --custodian B --custodian C',
@@ -63,8 +63,8 @@ export const command = defineCommand({
       import('./ceremony/summary.ts'),
     ]);
     if (file !== undefined && values['remote-custodians'] !== undefined) {
-      throw new QuorateError('usage', '--remote-custodians is for an init without a script', {
-        hint: 'Set remote-custodians to true or false in the script.',
+      throw new QuorateError('usage', '--remote-custodians cannot be used with a ceremony script', {
+        hint: 'Set remote-custodians to true or false in the ceremony script.',
       });
     }
     const { cluster: wanted, namespace } = values;
@@ -76,7 +76,7 @@ export const command = defineCommand({
     const loaded = await loadCeremonyScript(script, file ?? 'quorate init');
     const named = values.cluster ?? loaded.script.cluster;
     if (named !== loaded.script.cluster) {
-      throw new QuorateError('usage', `the script is for ${loaded.script.cluster}, not for ${named}`);
+      throw new QuorateError('usage', `the ceremony script is for the cluster ${loaded.script.cluster}, not for ${named}`);
     }
     const cluster = await context.cluster({ ...choice, cluster: named });
     const scriptFolder = file === undefined ? context.cwd : dirname(resolve(context.cwd, file));
@@ -102,7 +102,7 @@ async function buildScriptFromOptions(
   if (custodians.length === 0 || threshold === undefined || (administrator === undefined && !rootless)) {
     throw new QuorateError(
       'usage',
-      'without a script, init needs --custodian (one per share), --threshold and --administrator',
+      'without a ceremony script, init needs --custodian (one per share), --threshold and --administrator',
       { hint: 'Recommended: run `quorate ceremony new init` to create a script, then edit and review it.' },
     );
   }
@@ -141,7 +141,7 @@ async function buildScriptFromOptions(
   const isRemote = await askRemoteCustodians(context, flags['remote-custodians'], !plain);
   if (isRemote === true) {
     context.output.warn(
-      "remote custodians also need SSH keys: after the init, add each key's fingerprint to the roster, under ssh. " +
+      "remote custodians also need SSH keys: after the init, add each key's fingerprint to the custodian roster, under ssh. " +
         'Keep their OpenPGP public keys in keys/ beside quorate.yaml',
     );
   }

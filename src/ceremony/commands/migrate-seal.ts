@@ -6,7 +6,7 @@ import { runCeremonyCommand, ceremonyWithShareInputOptions } from './ceremony-co
 
 /** `quorate migrate-seal`: another seal, peer by peer. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed script; otherwise use --from and --to' }],
+  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script; otherwise use --from and --to' }],
   options: {
     'from': { value: 'TYPE', description: 'the current seal type, as shown by quorate status, such as shamir' },
     'to': { value: 'TYPE', description: 'the new seal type, as named in its stanza, such as quorate-kms' },
@@ -26,7 +26,7 @@ export const command = defineCommand({
     const { from, to } = values;
     const flags = [from, to, values.stanza, values['old-stanza']].some((one) => one !== undefined);
     if (file === undefined ? from === undefined || to === undefined : flags) {
-      throw new QuorateError('usage', 'migrate-seal needs either a script, or --from and --to', {
+      throw new QuorateError('usage', 'migrate-seal needs either a ceremony script, or --from and --to', {
         hint: 'Recommended: run `quorate ceremony new migrate-seal` to create a script, then edit and review it.',
       });
     }

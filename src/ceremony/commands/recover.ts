@@ -10,7 +10,7 @@ export const command = defineCommand({
   options: {
     record: { value: 'FOLDER', description: 'the ceremony folder of the failed rotation' },
     snapshot: { value: 'FILE', description: 'the snapshot saved before the rotation, if it was moved' },
-    roster: { value: 'FILE', description: 'the roster of the old shares (default: from quorate.yaml)' },
+    roster: { value: 'FILE', description: 'the custodian roster that lists the old shares (default: from quorate.yaml)' },
     on: { value: 'PEER', description: 'the peer to restore on, with an empty data folder (default: the first)' },
     ...clusterWideCeremonyOptions,
   },
@@ -19,13 +19,13 @@ export const command = defineCommand({
       command: 'quorate recover --record records/2027-03-01-rotate-root-key-1a2b3c4d',
       text: 'when all peers are sealed and neither the old nor the new shares unseal them',
     },
-    { command: 'quorate ceremony new recover', text: 'recommended: create a script to review first' },
+    { command: 'quorate ceremony new recover', text: 'recommended: create a ceremony script to review first' },
   ],
   async run(context, values, [file]) {
     const { record, snapshot, roster, on } = values;
     const flags = [record, snapshot, roster, on].some((one) => one !== undefined);
     if (file === undefined ? record === undefined : flags) {
-      throw new QuorateError('usage', 'recover needs either a script or --record', {
+      throw new QuorateError('usage', 'recover needs either a ceremony script or --record', {
         hint: 'Set --record to the ceremony folder of the failed rotation; its record identifies the snapshot.',
       });
     }

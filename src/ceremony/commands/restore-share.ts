@@ -21,10 +21,10 @@ export const command = defineCommand({
     ...nodeOptions,
     'backup': { value: 'DIR', description: 'backup folder to restore from' },
     'trial': { description: 'decrypt and verify the backup, but store nothing' },
-    'go-back': { description: "restore a share from an earlier epoch; all the wallet's nodes must revert to it" },
+    'go-back': { description: "restore an earlier key share version (epoch); all the wallet's MPC nodes must revert to it" },
     'share-file': {
       ...shareInputOptions['share-file'],
-      description: "a custodian's encrypted part of the backup passphrase, from the pieces folder; repeat for each",
+      description: "a custodian's encrypted part of the passphrase that decrypts the backup, from the pieces folder; repeat for each",
     },
     'share-fd': shareInputOptions['share-fd'],
     ...remoteExchangeFolderOption,
@@ -35,11 +35,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares restore treasury --node north --backup /mnt/backup/treasury-north-epoch-2-5c1f09aa',
-      text: 'on the node: restore its share, with the backup custodians at the terminal',
+      text: 'on the MPC node: restore its share, with the backup custodians at the terminal',
     },
     {
       command: 'quorate shares restore treasury --node north --backup "$BACKUP" --trial --remote handover',
-      text: 'test the backup once a year, with remote custodians; nothing is stored',
+      text: "a yearly restore test of an MPC node's backup, with remote custodians; nothing is stored",
     },
   ],
   async run(context, values, [wallet = '']) {

@@ -11,29 +11,29 @@ export const command = defineCommand({
     ...ceremonyWithShareInputOptions,
     'plan': {
       value: 'FILE',
-      description: 'a YAML list of actions to run with the root token, like `plan` in a script',
+      description: 'a YAML list of actions to run with the root token, like `plan` in a ceremony script',
     },
-    'unlisted-share': { description: 'accept a share that is not in the roster, after a typed confirmation' },
+    'unlisted-share': { description: 'ask for a typed confirmation to accept a share that is not in the custodian roster' },
   },
   examples: [
     {
       command: 'quorate root-token ceremonies/root-token.yaml',
-      text: 'from a reviewed script (quorate ceremony new root-token writes one)',
+      text: 'from a reviewed ceremony script (quorate ceremony new root-token writes one)',
     },
     {
       command: 'quorate ceremony check root-token.yaml --live',
-      text: 'run first: previews what the plan will change',
+      text: 'run first: previews the changes to be made with the root token',
     },
     {
       command: 'quorate root-token --plan plan.yaml --share-file alice.pgp',
-      text: "from a plan; gpg decrypts Alice's share, then the other custodians are prompted",
+      text: "runs the actions in plan.yaml; gpg decrypts Alice's share, then the other custodians are prompted",
     },
   ],
   async run(context, values, [file]) {
     const planFile = values.plan;
     if ((file === undefined) === (planFile === undefined)) {
-      throw new QuorateError('usage', 'root-token needs either a script or --plan', {
-        hint: 'Recommended: run `quorate ceremony new root-token` to create a script, then edit and review it.',
+      throw new QuorateError('usage', 'root-token needs either a ceremony script or --plan', {
+        hint: 'Recommended: run `quorate ceremony new root-token` to create a ceremony script, then edit and review it.',
       });
     }
     const actions = planFile === undefined ? [] : await readPlan(resolve(context.cwd, planFile));

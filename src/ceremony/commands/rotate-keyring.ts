@@ -8,7 +8,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate rotate-keyring --as "Erin Example"',
-      text: 'shows the key term and auto-rotation settings, then rotates; Erin can sign the record',
+      text: 'shows the key term and auto-rotation settings, then rotates; Erin can sign the ceremony record',
     },
     { command: 'quorate rotate-keyring ceremonies/rotate-keyring.yaml', text: 'from a reviewed script' },
   ],

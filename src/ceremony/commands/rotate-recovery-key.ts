@@ -7,7 +7,7 @@ const { namespace: _, ...options } = rotationOptions;
 /** `quorate rotate-recovery-key`: new recovery shares of a cluster that unseals itself. */
 export const command = defineCommand({
   arguments: [
-    { name: 'SCRIPT', optional: true, description: 'a reviewed script (default: generated from the options)' },
+    { name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script (default: generated from the options)' },
   ],
   options,
   examples: [
@@ -15,7 +15,7 @@ export const command = defineCommand({
     {
       command:
         'quorate rotate-recovery-key --threshold 2 \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc --custodian Chris=chris.asc',
-      text: 'from options; the generated script is saved in the record',
+      text: 'generates the ceremony script from the options, and saves it in the record',
     },
   ],
   run: (context, values, [file]) => runRotationCommand(context, 'rotate-recovery-key', values, file),

@@ -4,7 +4,7 @@ import { runRotationCommand, rotationOptions } from './rotation-flags.ts';
 /** `quorate rotate-root-key`: new unseal shares, verified before they take effect. */
 export const command = defineCommand({
   arguments: [
-    { name: 'SCRIPT', optional: true, description: 'a reviewed script (default: generated from the options)' },
+    { name: 'SCRIPT', optional: true, description: 'a reviewed ceremony script (default: generated from the options)' },
   ],
   options: {
     ...rotationOptions,
@@ -17,9 +17,9 @@ export const command = defineCommand({
     {
       command:
         'quorate rotate-root-key --threshold 2 \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc --custodian Chris=chris.asc',
-      text: 'from options; the generated script is saved in the record',
+      text: 'generates the ceremony script from the options, and saves it in the record',
     },
-    { command: 'quorate rotate-root-key --auto-unseal', text: 'for an auto-unseal cluster; verified by a restart' },
+    { command: 'quorate rotate-root-key --auto-unseal', text: 'for an auto-unseal cluster; a restart verifies the new root key' },
   ],
   run: (context, values, [file]) => runRotationCommand(context, 'rotate-root-key', values, file),
 });

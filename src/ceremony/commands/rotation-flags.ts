@@ -39,7 +39,7 @@ export async function runRotationCommand(
     });
   }
   if (people.length === 0 || threshold === undefined || !/^\d{1,3}$/.test(threshold)) {
-    throw new QuorateError('usage', `without a script, ${verb} needs --custodian (one per share) and --threshold N`, {
+    throw new QuorateError('usage', `without a ceremony script, ${verb} needs --custodian (one per share) and --threshold N`, {
       hint: `Recommended: run \`quorate ceremony new ${verb}\` to create a script, then edit and review it.`,
     });
   }

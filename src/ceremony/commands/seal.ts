@@ -7,12 +7,12 @@ export const command = defineCommand({
   options: {
     ...ceremonyWithShareInputOptions,
     'without-quorum': {
-      description: 'seal without checking that custodians can unseal again; asks for a typed confirmation',
+      description: 'ask for a typed confirmation instead of checking that the custodians can unseal again',
     },
   },
   examples: [
     { command: 'quorate seal', text: "checks the custodians' shares without sending them, then seals every peer" },
-    { command: 'quorate seal --without-quorum', text: 'in an emergency; the record notes that no shares were checked' },
+    { command: 'quorate seal --without-quorum', text: 'in an emergency; the ceremony record notes that no shares were checked' },
     {
       command: 'quorate seal --accept idle --reason "intruder on peer 3"',
       text: 'seals even if a key operation is in progress, or a peer is unreachable',

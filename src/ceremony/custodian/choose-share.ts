@@ -59,7 +59,7 @@ function createNotStoredError(
   }
   const cause = latest.reason === undefined ? `is ${latest.state}.` : `has an unknown state: ${latest.reason}`;
   return error(
-    `no stored share of ${latest.cluster} is known to be live`,
+    `none of your stored shares of ${latest.cluster} is known to be the current one`,
     `The latest share, of generation ${latest.generation}, ${cause} To use it anyway, give --id ${latest.id}.`,
   );
 }

@@ -86,7 +86,7 @@ export function parsePaperCopy(text: Uint8Array): Uint8Array | undefined {
     digits.fill(0);
     if (share !== undefined) return share;
     throw new QuorateError('share-invalid', `line ${correct + 1} of the paper copy is missing, or has no checksum`, {
-      hint: 'Give all four lines, each with its checksum in parentheses. At a prompt, press Enter only after the last.',
+      hint: 'Enter all four lines of the paper copy, each with its checksum in parentheses. At a prompt, press Enter only after the last.',
     });
   });
 }

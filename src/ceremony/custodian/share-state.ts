@@ -87,7 +87,7 @@ function evaluateByRoster(entry: ShareStoreEntry, entries: readonly ShareStoreEn
   // Fingerprints with different salts cannot be compared without the share.
   if (peers.some(({ x }) => x === entry.x)) {
     return unknown(
-      `the roster may list this share under a differently salted fingerprint. To find out: quorate custodian add-share ${entry.file}`,
+      `the share must be decrypted to check whether the custodian roster lists it. Run: quorate custodian add-share ${entry.file}`,
     );
   }
   const isBeforeRoster = Date.parse(entry.storedAt) < getLastShareVerificationTime(roster);

@@ -205,5 +205,5 @@ async function writeJson(path: string, value: unknown): Promise<void> {
 }
 
 function damagedFile(path: string): QuorateError {
-  return new QuorateError('file-invalid', `${path} is corrupt`, { hint: 'Restore it from your backup.' });
+  return new QuorateError('file-invalid', `${path} is corrupt`, { hint: 'Restore the file from your backup.' });
 }

@@ -192,7 +192,7 @@ function listReceiptSigners({ roster, name }: ShareSet): readonly AuthorisedRece
   if (roster === undefined) {
     throw new QuorateError(
       'roster-invalid',
-      `cannot verify custodians' signed receipts for ${name}: there is no roster`,
+      `cannot verify custodians' signed receipts for ${name}: there is no custodian roster`,
       {
         hint: "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.",
       },
@@ -250,7 +250,7 @@ function reportMissingReceipts(
       : `  ${where}: ${counted} of ${needed} shares submitted; ${what} missing.`,
   );
   run.people.say('  Ask the custodian to rerun quorate ceremony join to get their signed receipt again.');
-  if (over) run.people.say('  Type "lost" to continue without it.');
+  if (over) run.people.say('  Type "lost" to continue without the missing receipts.');
 }
 
 async function recordMissingReceipts(

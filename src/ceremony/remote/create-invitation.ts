@@ -71,8 +71,8 @@ export async function createCeremonyInvitation(
   if (without.length === signers.length) {
     throw new QuorateError(
       'roster-invalid',
-      'no custodian has an SSH key in the roster, so no signed receipt can be verified',
-      { hint: 'Have the custodians enroll with --ssh-key, or add their keys to the script under ssh.' },
+      'no custodian has an SSH key in the custodian roster, so no signed receipt can be verified',
+      { hint: 'Have the custodians enroll with --ssh-key, or add their keys to the ceremony script under ssh.' },
     );
   }
   if (without.length > 0)

@@ -70,7 +70,7 @@ export async function loadCustodianReceiptsFromRecord(
     if (sha256(bytes) !== one.digest) {
       throw new QuorateError(
         'record-invalid',
-        `the custodian's signed receipt ${one.file} does not match its hash in the record`,
+        `the custodian's signed receipt ${one.file} does not match its hash in the ceremony record`,
         {
           hint: "Restore the ceremony's folder from an unmodified copy.",
         },

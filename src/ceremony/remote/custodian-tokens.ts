@@ -213,7 +213,7 @@ export async function writeCustodianTokenPolicy(
   if (written?.policy === policy) return;
   throw new QuorateError(
     'server-response',
-    `the ACL policy for custodians' tickets read back from ${session.peer.name} differs from the one written`,
+    `the ACL policy for custodians' Vault tokens, as read back from ${session.peer.name}, differs from the one written`,
   );
 }
 
@@ -247,7 +247,7 @@ export async function issueWrappedCustodianToken(
   if (bound !== cidrs.length || kept.token_no_default_policy !== true) {
     throw new QuorateError(
       'server-response',
-      `the token role for custodians' tickets read back from ${session.peer.name} lacks the requested restrictions`,
+      `the token role for custodians' Vault tokens, as read back from ${session.peer.name}, lacks the requested restrictions`,
     );
   }
   const [method, path] = apiCall('tokenCreateRole', { role_name: role });
@@ -301,6 +301,6 @@ async function requestOrThrow(
   if (reply.status < 300) return reply;
   if (reply.status !== 403) throw toResponseError(session.peer.name, `${method} ${path}`, reply);
   throw new QuorateError('denied', `${session.peer.name} denied ${method} ${path}`, {
-    hint: 'Grant your token the policy ceremony-tickets, which ceremonies/init.yaml defines.',
+    hint: "Attach the policy ceremony-tickets, which ceremonies/init.yaml defines, to your token, so that it can issue custodians' tokens.",
   });
 }

@@ -24,7 +24,7 @@ const SSH_KEYS_FINDING_CODE = 'ssh-keys';
 export const CUSTODIAN_TOKENS_FINDING_CODE = 'tickets';
 
 const ADD_KEYS_HINT =
-  "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
+  "Put the custodians' OpenPGP public keys into keys/ beside quorate.yaml. The custodian roster must list each key's fingerprint, under pgp.";
 const MANUAL_TICKETS_HINT =
   'Each custodian needs their own credentials, or a ticket (temporary Vault token) from `quorate custodian ticket`.';
 
@@ -56,7 +56,7 @@ export async function checkRemoteCustodians(
       ];
   if (run.cluster.namespace !== undefined) {
     const problem =
-      'a namespace accepts shares only with a Vault token, and quorate issues these tokens (tickets) automatically only for a cluster';
+      "a namespace accepts shares only with a Vault token, and quorate issues custodians' tokens automatically only for ceremonies of the whole cluster";
     return [...signing, failedCheck(CUSTODIAN_TOKENS_FINDING_CODE, problem, MANUAL_TICKETS_HINT)];
   }
   if (needs.operation === undefined) return signing;
@@ -82,7 +82,7 @@ function checkHolders(run: PreflightContext, findings: readonly PreflightFinding
   const fix = "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.";
   const found =
     run.roster === undefined
-      ? [failedCheck(SSH_KEYS_FINDING_CODE, "custodians' signed receipts cannot be verified without a roster", fix)]
+      ? [failedCheck(SSH_KEYS_FINDING_CODE, "custodians' signed receipts cannot be verified without a custodian roster", fix)]
       : checkQuorumHasSshKeys(run);
   // An invitation that no holder can answer fails with this code too.
   const isOnlyCause =
@@ -108,7 +108,7 @@ async function checkTickets(
   } catch (error) {
     rethrowUnexpected(error);
     role = {
-      problem: `the token role for custodians' tickets could not be checked: ${error.message}`,
+      problem: `cannot check the token role that issues custodians' Vault tokens (tickets): ${error.message}`,
       fix: CUSTODIAN_TOKEN_SETUP_HINT,
     };
   }
@@ -149,7 +149,7 @@ const explain = ({ message: finding, fix = '' }: PreflightFinding): readonly str
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
 export function downgradeCustodianTokenFailures(findings: readonly PreflightFinding[]): readonly PreflightFinding[] {
   const unchecked =
-    'Not checked whether the custodians have their own credentials, or will get tickets (Vault tokens) by hand.';
+    'Not checked whether the custodians have their own credentials, or will be issued Vault tokens (tickets) manually.';
   return findings.flatMap((one) =>
     isTicketProblem(one)
       ? [...explain(one), unchecked].map((line) => preflightNotice(CUSTODIAN_TOKENS_FINDING_CODE, line))

@@ -36,7 +36,7 @@ export function verifyCustodianReceipt(
       key === undefined
         ? `the receipt in the name of ${body.custodian} has an invalid signature`
         : `the receipt in the name of ${body.custodian} was signed by ${whose}`,
-      { hint: 'Call the custodian. They must sign receipts with their SSH key from the roster.' },
+      { hint: 'Call the custodian. They must sign receipts with the SSH key listed for them in the custodian roster.' },
     );
   }
   const mismatch = findFirstMismatch(run, invitation, body);
@@ -47,8 +47,8 @@ export function verifyCustodianReceipt(
   }
   const { share } = signer;
   if (share !== undefined && (share.x !== body.x || share.fingerprint !== body.fingerprint)) {
-    throw new QuorateError('receipt-mismatch', `the share in ${body.custodian}'s receipt does not match the roster`, {
-      hint: "Compare the custodian's roster with yours.",
+    throw new QuorateError('receipt-mismatch', `the share in ${body.custodian}'s receipt does not match the custodian roster`, {
+      hint: "Compare the custodian's copy of the roster file with yours.",
     });
   }
   if (held.some(({ custodian }) => custodian === body.custodian)) {

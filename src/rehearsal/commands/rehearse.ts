@@ -31,7 +31,7 @@ export const command = defineCommand({
     },
     keep: { description: 'keep the cluster running for practice' },
     stop: { value: 'DIR', description: "stop a cluster started with --keep, and delete the rehearsal's files" },
-    interactive: { description: 'enter everything yourself, as the custodians would' },
+    interactive: { description: "type the custodians' input yourself instead of simulating it" },
     server: {
       value: 'SERVER',
       choices: ['openbao', 'vault'],
@@ -55,7 +55,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate rehearse rotate-root-key.yaml --server vault',
-      text: 'rehearse your own script on HashiCorp Vault, with test keys',
+      text: 'rehearse your own ceremony script on HashiCorp Vault, with test keys',
     },
     {
       command: 'quorate rehearse --interactive --keep',
@@ -67,7 +67,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate rehearse --scenario wallet',
-      text: 'generate a key on two nodes, sign, refresh, lose a node, restore it and sign again; shows every command',
+      text: 'generate a key on two MPC nodes, sign, refresh the shares, lose a node, restore it and sign again; shows every command',
     },
     {
       command: 'quorate rehearse --scenario database',

@@ -5,7 +5,7 @@ import type { DatabaseRehearsal } from './rehearse.ts';
 export function renderDatabaseRehearsalSummary(rehearsal: DatabaseRehearsal, elapsedMs: number): string[] {
   const { username, proved, userDropped, loginRefused } = rehearsal;
   return renderScenarioSummary(rehearsal, elapsedMs, {
-    success: 'the job queried PostgreSQL, and its user is gone',
+    success: 'the job ran, and its PostgreSQL user was dropped',
     servers: 'servers',
     rows: {
       user: username,

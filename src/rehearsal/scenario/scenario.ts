@@ -63,7 +63,7 @@ interface Scenario<Result> extends ScenarioShellOptions {
  */
 export async function runScenario<Result>(options: ScenarioOptions, scenario: Scenario<Result>): Promise<Result> {
   if (options.directory.includes(delimiter)) {
-    throw new QuorateError('usage', `the rehearsal's folder goes on PATH, so its path cannot contain "${delimiter}"`, {
+    throw new QuorateError('usage', `the rehearsal's folder is added to PATH, so its path cannot contain "${delimiter}"`, {
       hint: 'Choose another folder with --directory.',
     });
   }

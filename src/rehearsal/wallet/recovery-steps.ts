@@ -32,7 +32,7 @@ const POLL_INTERVAL_MS = 50;
 const RESTORING_CUSTODIANS = LOST_REHEARSAL_NODE.custodians.slice(-BACKUP_THRESHOLD);
 
 export async function destroyNode({ directory, transcript }: WalletScenarioContext): Promise<void> {
-  transcript.beginStep('loss', `Destroy ${LOST_REHEARSAL_NODE.name} with all its keys, and try to sign`);
+  transcript.beginStep('loss', `Destroy the MPC node ${LOST_REHEARSAL_NODE.name} with all its keys, and try to sign`);
   await transcript.run(LOST_REHEARSAL_NODE.name, `rm -r ${LOST_REHEARSAL_NODE.name}`);
   const errors = await Promise.all(
     REHEARSAL_NODES.map(async (node) => {
@@ -53,7 +53,7 @@ export async function replaceSigningKey(scene: WalletScenarioContext): Promise<v
   const { transcript } = scene;
   transcript.beginStep(
     'replace-key',
-    `Give the new ${LOST_REHEARSAL_NODE.name} a signing key, pin it, and update the share stores`,
+    `Give the new MPC node ${LOST_REHEARSAL_NODE.name} a signing key, pin it, and update the KV stores`,
   );
   const key = await enrollNode(scene, LOST_REHEARSAL_NODE);
   await transcript.run(
@@ -83,7 +83,7 @@ async function handOverPieces(scene: WalletScenarioContext): Promise<void> {
     parseCeremonyInvitation((await readTextFile(join(directory, invitation))).trim()),
   ).join(' ');
   transcript.note(
-    `The restore waits. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its check words aloud.`,
+    `The restore waits for the custodians. ${REHEARSAL_OPERATOR_NAME} sends the ceremony invitation, and reads its verification words aloud.`,
   );
   const receipts = await Promise.all(
     RESTORING_CUSTODIANS.map(async (name) => {

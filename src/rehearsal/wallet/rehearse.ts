@@ -91,7 +91,7 @@ async function runSteps(
 ): Promise<Pick<WalletRehearsal, 'publicKey' | 'signatures' | 'backup' | 'record' | 'recordVerified'>> {
   await setUpWallet(scene);
   const publicKey = await generateWalletKey(scene);
-  const first = await signMessage(scene, publicKey, 'sign', 'Boot both nodes, and sign a message');
+  const first = await signMessage(scene, publicKey, 'sign', 'Start both MPC nodes, and sign a message');
   await refreshShares(scene);
   const backup = await backUpShares(scene);
   await runShareBackupDrillStep(scene, backup);

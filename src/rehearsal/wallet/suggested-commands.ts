@@ -25,11 +25,11 @@ export function suggestWalletCommands(
     `${buildNodeCommand('shares restore', LOST_REHEARSAL_NODE)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
   return [
     {
-      title: "Show the wallet's share epochs, and which failures it can survive",
+      title: "Show the wallet's key share versions, and which failures it can survive",
       commands: [`quorate shares status ${REHEARSAL_WALLET_NAME}`],
     },
     {
-      title: "Verify a node's share and its backup",
+      title: "Verify an MPC node's share and its backup",
       commands: [buildNodeCommand('shares verify', LOST_REHEARSAL_NODE)],
     },
     {
@@ -38,7 +38,7 @@ export function suggestWalletCommands(
     },
     { title: 'Test a restore from the backup, without storing the share', commands: [trial] },
     {
-      title: 'Refresh the shares, as you should after every restore',
+      title: 'Refresh the MPC key shares, as you should after every restore',
       commands: runAtOnce([
         ...REHEARSAL_NODES.map((node) => buildRefreshCommand(node, 'next-refresh')),
         REFRESH_RELAY_COMMAND,

@@ -6,7 +6,7 @@ import type { WalletRehearsal } from './rehearse.ts';
 export function renderWalletRehearsalSummary(rehearsal: WalletRehearsal, elapsedMs: number): string[] {
   const { directory, publicKey, signatures, record, recordVerified } = rehearsal;
   return renderScenarioSummary(rehearsal, elapsedMs, {
-    success: 'the wallet lost a node, and signs again',
+    success: 'the wallet signs after restoring a lost MPC node',
     servers: 'clusters',
     rows: {
       'public key': publicKey,

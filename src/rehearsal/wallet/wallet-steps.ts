@@ -53,7 +53,7 @@ export async function enrollNode({ transcript }: WalletScenarioContext, { name }
 
 export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
   const { directory, addresses, people, transcript } = scene;
-  transcript.beginStep('setup', "Create each node's signing key, and its share store in its own cluster");
+  transcript.beginStep('setup', "Create each MPC node's signing key, and a KV store for its share in its cluster");
   const nodes = await Promise.all(
     REHEARSAL_NODES.map(async (node) => {
       await mkdir(join(directory, WALLET_REHEARSAL_FOLDERS.backups, node.name), { recursive: true, mode: 0o700 });
@@ -70,7 +70,7 @@ export async function setUpWallet(scene: WalletScenarioContext): Promise<void> {
 /** @returns the wallet's public key. */
 export async function generateWalletKey(scene: WalletScenarioContext): Promise<string> {
   const { transcript } = scene;
-  transcript.beginStep('keygen', 'Generate the key with FROST, and store the shares (three commands at once)');
+  transcript.beginStep('keygen', 'Generate the key with FROST, and store the shares (three commands run in parallel)');
   await runEpoch(scene, buildKeygenCommand);
   const publicKey = (
     await transcript.run(LOST_REHEARSAL_NODE.name, buildBootCommand(LOST_REHEARSAL_NODE, 'public-key'))
@@ -98,19 +98,19 @@ export async function signMessage(
 }
 
 export async function refreshShares(scene: WalletScenarioContext): Promise<void> {
-  scene.transcript.beginStep('refresh', 'Refresh the shares (three commands at once)');
+  scene.transcript.beginStep('refresh', 'Refresh the MPC key shares (three commands run in parallel)');
   await runEpoch(scene, (node) => buildRefreshCommand(node, 'refresh'));
-  scene.transcript.note(`Epoch ${REFRESHED_EPOCH} has new shares of the same key. The old shares are retired.`);
+  scene.transcript.note(`The wallet has new shares (version ${REFRESHED_EPOCH}) of the same key. The old shares are retired.`);
 }
 
 /** @returns the folder of north's backup, relative to the rehearsal's. */
 export async function backUpShares({ directory, transcript }: WalletScenarioContext): Promise<string> {
-  transcript.beginStep('backup', `Back up each share to ${BACKUP_THRESHOLD} of its node's 3 custodians`);
+  transcript.beginStep('backup', `Back up each MPC node's share, so that any ${BACKUP_THRESHOLD} of 3 custodians can restore it`);
   await Promise.all(REHEARSAL_NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
-  transcript.note('"shares put --wait" already wrote the backups; this verified them.');
+  transcript.note('The backups were already written by "shares put --wait"; this step verified them.');
   const parent = join(WALLET_REHEARSAL_FOLDERS.backups, LOST_REHEARSAL_NODE.name);
   const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
-  if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of epoch ${REFRESHED_EPOCH}`);
+  if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of key share epoch ${REFRESHED_EPOCH}`);
   return join(parent, name);
 }
 
@@ -118,7 +118,7 @@ export async function runShareBackupDrillStep(
   { directory, people, transcript }: WalletScenarioContext,
   backup: string,
 ): Promise<void> {
-  transcript.beginStep('drill', 'Drill: each custodian decrypts their piece of the backup passphrase');
+  transcript.beginStep('drill', 'Drill: each custodian decrypts their part of the share backup passphrase');
   const custodians = LOST_REHEARSAL_NODE.custodians
     .slice(0, BACKUP_THRESHOLD)
     .map((name) => getSimulatedCustodian(people, name));

@@ -178,7 +178,7 @@ describe('choosing', () => {
   it('does not guess', async () => {
     await save(1, '01');
     const inventory = await buildShareInventory(home, []);
-    expect(() => selectStoredShare(inventory, {})).toThrow('known to be live');
+    expect(() => selectStoredShare(inventory, {})).toThrow('known to be the current one');
     expect(selectStoredShare(inventory, { id: inventory.shares[0]?.id }).x).toBe('01');
     await save(1, '02', { cluster: 'staging' });
     const both = await buildShareInventory(home, [initialise('01')]);

@@ -61,8 +61,8 @@ export async function readKubernetesOptions(
     });
   }
   if ([namespace, context, selector].some((value) => value !== undefined && isTokenLike(value))) {
-    throw new QuorateError('usage', 'a Kubernetes option looks like a token, and is not shown', {
-      hint: 'If it is a token, treat it as compromised: it is in your shell history.',
+    throw new QuorateError('usage', 'the value of a Kubernetes option looks like a token, so it is not shown', {
+      hint: 'If the value is a token, treat it as compromised: it is in your shell history.',
     });
   }
   return result.output;

@@ -94,7 +94,7 @@ function assertOnlyPods(
   ];
   if (isDeepStrictEqual(locate(pods), locate(existing.cluster.kubernetes))) return;
   throw new QuorateError('usage', `the Kubernetes options differ from the entry of ${existing.name} in quorate.yaml`, {
-    hint: 'Remove the options, edit the entry, or give --cluster with a new name.',
+    hint: 'Remove the Kubernetes options, edit the cluster in quorate.yaml, or give --cluster with a new name.',
   });
 }
 
@@ -157,7 +157,7 @@ export async function logInAsAdministrator(
 function explainRefusal(error: unknown): never {
   if (!isQuorateError(error, 'denied')) throw error;
   throw new QuorateError('denied', error.message, {
-    hint: `The ceremony role was deleted, or its secret ID has expired. Log in as an administrator (${getVaultCliName()} login), and run quorate adopt to create it again.`,
+    hint: `The AppRole for ceremonies was deleted, or its secret ID has expired. Log in as an administrator (${getVaultCliName()} login), and run quorate adopt to create it again.`,
   });
 }
 

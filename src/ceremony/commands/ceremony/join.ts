@@ -14,26 +14,26 @@ export const command = defineCommand({
     },
   ],
   options: {
-    'as': { value: 'NAME', description: 'your name in the roster (default: the name listed for your key)' },
+    'as': { value: 'NAME', description: 'your name in the custodian roster (default: the name listed for your key)' },
     'key': {
       value: 'FILE',
       description:
         'the SSH key that signs your responses (receipts), private or in ssh-agent (default: your custodian key)',
     },
-    'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if it is not stored' },
+    'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if quorate has not stored it on this machine' },
     'ticket': {
       value: 'FILE',
       description: 'a ticket (Vault token) file from `quorate custodian ticket`, if the invitation has none for you',
     },
     'once': {
-      description: 'complete one ceremony step, print your signed receipt and exit (default without a terminal)',
+      description: 'take part in one ceremony step, print a signed receipt for the administrator, and exit (default without a terminal)',
     },
     'share-fd': { value: 'N', description: 'read the share from a file descriptor; implies --once' },
     'words': {
       value: 'WORDS',
       description: 'the verification words that the administrator reads aloud; implies --once',
     },
-    'receipt': { value: 'FILE', description: 'write your signed receipt for the step to this file; implies --once' },
+    'receipt': { value: 'FILE', description: 'write your signed receipt for this ceremony step to this file; implies --once' },
     'keep': { value: 'FILE', description: 'write your new share, encrypted to you, to this file; implies --once' },
   },
   examples: [
@@ -44,7 +44,7 @@ export const command = defineCommand({
     { command: 'quorate ceremony join /mnt/handover', text: 'waits for the ceremony invitation in a shared folder' },
     {
       command: 'quorate ceremony join 2-collect-1f2e77ab.invitation --key ~/.ssh/id_ed25519',
-      text: 'with your own gpg and SSH keys',
+      text: 'takes part with your own gpg and SSH keys',
     },
   ],
   async run(context, values, [file]) {

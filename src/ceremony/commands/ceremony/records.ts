@@ -8,7 +8,7 @@ export const command = defineCommand({
   options: {
     records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
     unfinished: { description: 'list only ceremonies that can be resumed' },
-    prune: { description: 'delete the records of attempts that changed nothing' },
+    prune: { description: 'delete the records of ceremony attempts that changed nothing' },
   },
   examples: [
     { command: 'quorate ceremony records', text: 'newest first, with the command to resume each unfinished ceremony' },

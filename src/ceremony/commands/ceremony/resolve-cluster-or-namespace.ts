@@ -57,8 +57,8 @@ export function findConfiguredRosterFile(
 export function assertScriptNamespaceMatches(cluster: ConnectedCluster, namespace: string | undefined): void {
   if (cluster.namespace === undefined || cluster.namespace === namespace) return;
   const script = namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`;
-  throw new QuorateError('usage', `the script is for ${script}, not for the namespace ${cluster.namespace}`, {
-    hint: 'Remove --namespace and unset BAO_NAMESPACE and VAULT_NAMESPACE, or use another script.',
+  throw new QuorateError('usage', `the ceremony script is for ${script}, not for the namespace ${cluster.namespace}`, {
+    hint: 'Remove --namespace and unset BAO_NAMESPACE and VAULT_NAMESPACE, or use another ceremony script.',
   });
 }
 

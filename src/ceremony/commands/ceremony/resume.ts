@@ -17,13 +17,13 @@ export const command = defineCommand({
     ...remoteExchangeFolderOption,
     'script-folder': {
       value: 'DIR',
-      description: 'the folder with the files that the script refers to, if it has moved',
+      description: 'the folder with the files that the ceremony script refers to, if it has moved',
     },
   },
   examples: [
     {
       command: 'quorate ceremony resume records/2027-01-12-init-19fe',
-      text: 'after a crash, a lost connection, or Ctrl-C',
+      text: 'continues a ceremony after a crash, a lost connection, or Ctrl-C',
     },
   ],
   async run(context, values, [record = '']) {

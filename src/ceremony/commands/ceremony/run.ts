@@ -14,7 +14,7 @@ export const command = defineCommand({
     ...remoteExchangeFolderOption,
   },
   examples: [
-    { command: 'quorate ceremony run ceremonies/init.yaml', text: 'runs the script, and prints each step' },
+    { command: 'quorate ceremony run ceremonies/init.yaml', text: 'runs the ceremony script, and prints each step' },
     {
       command: 'quorate ceremony run init.yaml --accept clock --reason "NTP is down, clocks compared by eye"',
       text: 'in an emergency: accepts a failed check, and records the reason',

@@ -144,9 +144,9 @@ function assertTerminalForManualSteps({ prompts }: CommandContext, { loaded, res
   if (prompts.interactive || act === undefined || resume !== undefined) return;
   throw new QuorateError(
     'terminal-needed',
-    `the script has a manual step before the step ${act.before}, which needs a terminal`,
+    `the ceremony script has a manual step before the step ${act.before}, which needs a terminal`,
     {
-      hint: 'Nothing was sent. Run it at a terminal, or remove the "people" entry from the script.',
+      hint: 'Nothing was sent. Run the ceremony at a terminal, or remove the "people" entry from the ceremony script.',
     },
   );
 }

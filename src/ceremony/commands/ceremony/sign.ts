@@ -15,7 +15,7 @@ export const command = defineCommand({
     ...sshSigningKeyOptions,
     disagree: {
       value: 'REASON',
-      description: 'sign a statement of disagreement, with this reason, instead of the record',
+      description: 'sign a statement of disagreement, with this reason, instead of the ceremony record',
     },
   },
   examples: [
@@ -44,11 +44,11 @@ export const command = defineCommand({
     const { head, lines } = await readValidRecord(place.record);
     output.say(`${place.record}: ${lines.length} events, head ${head}`);
     for (const line of wrapLines(digestToPgpWords(head).join(' '), 80, '  ')) output.say(line);
-    output.say("Compare the record's hash with the one read aloud before you unlock or touch your key.");
+    output.say("Compare the ceremony record's hash with the one read aloud before you unlock or touch your key.");
     const signed = await signRecord({ place, ...signer, disagree: values.disagree, signal });
     if (signed.contradicts !== undefined) {
       output.warn(
-        `${signed.contradicts} still states that you agree. Delete it from every copy of the record: a copy with only that signature would pass verification`,
+        `your earlier signature ${signed.contradicts} still states that you agree. Delete it from every copy of the ceremony record: a copy with only that signature would pass verification`,
       );
     }
     output.result(signed, () => [

@@ -60,7 +60,7 @@ export function formatCeremonySummary(
     '',
     ...(signers.length === 0
       ? wrapLines(
-          'The record cannot be signed: it names no participant, and no share was submitted. To name participants, list them in the script, or use --as when there is no script.',
+          'The ceremony record cannot be signed: it names no participant, and no share was submitted. To name participants, list them in the ceremony script, or use --as when there is no script.',
           80,
           '',
         )

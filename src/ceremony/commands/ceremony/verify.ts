@@ -90,7 +90,7 @@ export const command = defineCommand({
     },
     'head': {
       value: 'HASH',
-      description: "the record's expected final hash, in hexadecimal or as words",
+      description: "the ceremony record's expected final hash, in hexadecimal or as words",
     },
     'audit': {
       value: 'FILE',
@@ -121,7 +121,7 @@ export const command = defineCommand({
     }
     const logs = [...(values.audit ?? []), ...more];
     if (values.audit === undefined && logs.length > 0) {
-      throw new QuorateError('usage', 'only one record can be verified at a time', {
+      throw new QuorateError('usage', 'only one ceremony record can be verified at a time', {
         hint: 'To pass audit logs, put them after --audit.',
       });
     }

@@ -28,7 +28,7 @@ import {
 } from './stored-shares.ts';
 
 const options = {
-  'roster': { value: 'FILE', description: 'a roster that lists the share, in addition to those in quorate.yaml' },
+  'roster': { value: 'FILE', description: 'a custodian roster that lists the share, in addition to those in quorate.yaml' },
   'pgp-key': {
     value: 'KEYFILE',
     description: 'encrypt a plaintext share to this public key, not to your custodian key',
@@ -54,14 +54,14 @@ export const command = defineCommand({
   ],
   options,
   examples: [
-    { command: 'quorate custodian add-share alice-example.pgp', text: 'the file that a ceremony issued to you' },
-    { command: 'quorate custodian add-share', text: 'type in a paper copy, line by line, at a hidden prompt' },
+    { command: 'quorate custodian add-share alice-example.pgp', text: 'stores the encrypted share that a ceremony issued to you' },
+    { command: 'quorate custodian add-share', text: 'type in a paper copy of your share, line by line, at a hidden prompt' },
   ],
   async run(context, values, [file]) {
     const named = values.roster === undefined ? [] : [await loadRoster(resolve(context.cwd, values.roster))];
     const rosters = [...(await loadKnownRosters(context)), ...named];
     if (rosters.length === 0) {
-      throw new QuorateError('usage', 'cannot identify the share: no roster was found', {
+      throw new QuorateError('usage', 'cannot identify the share: no custodian roster was found', {
         hint: 'Run this in the folder of quorate.yaml, or give --roster FILE.',
       });
     }
@@ -129,8 +129,8 @@ async function readShareFile(path: string): Promise<Secret> {
 function identify(rosters: readonly Roster[], share: Share): RosterShareMatch {
   const listed = findShareInRosters(rosters, share);
   if (listed !== undefined) return listed;
-  throw new QuorateError('share-unknown', 'no roster lists this share, so it was not stored', {
-    hint: "Pull the current roster, or give the roster.yaml of the share's ceremony with --roster.",
+  throw new QuorateError('share-unknown', 'no custodian roster lists this share, so it was not stored', {
+    hint: "Pull the current custodian roster, or give the roster.yaml of the share's ceremony with --roster.",
   });
 }
 

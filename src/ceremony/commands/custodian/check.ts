@@ -112,11 +112,11 @@ export const command = defineCommand({
     },
   },
   examples: [
-    { command: 'quorate custodian check alice.asc', text: 'before you send your key to the administrator' },
+    { command: 'quorate custodian check alice.asc', text: 'checks your public key before you send it to the administrator' },
     { command: 'quorate custodian check keys/*.asc', text: "checks all of a ceremony's keys, and rejects duplicates" },
     {
       command: 'quorate custodian check keys/*.asc --allowed-signers > signers',
-      text: 'creates the allowed signers file that verifies records and rosters',
+      text: 'creates the allowed signers file for verifying ceremony records and custodian rosters',
     },
   ],
   async run(context, values, args) {

@@ -29,8 +29,8 @@ const MAX_MESSAGE_BYTES = 64 << 10;
 const options = {
   ...shareSelectionOptions,
   output: { value: 'FILE', description: 'write the share to this new file, readable only by you' },
-  proof: { description: 'print evidence for the administrator that you can decrypt the share, not the share itself' },
-  holder: { value: 'NAME', description: 'with --proof: your name as it appears in the script' },
+  proof: { description: 'instead of the share, print a proof for the administrator that you can decrypt it' },
+  holder: { value: 'NAME', description: 'with --proof: your name as it appears in the ceremony script' },
   ceremony: { value: 'ID', description: 'with --proof: the ceremony ID' },
   ...decryptOptions,
 } as const;

@@ -7,16 +7,16 @@ import { wrapLines } from '../../../core/text-layout.ts';
 import { describeStoredShare, loadShareInventory } from './stored-shares.ts';
 
 const CONSEQUENCES: Readonly<Record<StoredShareState, string>> = {
-  live: 'This is the live share. If fewer than a threshold of shares remain, the cluster is lost.',
-  pending: 'This share becomes the live one when its ceremony completes, which may have happened already.',
-  unknown: 'This may be the live share, or one that old snapshots need.',
-  old: 'This share is needed to restore snapshots that were taken while it was live.',
+  live: 'The cluster currently uses this share. If fewer than a threshold of shares remain, the cluster is lost.',
+  pending: 'The cluster starts using this share when its ceremony completes, which may have happened already.',
+  unknown: 'The cluster may currently use this share, or old snapshots may need it.',
+  old: 'This share is needed to restore snapshots that were taken while the cluster used it.',
   void: 'This share was never in effect.',
 };
 
 /** `quorate custodian delete-share`: the only way in which a share leaves the store. */
 export const command = defineCommand({
-  arguments: [{ name: 'ID', description: 'the ID that `quorate custodian shares` shows' }],
+  arguments: [{ name: 'ID', description: "the share's ID, as listed by `quorate custodian shares`" }],
   options: {
     'yes': { description: 'skip the confirmation; only for a replaced or discarded share' },
     'even-if-live': { description: 'with --yes: delete the share even if the cluster may still use it' },
@@ -35,7 +35,7 @@ export const command = defineCommand({
     output.warn(`${describeStoredShare(share)}. ${CONSEQUENCES[state]}`);
     if (values.yes === true) {
       if (mayBeLive && values['even-if-live'] !== true) {
-        throw new QuorateError('usage', '--yes does not delete a share that may be live', {
+        throw new QuorateError('usage', '--yes does not delete a share that the cluster may still use', {
           hint: 'Remove --yes and confirm at a terminal, or add --even-if-live.',
         });
       }

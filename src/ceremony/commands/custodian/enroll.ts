@@ -42,17 +42,17 @@ const options = {
   'single': { description: 'the cluster has a single key share (32 bytes)' },
   'merge': {
     value: 'ROSTER',
-    description: "merge custodians' enrollment claim files into this roster, and print the result for review",
+    description: "merge custodians' enrollment files into this custodian roster, and print the result for review",
   },
   'shares': {
     value: 'N',
     description: "with --merge, for a new roster: the cluster's total number of shares",
   },
   'threshold': { value: 'T', description: 'with --shares: the number of shares required (the threshold)' },
-  'recovery': { description: 'with --shares: they are recovery key shares (auto-unseal)' },
+  'recovery': { description: 'with --shares: the cluster uses recovery key shares (auto-unseal)' },
   'output': {
     value: 'FILE',
-    description: 'write to this new file instead of standard output; with --merge it may be ROSTER',
+    description: 'write to this new file instead of standard output; with --merge, it may be the roster being merged into',
   },
 } as const;
 
@@ -72,7 +72,7 @@ export const command = defineCommand({
   examples: [
     {
       command: "quorate custodian enroll --cluster prod-eu --holder 'Alice Example' --output alice.claim.yaml",
-      text: 'on your own machine; prompts for the share, and never writes it',
+      text: 'run on your own machine; prompts for your share, and never writes it to disk',
     },
     {
       command:
@@ -109,7 +109,7 @@ export const command = defineCommand({
     const next = inPlace
       ? `Wrote ${merge}: review it.`
       : `Nothing was overwritten. Review the result, then replace ${merge} with it.`;
-    context.output.say(`Shares in the roster: ${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`);
+    context.output.say(`Shares in the custodian roster: ${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`);
     context.output.say(next);
     return undefined;
   },
@@ -178,7 +178,7 @@ function parseNewRosterOptions(values: Values): {
 } {
   const whole = (text: string | undefined, option: string): number => {
     if (text === undefined || !/^[1-9]\d{0,2}$/.test(text))
-      throw new QuorateError('usage', `creating a roster needs ${option}, a number from 1 to 255`);
+      throw new QuorateError('usage', `creating a custodian roster needs ${option}, a number from 1 to 255`);
     return Number(text);
   };
   return {

@@ -20,7 +20,7 @@ const MIN_PASSPHRASE_CHARACTERS = 12;
 const PUBLIC_FILE_MODE = 0o644;
 
 const options = {
-  'name': { value: 'NAME', description: 'your name, as it will appear in scripts (default: prompt)' },
+  'name': { value: 'NAME', description: 'your name, as it will appear in ceremony scripts (default: prompt)' },
   'output': { value: 'FILE', description: 'the new public key file (default: your-name.asc)' },
   ...passphraseOptions,
   'age-recipient': {
@@ -82,7 +82,7 @@ export const command = defineCommand({
     context.output.result({ ...identity, protection: protection.protection, publicFile, home, entry }, () => [
       ...wrapLines(`Created the custodian key of ${name}.`),
       '',
-      ...wrapLines(`1. Send ${output} and this entry for the script to your administrator:`, 80),
+      ...wrapLines(`1. Send your administrator ${output} and this ceremony script entry:`, 80),
       '',
       ...renderCustodianScriptEntry(entry),
       '',
@@ -162,7 +162,7 @@ async function protectWithPassphrase(context: CommandContext, name: string, valu
   try {
     if (isTooShort(passphrase)) {
       throw new QuorateError('usage', `the passphrase has fewer than ${MIN_PASSPHRASE_CHARACTERS} characters`, {
-        hint: 'Use a longer one, such as six random words.',
+        hint: 'Use a longer passphrase, such as six random words.',
       });
     }
     const key = await generateCustodianKey(name, passphrase);

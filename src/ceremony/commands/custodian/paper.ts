@@ -24,7 +24,7 @@ export const command = defineCommand({
   async run(context, values) {
     const { output } = values;
     if (output === undefined) {
-      throw new QuorateError('usage', 'a paper copy needs --output FILE', {
+      throw new QuorateError('usage', 'writing a paper copy of a share requires --output FILE', {
         hint: 'A paper copy contains the share in plaintext, so it is never displayed. Name a new file on an encrypted disk.',
       });
     }

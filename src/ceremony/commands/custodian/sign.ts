@@ -9,10 +9,10 @@ export const command = defineCommand({
   arguments: [{ name: 'ROSTER', description: 'the reviewed roster' }],
   options: sshSigningKeyOptions,
   examples: [
-    { command: 'quorate custodian sign rosters/prod-eu.yaml', text: 'with your custodian key' },
+    { command: 'quorate custodian sign rosters/prod-eu.yaml', text: 'signs the roster with your custodian key' },
     {
       command: 'quorate custodian sign rosters/prod-eu.yaml --key ~/.ssh/id_ed25519.pub --as "Alice Example"',
-      text: 'writes a signature beside the roster; commit both',
+      text: 'writes a signature file beside the custodian roster; commit both',
     },
   ],
   async run(context, values, [file = '']) {

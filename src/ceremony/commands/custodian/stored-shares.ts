@@ -18,7 +18,7 @@ import { loadRosters } from '../ceremony/resolve-cluster-or-namespace.ts';
 
 export const shareSelectionOptions = {
   cluster: { value: 'NAME', description: 'the cluster, or CLUSTER/NAMESPACE, if you have shares of several' },
-  generation: { value: 'N', description: 'use the share of this generation (key rotation) instead of the current one' },
+  generation: { value: 'N', description: 'use your share from this generation of shares (each key rotation starts one) instead of the current share' },
   id: { value: 'ID', description: 'the share with this ID in `quorate custodian shares`' },
 } as const;
 
@@ -71,7 +71,7 @@ export async function pickStoredShare(
   const newer = inventory.shares.findLast(({ cluster, state }) => cluster === share.cluster && state === 'pending');
   if (share.state === 'live' && newer !== undefined) {
     context.output.warn(
-      `You also have a newer share, of generation ${newer.generation}. If its rotation has completed, pull the roster, or give --id ${newer.id}.`,
+      `You also have a newer share, of generation ${newer.generation}. If its key rotation has completed, pull the current custodian roster, or give --id ${newer.id}.`,
     );
   }
   return share;

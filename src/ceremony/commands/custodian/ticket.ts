@@ -26,21 +26,21 @@ const DEFAULT_TICKET_TTL_MINUTES = 120;
 const MAX_WRAP_TTL_MINUTES = 60;
 
 const options = {
-  holder: { value: 'NAME', description: "the custodian's name in the roster" },
+  holder: { value: 'NAME', description: "the custodian's name in the custodian roster" },
   cidr: {
     value: 'NETWORK',
     repeat: true,
     description: 'the network from which the ticket (Vault token) may be used, such as 203.0.113.7/32',
   },
   output: { value: 'FILE', description: 'the new ticket (wrapped Vault token) file; send it only to that custodian' },
-  minutes: { value: 'N', description: `the Vault token's lifetime (default: ${DEFAULT_TICKET_TTL_MINUTES})` },
+  minutes: { value: 'N', description: `the Vault token's lifetime in minutes (default: ${DEFAULT_TICKET_TTL_MINUTES})` },
   remote: {
     value: 'DIR',
     formerly: 'apart',
-    description: "the ceremony invitations folder; limits the token to the newest invitation's operation",
+    description: "the ceremony's invitations folder; the token can only submit a share to the key operation now requested",
   },
-  bind: { description: 'issue nothing; limit existing tokens to the operation of the newest invitation in --remote' },
-  end: { description: "issue nothing; revoke all of this ceremony's tickets (Vault tokens)" },
+  bind: { description: "issue no token; update the custodians' token policy for the current ceremony step (needs --remote)" },
+  end: { description: "issue no token; revoke all custodians' Vault tokens (tickets) for this ceremony" },
 } as const;
 
 type Values = OptionValues<typeof options>;
@@ -73,7 +73,7 @@ export const command = defineCommand({
     if (open.every(Boolean)) {
       throw new QuorateError(
         'server-unsupported',
-        'tickets are not needed: this server accepts shares without a Vault token',
+        'custodians need no tickets (Vault tokens): this server accepts shares without a token',
       );
     }
     const issue = values.bind !== true && values.end !== true ? parseTicketRequest(values) : undefined;
@@ -158,8 +158,8 @@ async function issueTicketFile(
   context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: bound ?? null, file }, () => [
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,
     bound === undefined
-      ? '        the token grants no access until the next ceremony invitation'
-      : `        for step ${bound}; the ceremony binds it to each later step`,
+      ? '        the token grants no access until the ceremony next requests shares'
+      : `        valid for ceremony step ${bound}, and updated for each later step`,
     '        It can be unwrapped only once: send it only to this custodian.',
   ]);
 }
@@ -174,7 +174,7 @@ async function bindAllTickets(
     throw new QuorateError('usage', '--bind needs --remote DIR, with a ceremony invitation in it');
   await writeCustodianTokenPolicy(login, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
-    `The tickets of ${ceremony} are now bound to step ${invitation.step.id}.`,
+    `Custodian tokens of ${ceremony} now apply to step ${invitation.step.id}.`,
   ]);
 }
 
@@ -189,5 +189,5 @@ async function revokeAllTickets(context: CommandContext, login: CustodianTokenIs
       },
     );
   });
-  context.output.result({ ceremony, ended: true }, () => [`The tickets of ${ceremony} are revoked.`]);
+  context.output.result({ ceremony, ended: true }, () => [`The custodian tokens of ${ceremony} are revoked.`]);
 }

@@ -4,26 +4,26 @@ import { defineCommand } from '../../../cli/command.ts';
 
 /** `quorate custodian verify`: whether enough custodians of the generation before stand by a roster. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROSTER', description: 'the roster to check' }],
+  arguments: [{ name: 'ROSTER', description: 'the custodian roster to check' }],
   options: {
     'allowed-signers': { value: 'FILE', description: 'your trusted SSH keys (ssh-keygen(1), ALLOWED SIGNERS)' },
-    'before': { value: 'FILE', description: 'the roster from before the last key rotation, which you already trust' },
+    'before': { value: 'FILE', description: 'the custodian roster from before the last key rotation, which you already trust' },
   },
   examples: [
     {
       command: 'quorate custodian verify rosters/prod-eu.yaml --allowed-signers ~/allowed_signers',
-      text: 'a first roster, signed by its own custodians; exit 5 unless a threshold signed',
+      text: "checks a cluster's first custodian roster; exit 5 unless a threshold of its custodians signed it",
     },
     {
       command: 'quorate custodian verify new.yaml --before old.yaml --allowed-signers ~/allowed_signers',
-      text: 'after a rotation: signed by the previous custodians',
+      text: 'after a key rotation: checks that the previous custodians signed the new roster',
     },
   ],
   async run(context, values, [file]) {
     const allowed = values['allowed-signers'];
     if (file === undefined || allowed === undefined) {
-      throw new QuorateError('usage', 'checking a roster needs ROSTER and --allowed-signers', {
-        hint: 'List keys that you received from their owners in an allowed signers file. The keys in the roster itself cannot be trusted.',
+      throw new QuorateError('usage', 'checking a custodian roster needs ROSTER and --allowed-signers', {
+        hint: 'List keys that you received from their owners in an allowed signers file. The keys in the custodian roster itself cannot be trusted.',
       });
     }
     const [{ verifyRoster }, { loadRoster }, { sshKeygen }] = await Promise.all([

@@ -7,9 +7,9 @@ import { QuorateError } from '../../../core/errors.ts';
 export const snapshotRosterOptions = {
   generation: {
     value: 'N',
-    description: 'the share generation (in the roster) that unseals the snapshot, if it is not detected',
+    description: 'the generation of shares (as numbered in the custodian roster) that unseals the snapshot, if it is not detected',
   },
-  roster: { value: 'FILE', description: "the roster of the snapshot's shares, if the current one does not list them" },
+  roster: { value: 'FILE', description: "the custodian roster that lists the snapshot's shares, if the current roster does not" },
 } as const;
 
 /** Returns the script entries that name a snapshot and its shares. @throws QuorateError `usage`. */
@@ -19,7 +19,7 @@ export function buildSnapshotScriptFields(
   { generation, roster }: OptionValues<typeof snapshotRosterOptions>,
 ): Readonly<Record<string, unknown>> {
   if (generation !== undefined && !/^[1-9]\d{0,5}$/.test(generation)) {
-    throw new QuorateError('usage', '--generation takes a share generation number from the roster');
+    throw new QuorateError('usage', '--generation takes a share generation number from the custodian roster');
   }
   return {
     file: resolve(cwd, file),

@@ -20,12 +20,12 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate snapshot restore prod.snap', text: 'onto new servers, or servers that no longer unseal' },
+    { command: 'quorate snapshot restore prod.snap', text: 'restores onto new servers, or servers that no longer unseal' },
     {
       command: 'quorate snapshot restore prod.snap --in-place',
       text: 'rolls the running cluster back to the snapshot',
     },
-    { command: 'quorate ceremony new restore-snapshot', text: 'creates a script to review first' },
+    { command: 'quorate ceremony new restore-snapshot', text: 'creates a ceremony script to review first' },
   ],
   async run(context, values, [file = '']) {
     const entries = buildSnapshotScriptFields(context, file, values);

@@ -23,7 +23,7 @@ export const command = defineCommand({
     pin,
     ...loginOption,
   },
-  examples: [{ command: 'quorate snapshot save /var/backups/vault --keep 48', text: 'from an hourly timer' }],
+  examples: [{ command: 'quorate snapshot save /var/backups/vault --keep 48', text: 'saves a snapshot and keeps the newest 48; run it hourly' }],
   async run(context, values, [directory = '']) {
     const { output, cwd, signal } = context;
     if (values.keep !== undefined && !/^[1-9]\d{0,5}$/.test(values.keep)) {
@@ -64,8 +64,8 @@ export const command = defineCommand({
 function checkRoster(manifest: SnapshotManifest, roster: Roster | undefined): string | undefined {
   const kept = 'The snapshot is saved, and no older one was deleted.';
   if (manifest['roster-in-doubt'] === true) {
-    return `The cluster's keys have changed, but the roster has not. ${kept} Copy the roster of the latest rotation or drill to this machine.`;
+    return `The cluster's keys have changed, but the custodian roster has not. ${kept} Copy the roster of the latest rotation or drill to this machine.`;
   }
   if (roster === undefined || manifest.roster !== undefined) return undefined;
-  return `The roster does not describe this cluster's ${describeQuorum(manifest)} shares. ${kept} Copy the current roster to this machine.`;
+  return `The custodian roster does not describe this cluster's ${describeQuorum(manifest)} shares. ${kept} Copy the current roster to this machine.`;
 }

@@ -18,7 +18,7 @@ export function findOwnEncryptedShare(
   const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
   if (own !== undefined) return own;
   throw new QuorateError('share-owner', `no share was issued to ${joining.custodian}, or it is already verified`, {
-    hint: 'Check that your name matches the script. If it does, nothing is needed from you now.',
+    hint: 'Check that your name matches the ceremony script. If it does, nothing is needed from you now.',
   });
 }
 
@@ -33,12 +33,12 @@ export function validateInvitationRoster(
 ): Roster {
   const { roster } = invitation;
   if (roster === undefined)
-    throw new QuorateError('roster-invalid', 'the ceremony invitation has no roster to check shares against');
+    throw new QuorateError('roster-invalid', 'the ceremony invitation has no custodian roster to check shares against');
   if (own?.generation === roster.generation && own.cluster === roster.cluster && !sameShares(own, roster)) {
     throw new QuorateError(
       'roster-invalid',
-      "your roster differs from the administrator's roster of the same share generation",
-      { hint: 'Do not send your share. Find out which roster was reviewed.' },
+      "your custodian roster differs from the administrator's, although both are for the same generation of shares",
+      { hint: 'Do not send your share. Check with the administrator which custodian roster is the reviewed one.' },
     );
   }
   if (!roster.shares.some(({ holder }) => holder === custodian)) {
@@ -47,7 +47,7 @@ export function validateInvitationRoster(
       'share-owner',
       `${custodian} is not a custodian of ${invitation.wanted}; the custodians are ${names}`,
       {
-        hint: 'Give your name as it appears in the roster.',
+        hint: 'Give your name as it appears in the custodian roster.',
       },
     );
   }
@@ -68,7 +68,7 @@ export function validateOwnShare(
   others: readonly Roster[],
 ): ShareRosterMatch & { readonly fingerprint: string } {
   const admission = validateShareAgainstRoster(share, { roster, others, expectedHolder: custodian });
-  if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share in the roster has no fingerprint');
+  if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share in the custodian roster has no fingerprint');
   return { ...admission, fingerprint: admission.fingerprint };
 }
 

@@ -69,7 +69,7 @@ export function createCustodianReceiptJournal(
           'file-exists',
           `${file} already contains a signed receipt for another ceremony or step`,
           {
-            hint: 'Name another file with --receipt.',
+            hint: 'Choose another file for the signed receipt with --receipt.',
           },
         );
       }

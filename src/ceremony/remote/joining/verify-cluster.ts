@@ -30,7 +30,7 @@ export function resolveInvitationNamespace(
   if (after && namespace !== undefined && namespaces.includes(namespace)) return namespace;
   throw new QuorateError(
     'invitation-invalid',
-    `the script is not for ${namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`}`,
+    `the ceremony script is not for ${namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`}`,
     { hint: "Do not send your share. Compare your quorate.yaml with the administrator's." },
   );
 }
@@ -48,7 +48,7 @@ export async function verifyClusterMatchesInvitation({
 }: InvitationWithLocalCluster): Promise<readonly PeerStatus[]> {
   const meant = [loaded.script.cluster, invitation.namespace].filter((one) => one !== undefined).join('/');
   if (meant !== cluster.name) {
-    throw new QuorateError('cluster-mismatch', `the script is for ${meant}, not for ${cluster.name}`);
+    throw new QuorateError('cluster-mismatch', `the ceremony script is for ${meant}, not for ${cluster.name}`);
   }
   const surveys = await fetchPeerStatuses(cluster.peers, { signal });
   for (const { peer, seal } of surveys) {
@@ -58,7 +58,7 @@ export async function verifyClusterMatchesInvitation({
         'server-identity',
         `${peer.name} presents different TLS certificates to you and to the administrator`,
         {
-          hint: 'Do not send your share. One of you is not connected to the real server, or its certificate was just renewed.',
+          hint: 'Do not send your share. Either you or the administrator is not connected to the real server, or its certificate was just renewed.',
         },
       );
     }

@@ -32,7 +32,7 @@ export async function verifyKeyOperationMatchesScript(
     case 'root-token':
       return withActivePeerSession(joining, (session) => checkRootGeneration(task, session));
     case 'nothing':
-      return ['nothing is sent: your share is compared with the roster on this machine'];
+      return ['nothing is sent: your share is compared with the custodian roster on this machine'];
     case 'proof':
       return ['nothing is sent: your new share is decrypted on this machine'];
     case 'backup-piece':
@@ -62,9 +62,9 @@ async function checkRotation(
       throw createScriptMismatchError(
         `the rotation would issue ${size} shares, but a drill issues one throwaway share`,
       );
-    return [`a drill: it issues one throwaway share, and is then cancelled; ${counted}`];
+    return [`a drill: a test rotation that issues one throwaway share, and is then cancelled; ${counted}`];
   }
-  if (!issues) return [`a new root key, which issues no shares; ${counted}`];
+  if (!issues) return [`a root key rotation that issues no new shares; ${counted}`];
   if (status.shares !== shares || status.threshold !== threshold) {
     throw createScriptMismatchError(`the rotation would issue ${size} shares`);
   }
@@ -73,7 +73,7 @@ async function checkRotation(
   if (keys.join().toUpperCase() !== expected.join().toUpperCase()) {
     throw createScriptMismatchError('the rotation would encrypt the new shares to different keys');
   }
-  return [`new shares, ${size}, encrypted to the keys in the script; ${counted}`];
+  return [`a rotation to ${size} new shares, encrypted to the keys in the ceremony script; ${counted}`];
 }
 
 async function checkVerification(
@@ -88,7 +88,7 @@ async function checkVerification(
   }
   const { shares, threshold } = loaded.script as { shares?: number; threshold?: number };
   if (status.shares !== shares || status.threshold !== threshold) {
-    throw createScriptMismatchError(`the verification is for ${status.threshold} of ${status.shares} shares`);
+    throw createScriptMismatchError(`the rotation awaiting verification has ${status.threshold} of ${status.shares} shares`);
   }
   return [
     `the new shares take effect once ${status.threshold} are submitted; ` + `${operation.peer} has ${status.progress}`,
@@ -103,11 +103,11 @@ async function checkRootGeneration(
   const { name } = session.peer;
   if (!started || nonce !== task.nonce)
     throw new StaleInvitationError(`${name} has no root token generation in progress with nonce ${task.nonce}`);
-  return [`a root token, for the plan in the script; ${name} has ${progress} of ${required} shares`];
+  return [`a root token, for the actions in the ceremony script; ${name} has ${progress} of ${required} shares`];
 }
 
 function createScriptMismatchError(why: string): QuorateError {
-  return new QuorateError('invitation-invalid', `the key operation in progress does not match the script: ${why}`, {
+  return new QuorateError('invitation-invalid', `the key operation in progress does not match the ceremony script: ${why}`, {
     hint: 'Do not send your share. Warn the other custodians that an unapproved operation was started.',
   });
 }

@@ -119,7 +119,7 @@ it('warns, and deletes nothing, while the roster is from before a rotation', asy
   for (const count of [2, 3]) {
     const ended = await desk.run('snapshot', 'save', 'backups', '--keep', '1');
     expect([ended.status, (await listSnapshots()).length]).toEqual([5, count]);
-    expect(unwrap(ended.stderr)).toContain('keys have changed, but the roster has not');
+    expect(unwrap(ended.stderr)).toContain('keys have changed, but the custodian roster has not');
   }
   const peers = live.cluster.peers.map(({ name, address }) => ({ name, address }));
   const roster = await readRoster(live, { generation: 2, previous: old });

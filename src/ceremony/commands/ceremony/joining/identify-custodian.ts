@@ -61,7 +61,7 @@ export async function identifyCustodian(
   const name = as ?? listed?.name ?? identity?.name;
   if (name === undefined) {
     throw new QuorateError('usage', 'no custodian of this ceremony has this SSH key', {
-      hint: 'Give your name with --as, as it appears in the roster.',
+      hint: 'Give your name with --as, as it appears in the custodian roster.',
     });
   }
   const home = resolveCustodianHome(context.env);
@@ -104,7 +104,7 @@ export function chooseReceiptSigningKey(
   throw new QuorateError('key-unusable', `${own?.label ?? 'this'} is not the SSH key registered for ${name}`, {
     hint:
       listed === undefined
-        ? 'No SSH key is registered. Add yours to the roster with custodian enroll --ssh-key.'
+        ? 'No SSH key is registered. Add yours to the custodian roster with custodian enroll --ssh-key.'
         : `Pass the registered key with --key. Its fingerprint is ${listed}; this key's is ${own?.fingerprint ?? 'different'}.`,
   });
 }

@@ -68,7 +68,7 @@ async function joinOneStep(
       joinSingleCeremonyStep(setting, invitation, options),
     );
   }
-  const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
+  const loaded = await loadCeremonyScript(invitation.script, 'the ceremony script in the invitation');
   const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
   return (await import('./submit-backup-passphrase-piece.ts')).joinShareRestoreCeremony(
     context,
@@ -112,7 +112,7 @@ async function withJoinContext<T>(
   options: CeremonyJoinOptions,
   work: (setting: CeremonyJoinContext) => Promise<T>,
 ): Promise<T> {
-  const loaded = await loadCeremonyScript(invitation.script, 'the script in the invitation');
+  const loaded = await loadCeremonyScript(invitation.script, 'the ceremony script in the invitation');
   const participant = await identifyCustodian(context, keys, options, { invitation, loaded });
   const cluster = await context.cluster({ cluster: loaded.script.cluster });
   const login = new CustodianAuthenticator(context, cluster, participant, options.ticket);
@@ -144,7 +144,7 @@ async function waitInFolder(
 ): Promise<CeremonyInvitation> {
   if (once) {
     throw new QuorateError('usage', 'taking part in a single ceremony step requires an invitation file, not a folder', {
-      hint: 'To wait in a folder, run at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
+      hint: 'To wait for an invitation in a folder, run the command at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
     });
   }
   for (let polls = 0; ; polls += 1) {

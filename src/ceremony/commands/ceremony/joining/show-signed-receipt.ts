@@ -17,7 +17,7 @@ export function showCustodianReceipt(
     ...formatReceiptPeerResponses(body).map((text) => `  ${text}`),
     '',
     `Send this receipt to the administrator, as the file ${file}`,
-    `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the restoring MPC node can decrypt your backup piece.'}`,
+    `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the MPC node can decrypt your part of the passphrase.'}`,
     '',
     line,
   ]);

@@ -55,9 +55,9 @@ export async function joinShareRestoreCeremony(
   if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
     throw new QuorateError(
       'invitation-invalid',
-      'the ceremony invitation requests a different backup from the one in its script',
+      'the ceremony invitation requests a different backup from the one in the ceremony script',
       {
-        hint: 'Do not send your backup piece (your part of the passphrase). Call the administrator.',
+        hint: "Do not send your part of the passphrase that decrypts the MPC node's backup. Call the administrator.",
       },
     );
   }
@@ -116,9 +116,9 @@ async function readPiece(
   if (sha256(message) === encrypted) return gpg.decrypt(message, options);
   throw new QuorateError(
     'invitation-invalid',
-    `the ceremony invitation does not contain the backup piece (passphrase part) of ${name}`,
+    `the ceremony invitation does not contain ${name}'s part of the passphrase that decrypts the backup`,
     {
-      hint: 'Use --share-file with your file from another copy of the backup.',
+      hint: 'Take your encrypted part of the backup passphrase from another copy of the backup, and pass it with --share-file.',
     },
   );
 }
@@ -133,12 +133,12 @@ function showRequest(
   const rows = [
     ['ceremony', invitation.ceremony],
     ['invited by', invitation.administrator ?? 'an unnamed administrator'],
-    ['backup', `${node} of ${wallet}, epoch ${epoch}, created on ${manifest.created.slice(0, 10)}`],
+    ['backup', `${node} of ${wallet}, key share epoch ${epoch}, created on ${manifest.created.slice(0, 10)}`],
     [
       'purpose',
       script.trial === true
         ? 'a trial restore: the share is only decrypted and verified'
-        : 'the share is restored to the node',
+        : 'the share is restored to the MPC node',
     ],
     ['recipient', `${node}, verified with its signing key in your quorate.yaml`],
     ['words', deriveVerificationWords(invitation).join(' ')],
