@@ -95,7 +95,7 @@ export async function createClientCertificateManager(
       const mount = at.mount === 'cert' ? '' : `mount=${at.mount},`;
       return `cert,${mount}role=${at.role},certificate=${file},key=${file}`;
     },
-    limit: () => "that is the role's maximum. To raise it, set certificate-ttl in the setup file",
+    limit: () => "the role's maximum TTL applies. To raise it, set certificate-ttl in the setup file",
   };
 }
 

@@ -51,7 +51,7 @@ export async function loadAllAccessKeyManagers(
   }
   const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
-    warn(`skipped client certificate keys: ${error.message}`);
+    warn(`skipped API keys that are client certificates: ${error.message}`);
     return [];
   });
   for (const role of await certificates) {
@@ -79,6 +79,6 @@ export async function createSecretIdManager(session: ClusterSession, at: AuthRol
       return `approle,${mount}role-id=${role.roleId ?? ''},${wrapped ? 'wrapped-secret-id-file' : 'secret-id-file'}=${file}`;
     },
     limit: (wanted) =>
-      `that is the maximum TTL of auth/${at.mount}. To raise it: ${getVaultCliName()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
+      `the maximum TTL of auth/${at.mount} applies. To raise it: ${getVaultCliName()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
   };
 }

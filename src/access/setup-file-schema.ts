@@ -86,7 +86,7 @@ export const accessSchema = v.pipe(
   ),
   v.check(
     ({ roles, network: all }) => roles.every((one) => one.method === 'jwt' || (one.network ?? all).length > 0),
-    'set network for every approle and cert role, so that a leaked key cannot be used elsewhere',
+    'set network for every approle and cert role, so that a leaked API key cannot be used elsewhere',
   ),
 );
 export type AccessSetup = v.InferOutput<typeof accessSchema>;

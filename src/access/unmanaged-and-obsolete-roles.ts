@@ -34,7 +34,7 @@ export async function assertNoUnmanagedRoleChanges(
     if (/^auth\/[^/]+\/config$/.test(path)) {
       throw new QuorateError(
         'preflight-failed',
-        `${path} trusts a different issuer, and applies to all roles of that mount`,
+        `${path} trusts a different JWT issuer, and applies to all roles of that mount`,
         {
           hint: 'Use another mount in the setup file, or add --take-over if nothing else uses this mount.',
         },
@@ -46,7 +46,7 @@ export async function assertNoUnmanagedRoleChanges(
         'preflight-failed',
         `${path} already exists, and the engine ${engine} was not created from this setup file`,
         {
-          hint: 'Use another name or mount in the setup file, or add --take-over to overwrite it, which also affects its current users.',
+          hint: 'Use another name or mount in the setup file, or add --take-over to overwrite the existing configuration, which also affects its current users.',
         },
       );
     }
@@ -54,7 +54,7 @@ export async function assertNoUnmanagedRoleChanges(
     const live = (await session.read(path, { signal })) as ResponseFields | null;
     if (live === null || policiesOf(live).some((one) => one.startsWith(own))) continue;
     throw new QuorateError('preflight-failed', `${path} already exists and was not created from this setup file`, {
-      hint: 'Use another name or mount in the setup file, or add --take-over to overwrite it, which also affects its current users.',
+      hint: 'Use another name or mount in the setup file, or add --take-over to overwrite the existing configuration, which also affects its current users.',
     });
   }
 }

@@ -106,7 +106,7 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Credent
     const loginExpiry = this.#login.expiresAt;
     const [expiresAt, reason] =
       obstacle === undefined || loginExpiry < lease.expires + LEASE_TTL_ROUNDING_MS
-        ? [loginExpiry, "quorate's Vault token expires at that time and cannot be renewed"]
+        ? [loginExpiry, "quorate's own Vault token cannot be renewed, and the credential expires with it"]
         : [lease.expires, obstacle];
     if (expiresAt === Infinity) return;
     this.#context.warn(`the credential expires in ${formatDuration((expiresAt - Date.now()) / 1000)}: ${reason}`);

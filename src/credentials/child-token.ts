@@ -133,7 +133,7 @@ export async function createChildToken(
   let child = await requestChild(parent, request, options);
   if (child === 'forbidden') {
     if (isRootToken(await lookUpOwnToken(parent, options))) {
-      throw new QuorateError('usage', 'a root token would create a child token with root privileges', {
+      throw new QuorateError('usage', 'a root token cannot be used: its child token would also have root privileges', {
         hint: 'Log in with a role that may read the credentials, such as those that quorate db setup creates.',
       });
     }
@@ -264,6 +264,6 @@ function tokenBoundCidrError(): QuorateError {
 
 function tooFewUses(uses: number): QuorateError {
   return new QuorateError('denied', `the token has only ${uses} uses left`, {
-    hint: `quorate needs ${MIN_TOKEN_USES} uses. Raise token_num_uses on the auth role, or set it to 0 (no limit).`,
+    hint: `quorate needs a token with at least ${MIN_TOKEN_USES} uses. Raise token_num_uses on the auth role, or set it to 0 (no limit).`,
   });
 }

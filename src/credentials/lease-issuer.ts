@@ -128,7 +128,7 @@ async function logInForReplacement(
         'denied',
         "a new credential would not last longer, because quorate's Vault token expires no later than the current one",
         {
-          hint: 'Use --login, or keep the token file that quorate reads up to date.',
+          hint: 'Use --login so that quorate can log in again, or keep a fresh Vault token in the token file.',
         },
       )
     );

@@ -111,7 +111,7 @@ export async function revokeCrashedJobToken(session: VaultTokenSession, content:
     'idempotency-busy',
     'another job left a credential for this idempotency key, and revoking it failed',
     {
-      hint: "Try again: that job's token must be revoked first.",
+      hint: "Run the command again: the other job's token must be revoked before a new credential is issued.",
     },
   );
 }

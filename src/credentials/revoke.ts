@@ -154,7 +154,7 @@ export async function awaitLeaseRevoked(
   const outcome = await revokeAndVerify(
     async (options) => {
       if ((await lookUpLease(session, id, options)) === undefined) return;
-      const message = 'the server has not yet revoked the lease after its token was revoked, and keeps trying';
+      const message = "the lease's token was revoked, but the server is still trying to revoke the lease";
       throw new QuorateError('server-error', message);
     },
     { timeoutMs: Math.min(timeoutMs, BACKGROUND_REVOCATION_MS) },

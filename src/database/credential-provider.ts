@@ -157,7 +157,7 @@ async function assertProvable(place: ReachableDatabase | undefined, credential: 
     if (!isQuorateError(error)) throw error;
     throw new QuorateError(
       error.code,
-      `the program was not started, because the test login for --prove failed: ${error.message}`,
+      `the program was not started, because --prove (verify the revocation) could not log in to the database: ${error.message}`,
       {
         hint: `${error.hint ?? ''} Use --prove-at to verify the revocation at another database address.`.trim(),
       },

@@ -60,7 +60,7 @@ async function forOthers(policies: readonly string[], role: string): Promise<Quo
   const roles = policies.filter((name) => name !== 'default').map(parseRoleFromPolicyName);
   if (roles.length === 0 || roles.includes(undefined) || roles.includes(role)) return undefined;
   return new QuorateError('denied', `this token grants access to ${roles.join(', ')}, but not to ${role}`, {
-    hint: 'Check the role name. If it is correct, add it to the roles under login in the setup file, then run quorate db setup FILE.',
+    hint: "Check the role name. If it is correct, add it to your auth role's roles (under login in the setup file), then run quorate db setup FILE.",
   });
 }
 

@@ -93,7 +93,7 @@ export function describeLateRevocation(
   const { database } = receipt.proof;
   if (database === undefined || isProof(database)) return { state: 'proved', facts, left: [] };
   const left = [
-    `the lease of ${receipt.username} was revoked at the end of the run, too late for the database to confirm it`,
+    `the lease of ${receipt.username} was revoked at the end of the run, but no time was left to verify that in the database`,
     `check in the database that the user ${receipt.username} and its sessions are gone`,
   ];
   return { state: 'failed', facts, left };

@@ -96,14 +96,14 @@ export const explainDatabaseRenewalError: RenewalErrorMapper = (reply, id) => {
 const STATEMENTS = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
 /** PostgreSQL's words, where a role takes its rights from a group that is not there. */
 const NO_GROUP = /\(SQLSTATE 42704\)/;
-const GROUP = "Create the group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
+const GROUP = "Create the database group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
 const ACCOUNT_REFUSED =
-  "Nothing was issued. The database rejects the connection's account. Check that it exists with the password in the setup's password file; quorate db setup FILE --new-password sends that password to the server.";
+  "Nothing was issued. The database rejects the account that Vault connects with. Check that the account exists, with the password in admin-password-file; quorate db setup FILE --new-password sends that password to Vault.";
 
 /** Redis has users' names without blanks, and its plugin makes them from the name of the login (OpenBao 2.7.2). */
 const REDIS_NAME = /Usernames can't contain spaces/;
 const SPACE_IN_NAME_HINT =
-  "The token's display name contains a space, which Redis does not allow in user names: use quorate db exec, or set another JWT claim as the auth role's user-claim.";
+  "Redis does not allow spaces in user names, and the token's display name contains one. Use quorate db exec, or set the auth role's user-claim to another JWT claim.";
 
 /** PostgreSQL's SQLSTATE; MySQL's and MariaDB's options, transactions, and replicas; MongoDB's secondaries. */
 const READ_ONLY = /SQLSTATE 25006|Error (?:1290|1792|1836)\b|\bnot primary\b/;
@@ -154,7 +154,7 @@ async function keysOf(caller: VaultSession, prefix: string, options: VaultReques
     throw databaseEngineError(
       `LIST ${path}`,
       reply,
-      'Listing leases needs the operator policy that quorate db setup creates.',
+      'Listing leases needs the policy ending in -operator that quorate db setup creates.',
     );
   }
   return getListKeys(reply);

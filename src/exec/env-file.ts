@@ -103,7 +103,7 @@ function parseUnquoted(rest: string): Omit<ParsedValue, 'end'> {
   if (isSpace(before.at(-1)) && !isInsideQuotes) return { value };
   return {
     value,
-    warning: '# starts a comment and truncates the value. Quote the value, or put a space before the comment.',
+    warning: 'an unquoted # starts a comment and truncates the value. Quote the value, or put a space before the comment.',
   };
 }
 
@@ -125,7 +125,7 @@ function parseQuoted(text: string, opening: number): ParsedValue | undefined {
   }
   if (escaped !== undefined) return escaped;
   const warning = inner.includes('\n')
-    ? 'the value includes the following lines, and the text after its closing quote is ignored. Check for a missing quote.'
+    ? 'the quoted value spans several lines, and the text after its closing quote is ignored. Check for a missing quote.'
     : 'the text after the closing quote is ignored. Put the whole value in quotes of a kind that it does not contain.';
   return { ...literal, warning };
 }

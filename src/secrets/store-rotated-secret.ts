@@ -41,7 +41,7 @@ export function assertRotationChangesSecret(path: string, data: unknown, fields:
   if (matching.some((name) => !isDeepStrictEqual(existing[name], fields[name]))) return;
   if (matching.length > 0) {
     throw new QuorateError('program-failed', `the rotation program printed the values that ${path} already has`, {
-      hint: 'Nothing was written. Check that the program generates a new value.',
+      hint: 'Nothing was written. Check that the rotation program generates a new value.',
     });
   }
   // The printed names are not shown: a hook may print a secret as one.
@@ -109,6 +109,6 @@ export async function storeSecretFields(
   } catch (error) {
     if (!isQuorateError(error) || error.code === 'secret-conflict') throw error;
     if (!writes.isOpen && error.code !== 'outcome-unknown') throw error;
-    throw new QuorateError('outcome-unknown', `it is not known whether the new value is stored: ${error.message}`);
+    throw new QuorateError('outcome-unknown', `it is not known whether the new secret value is stored: ${error.message}`);
   }
 }

@@ -32,7 +32,7 @@ export const command = defineCommand({
       value: 'METHOD,...',
       repeat: true,
       description:
-        'a client certificate or JWT to test a role that has no quorate-issued keys: cert,role=billing,certificate=FILE,key=FILE',
+        'test a role that has no quorate-issued keys with this client certificate or JWT, e.g. cert,role=billing,certificate=FILE,key=FILE',
     },
     ...clusterOptions,
     ...loginOption,

@@ -85,7 +85,7 @@ export async function checkAuthRole(request: AccessDoctorRequest, role: AccessRo
         ...(await runAccessCheck('login', async () => {
           // What servers say of a wrong network they say of a missing method, too.
           if (keys === undefined && (await session.read(getAuthRolePath(role))) === null) {
-            throw new QuorateError('lease-unknown', `${getAuthRolePath(role)} is not on the server`);
+            throw new QuorateError('lease-unknown', `${getAuthRolePath(role)} does not exist on the server`);
           }
           const login = await testRoleLogin(session.peer, tokens, own);
           accessor = login.accessor;
@@ -127,7 +127,7 @@ async function openRole(session: ClusterSession, { method, mount, name }: Access
   const keys =
     method === 'approle' ? await createSecretIdManager(session, at) : await createClientCertificateManager(session, at);
   if (keys !== undefined) return keys;
-  throw new QuorateError('lease-unknown', `quorate cannot issue keys for role ${name}`, {
+  throw new QuorateError('lease-unknown', `quorate cannot issue API keys for role ${name}`, {
     hint: 'Run quorate access setup to create the role from the setup file.',
   });
 }
@@ -154,7 +154,7 @@ async function createTestToken(
     return accessor;
   }
   tokens.refused();
-  throw toResponseError('the server', `POST ${path}`, reply, 'Log in as an administrator to compare capabilities.');
+  throw toResponseError('the server', `POST ${path}`, reply, "Log in as a Vault administrator to compare the role's capabilities with the setup file.");
 }
 
 /** The key goes first: a login that is still under way then fails. */
@@ -185,7 +185,7 @@ async function findLeftovers(role: AccessKeyManager): Promise<readonly Finding[]
       return [errorFinding('key', `key ${accessor} of ${holder ?? 'an unknown owner'} never expires`, fix)];
     if (holder !== HOLDER) return [];
     const text = `test key ${accessor} is from another run of quorate access doctor and is valid until ${new Date(expires).toISOString()}`;
-    return [warningFinding('key', text, `If no other run is in progress: ${fix}`)];
+    return [warningFinding('key', text, `If quorate access doctor is not running elsewhere, revoke the key: ${fix}`)];
   });
   return findings.length > 0
     ? findings

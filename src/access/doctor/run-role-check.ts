@@ -57,7 +57,7 @@ export async function compareWithSetupFile(
   );
   if (changes.length === 0) return [okFinding('setup', 'the server matches the setup file')];
   return changes.map(({ resource: { path }, state }) => {
-    const text = state === 'new' ? `${path} is not on the server` : `${path} differs from the setup file`;
+    const text = state === 'new' ? `${path} does not exist on the server` : `${path} differs from the setup file`;
     return errorFinding('setup', text, 'Run quorate access setup to review and apply the changes.');
   });
 }

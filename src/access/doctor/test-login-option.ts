@@ -27,7 +27,7 @@ export function parseTestLoginOptions(
     if (role === undefined || given.has(role.name)) {
       throw new QuorateError(
         'usage',
-        '--try must match the name, method and mount of a role in the setup file, once per role',
+        'each --try must match the name, auth method and mount of a different role in the setup file',
         {
           hint: HINT,
         },

@@ -61,7 +61,7 @@ export async function planPkiCa(
     }
     const what = own === undefined ? `no CA certificate for the key in ${mount}` : 'an expired CA certificate';
     throw new QuorateError('preflight-failed', `${certificate} contains ${what}`, {
-      hint: `Have your root CA sign ${request} as an intermediate CA. If both files belong to another server, move them away and run this command again to generate a new CSR.`,
+      hint: `Have your root CA sign ${request} as an intermediate CA. If the CSR and certificate files belong to another server, move them away and run this command again to generate a new CSR.`,
     });
   }
   const file = { path: requestFile ?? '', shown: request };
@@ -105,7 +105,7 @@ function planIntermediateCsr(
   const isWritten = existsSync(file);
   if (!hasKey && isWritten) {
     throw new QuorateError('file-exists', `${shown} already exists, but ${mount} has no private key for that CSR`, {
-      hint: 'Move the file away, or change the request setting to another file name.',
+      hint: 'Move the CSR file away, or name another file under request in the setup file.',
     });
   }
   const key = createCustomResourceChange({
@@ -203,5 +203,5 @@ export async function readSignedCertificates(file: string): Promise<readonly X50
 
 const differentCaError = (mount: string, { certificate }: PkiIssuer): QuorateError =>
   new QuorateError('preflight-failed', `${mount} already has a different CA: ${shown(certificate)}`, {
-    hint: "That CA was not changed. Use another mount in the setup file, or copy that CA's certificate into the file that the certificate setting names.",
+    hint: "The existing CA was not changed. Use another mount in the setup file, or copy the existing CA's certificate into the file named under certificate.",
   });

@@ -15,7 +15,7 @@ export function assertCertificateNotExpired(role: string, expiresAt: number): vo
   if (expiresAt > Date.now()) return;
   throw new QuorateError(
     'server-response',
-    `the new certificate of ${role} expired at ${new Date(expiresAt).toISOString()}`,
+    `the certificate just issued by role ${role} already expired at ${new Date(expiresAt).toISOString()}`,
     {
       hint: "Use a longer ttl, and compare this machine's clock with the server's.",
     },

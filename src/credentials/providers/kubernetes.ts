@@ -97,7 +97,7 @@ async function findCluster(
   if (reply.status >= 500 || (reply.status === 404 && reply.errors.length > 0))
     throw secretsEngineError(spec, `GET ${path}`, reply);
   throw new QuorateError('usage', `cannot determine the Kubernetes API server address for ${spec.mount}`, {
-    hint: `Specify it: --kubernetes ${spec.role},server=https://kubernetes.example:6443,ca=ca.pem. Or allow the token to read it: path "${path}" { capabilities = ["read"] }`,
+    hint: `Specify the address: --kubernetes ${spec.role},server=https://kubernetes.example:6443,ca=ca.pem. Or allow the token to read it: path "${path}" { capabilities = ["read"] }`,
   });
 }
 
@@ -128,7 +128,7 @@ async function requestAccount(
       ? `Specify the namespace: --kubernetes ${role},namespace=apps`
       : reply.status === 403
         ? missingCapabilityHint(path, 'update')
-        : `Check that the role allows this: ${getVaultCliName()} read ${mount}/roles/${role}`;
+        : `Check that the role allows the requested settings: ${getVaultCliName()} read ${mount}/roles/${role}`;
     throw secretsEngineError(spec, `POST ${path}`, reply, hint);
   }
   const {

@@ -100,7 +100,7 @@ class KvReader {
       const [subject, flag] =
         version === undefined ? ['secret', ''] : [`version ${version} of a secret`, `-version=${version} `];
       throw new QuorateError('server-error', `there is no ${subject} at ${path}`, {
-        hint: `Check whether it was deleted: ${getVaultCliName()} kv get ${flag}${path}`,
+        hint: `Check whether the secret was deleted: ${getVaultCliName()} kv get ${flag}${path}`,
       });
     }
     const hint = reply.status === 403 ? missingCapabilityHint(apiPath, 'read') : undefined;

@@ -46,7 +46,7 @@ export function selectSecretFields(
     const value = read(reference);
     if (typeof value === 'string') return value;
     throw new QuorateError('usage', `the field ${reference.field} of ${reference.path} decodes to binary data`, {
-      hint: 'Pass it in a file: --kv-file, or as=file.',
+      hint: 'Pass the field in a file, with --kv-file or as=file.',
     });
   };
 

@@ -103,7 +103,7 @@ function explainRefusal({ errors }: VaultResponse, path: string): string {
     return 'Add the key under encryption-keys in the setup file, then run quorate access setup.';
   }
   if (errors.some((line) => /batch token|restricted use token/i.test(line))) {
-    return 'Use an auth role that issues service tokens without a use limit: only these can create tokens.';
+    return 'Use an auth role that issues service tokens without a use limit: other tokens cannot create child tokens.';
   }
   return missingCapabilityHint(path, 'update');
 }

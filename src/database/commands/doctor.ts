@@ -38,7 +38,7 @@ const options = {
   ...databaseAddressOptions,
   'admin': {
     value: 'NAME',
-    description: 'a database administrator, to find (MySQL) and drop users without a lease',
+    description: 'database administrator used to drop users that have no lease (in MySQL, also to list them)',
   },
   'admin-password-file': { value: 'FILE', description: "a 0600 file with the administrator's password (default: ask)" },
   ...clusterOptions,

@@ -47,7 +47,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate db exec app-migrate -- ./migrate.sh',
-      text: 'sets PGUSER, PGPASSWORD... (or MYSQL_...) for the script',
+      text: 'runs ./migrate.sh with PGUSER, PGPASSWORD... (or MYSQL_...) set',
     },
     {
       command: 'quorate db exec app-read --preset url --prove --receipt receipt.json -- npm test',

@@ -19,7 +19,7 @@ import {
 const options = {
   'idempotency-key': {
     value: 'KEY',
-    description: 'with --role: revoke the credential issued for this idempotency key, and its stored copy',
+    description: 'with --role: revoke the credential issued for this idempotency key, and delete its stored copy',
   },
   'role': { value: 'ROLE', description: 'with --idempotency-key: the role of the credential' },
   ...databaseMountOption,

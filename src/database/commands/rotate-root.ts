@@ -43,7 +43,7 @@ const options = {
     value: 'FILE',
     description: 'a file with the current password, to verify that it stops working',
   },
-  'role': { value: 'ROLE', description: 'role of the test credential (default: the first allowed role)' },
+  'role': { value: 'ROLE', description: 'database role used to test the new password (default: the first allowed role)' },
   ...databaseAddressOptions,
   'setup': {
     value: 'FILE',
@@ -53,10 +53,10 @@ const options = {
   'other-database': {
     value: 'MOUNT/NAME',
     repeat: true,
-    description: 'declare that this connection, with the same account name, uses another database server',
+    description: 'confirm that this other connection is to a different database server, although its account has the same name',
   },
-  'accept-sessions': { description: 'continue even if the account has other open sessions' },
-  'repair': { description: 'if the password is lost, reset it without asking' },
+  'accept-sessions': { description: "rotate even if other clients have sessions open with the connection's database account" },
+  'repair': { description: "if Vault's database password no longer works, reset it without asking" },
   'yes': { description: 'rotate without asking' },
   'timeout': { value: 'TIME', description: 'how long to wait if the database becomes unreachable (default: 1m)' },
   ...clusterOptions,
@@ -66,7 +66,7 @@ type Values = OptionValues<typeof options>;
 
 /** `quorate db rotate-root CONNECTION`: a new password for the server's own account on the database, known to it alone. */
 export const command = defineCommand({
-  arguments: [{ name: 'CONNECTION', description: "the connection's name, as in the setup file" }],
+  arguments: [{ name: 'CONNECTION', description: "the database connection's name, as in the setup file" }],
   options,
   examples: [
     {
@@ -85,7 +85,7 @@ export const command = defineCommand({
     const user = values['second-admin'];
     if (user === undefined) {
       throw new QuorateError('usage', 'the rotation needs a second database administrator', {
-        hint: 'Name one with --second-admin. If the server fails to store the new password, only another administrator can reset it.',
+        hint: 'Name one with --second-admin. If Vault fails to store the new password, only another database administrator can reset it.',
       });
     }
     const { session: caller } = await logInToCluster(context, values, { unchecked: true });
@@ -229,7 +229,7 @@ async function agreeRepair(
       hint: `The server can no longer create, renew or revoke credentials of the connection ${name}. Run the same command with --repair: the second administrator then sets a new password, which only the server gets.`,
     });
   }
-  context.output.say(`The password of ${username} is lost. The second administrator can set a new one,`);
+  context.output.say(`Vault has no working password for ${username}. The second administrator can set a new password,`);
   context.output.say('which is sent to the server and never shown.');
   await context.prompts.typed(`To continue, type the connection's name (${name})`, name, { instead: '--repair' });
 }
@@ -241,7 +241,7 @@ function lines(
   const old = {
     'refused': `the old password is rejected`,
     'refused-before': 'the old password you gave was already invalid',
-    'not-given': 'no old password was given to check',
+    'not-given': 'the old password was not tested, because it was not provided',
   }[proof.oldPassword];
   return [
     paint.good(
@@ -249,7 +249,7 @@ function lines(
         ? `${account} has a password that only the server knows.`
         : `${account} has a new password that only the server knows.`,
     ),
-    `Verified: the server can log in with it, and issued and revoked a credential; ${old}.`,
+    `Verified: Vault can log in with this password, and issued and revoked a credential; ${old}.`,
   ];
 }
 
@@ -268,7 +268,7 @@ function assertPasswordSurvivesRestart({
     'database-account-unfit',
     `cannot rotate ${username}: Redis and Valkey revert to the old password on restart, which would lock out the server`,
     {
-      hint: `Change the password where the database stores its users, and in the setup's password file. Then run quorate db setup FILE --new-password to update the connection ${name}.`,
+      hint: `Change the password in the database's own user configuration and in admin-password-file. Then run quorate db setup FILE --new-password to update the connection ${name}.`,
     },
   );
 }

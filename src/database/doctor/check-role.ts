@@ -122,7 +122,7 @@ async function logInAsTestUser(
     if (!isQuorateError(error)) throw error;
     if (error.code === 'database-denied' && requiresClientCertificate(live.creation)) {
       const text = "the role's users need a client certificate, and quorate has none: skipped the remaining checks";
-      findings.push(warningFinding('login', text, 'For programs, set ssl-cert and ssl-key in ~/.my.cnf.'));
+      findings.push(warningFinding('login', text, 'To give programs a client certificate, set ssl-cert and ssl-key in ~/.my.cnf.'));
       return undefined;
     }
     const fix =
@@ -280,10 +280,10 @@ async function checkLeasesAndOrphans(
     findings.push(
       warningFinding(
         'user',
-        'users without a lease were not checked',
+        'the check for database users without a lease was skipped',
         admin === undefined && (engine === 'mysql' || getConnectionUsernamePattern(connection, engine) !== undefined)
           ? 'Use --admin to name a database administrator who can list users.'
-          : "This connection's user names contain no creation time. Run quorate db setup to set a username template that does.",
+          : "The connection's username template has no timestamp, which this check needs. Run quorate db setup to update the template.",
       ),
     );
     return [];

@@ -83,7 +83,7 @@ async function brokenObjects(
   );
   if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(nameOf(String(row['definer']))))) {
     const text =
-      "a temporary database user is the definer of some views, routines, triggers or events; only an administrator can check that user's state";
+      "a dynamic database user is the definer of some views, routines, triggers or events; only an administrator can check whether that user still exists";
     return [warningFinding('unseen', text, 'Name a database administrator with --admin.')];
   }
   return rows.flatMap((row) => {
@@ -172,11 +172,11 @@ export async function checkDefinerAfterRevocation(
         broken.length === 0
           ? okFinding(
               'definer',
-              `every ${made.map(({ kind }) => kind).join(' and ')} that a user creates still works after the user is revoked`,
+              `every ${made.map(({ kind }) => kind).join(' and ')} that a dynamic user creates still works after the user is revoked`,
             )
           : warningFinding(
               'definer',
-              `every ${broken.join(' and ')} that a user creates fails after the user is revoked`,
+              `every ${broken.join(' and ')} that a dynamic user creates fails after the user is revoked`,
               FIX,
             ),
       );
@@ -190,4 +190,4 @@ export async function checkDefinerAfterRevocation(
 }
 
 const FIX =
-  'Use a role from quorate db setup, which locks such users instead of dropping them. Or use a permanent DEFINER or SQL SECURITY INVOKER in migrations.';
+  'Use a role from quorate db setup, which locks a user that is a DEFINER instead of dropping it. Or use a permanent DEFINER or SQL SECURITY INVOKER in migrations.';

@@ -149,7 +149,7 @@ export function reportOrphanedUsers(
     const state = one.hasSession ? ', and has an open session' : one.canLogIn ? '' : ', and can no longer log in';
     const text = `the user has no lease on this server; it was created ${since}${state}`;
     const fix =
-      'Check that no other Vault server with a connection of this name created the user. To drop it, run quorate db doctor --admin NAME in a terminal.';
+      'Check that the user was not created by another Vault server with the same connection name. To drop the user, run quorate db doctor --admin NAME in a terminal.';
     return one.canLogIn ? errorFinding(about, text, fix) : warningFinding(about, text, fix);
   });
 }

@@ -53,7 +53,7 @@ async function otherDatabases({ session, openOther }: DatabaseDoctorCheckContext
       findings.push(
         warningFinding(
           createNamedCheckId('other-database', name),
-          `the role can also create tables in schema ${schema} of that database; a user that does so cannot be revoked`,
+          `the role can also create tables in schema ${schema} of that database; a user that creates one cannot be revoked`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
         ),
       );
@@ -184,7 +184,7 @@ export async function checkRevocationOfTableOwner(
     findings.push(
       okFinding(
         'revocation',
-        'the test user cannot create tables under its own name, so no table can block its revocation',
+        'the test user cannot create tables that it would own, so no table can block its revocation',
       ),
     );
     return;

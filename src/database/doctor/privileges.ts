@@ -163,7 +163,7 @@ async function probeMysqlDdl(
 const list = (names: readonly string[]): string =>
   `${names.slice(0, 3).join(', ')}${names.length > 3 ? ` and ${names.length - 3} more` : ''}`;
 
-const FIX_WRITE = "Revoke those privileges from the role's group, or from PUBLIC.";
+const FIX_WRITE = "Revoke the write privileges from the role's group, or from PUBLIC.";
 const FIX_MAKE =
   'Revoke CREATE from the role. Before PostgreSQL 15, all users have it: REVOKE CREATE ON SCHEMA public FROM PUBLIC.';
 
@@ -222,7 +222,7 @@ export const privilegesUnspecifiedFinding = (can: string): Finding =>
   warningFinding(
     'rights',
     `the role ${can}; its expected privileges were not specified`,
-    'Specify them with --setup FILE or --expect.',
+    'Specify the expected privileges with --setup FILE or --expect.',
   );
 
 const count = (names: readonly string[]): string =>

@@ -23,7 +23,7 @@ export function checkRoleTtls({ defaultTtl, maxTtl }: RoleTtls, jobLength: numbe
     return [
       warningFinding(
         'ttl',
-        "the role sets no TTLs, so the mount's apply (32 days by default)",
+        "the role sets no TTLs, so the mount's TTLs apply (32 days by default)",
         'Set ttl and max-ttl for the role in the setup file.',
       ),
     ];
@@ -68,7 +68,7 @@ export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): read
       errorFinding(
         'lease',
         `${formatCount(stuck.length, 'lease is', 'leases are')} overdue for revocation, by up to ${longest} (such as ${first.id})`,
-        `Check that the database is up and that the revocation statements handle owned objects. quorate db revoke LEASE shows the error. If the database is permanently gone: ${getVaultCliName()} lease revoke -force -prefix, and drop the users if it is ever restored.`,
+        `Check that the database is up and that the revocation statements handle owned objects; quorate db revoke LEASE shows the error. If the database is permanently gone, run ${getVaultCliName()} lease revoke -force -prefix, and drop the users if it is ever restored.`,
       ),
     );
   }
@@ -86,7 +86,7 @@ export function checkLeaseBacklog(leases: readonly DatabaseLeaseSummary[]): read
       warningFinding(
         'revocation-rate',
         `${most} leases expire within one minute, but a server revokes only about ${REVOKED_PER_SECOND} per second: credentials will outlive their leases`,
-        'Have jobs revoke their own credentials (quorate db exec does), request fewer, or set a longer ttl.',
+        'Have jobs revoke their own credentials (quorate db exec does), request fewer credentials, or set a longer ttl.',
       ),
     );
   }
@@ -161,7 +161,7 @@ export function checkTokenLifetimes(
         warningFinding(
           about,
           text,
-          'If jobs take longer than that, set a longer ttl under login in the setup file. Check with --job-length.',
+          "If jobs can outlast the token, set a longer ttl under login in the setup file. Check with --job-length.",
         ),
       ];
     }

@@ -106,7 +106,7 @@ function translateError(error: unknown, errors: DatabaseErrorFactory): QuorateEr
     return errors.unreachable(code ?? (error as { readonly code?: unknown }).code, connectionFailureHint(error));
   }
   if (DENIED.has(code)) {
-    const hint = 'Check that the credential is still valid. Unsaved users are lost when the database restarts.';
+    const hint = 'Check that the credential is still valid. Redis loses unsaved ACL users when it restarts.';
     return errors.refused(code, hint);
   }
   return errors.failed(code);

@@ -268,7 +268,7 @@ function mariadbUrl({ host, port, database, tls, caFile }: DatabaseAddress): str
 
 function noUrl(kind: string): QuorateError {
   return new QuorateError('usage', `${kind} URLs are not available for Redis and MongoDB`, {
-    hint: 'Use url instead. The credential was revoked.',
+    hint: 'Use the plain connection URL (url) instead. The credential was revoked.',
   });
 }
 

@@ -109,7 +109,7 @@ async function askToRotate({ caller, connection, signal }: RotateRequest): Promi
   }
 }
 
-const ADMIN_POLICY_HINT = 'Use a token with the policy ending in -admin that quorate db setup creates.';
+const ADMIN_POLICY_HINT = 'Use a token that has the admin policy (its name ends in -admin) created by quorate db setup.';
 
 /** Finds out which password is live, whatever the server said or did not say. */
 async function settle(
@@ -120,7 +120,7 @@ async function settle(
   const { say } = request;
   if (fault !== undefined) say(`The rotation failed: ${fault.message}. Checking which password works ...`);
   if ((await waitForLogin(request)) === 'refused') {
-    say('The database has a new password, but the server did not store it.');
+    say('The database has a new password, but the Vault server did not store it.');
     return repair(request, oldWasLive ? 'refused' : 'refused-before');
   }
   const old = await tryOld(request);
@@ -133,7 +133,7 @@ async function settle(
   // It logs in, and without an old password that was live before nobody can tell with which one.
   if (fault !== undefined && !(oldWasLive && old === 'refused')) {
     throw new QuorateError('outcome-unknown', `it is not known whether the password was rotated: ${fault.message}`, {
-      hint: 'The connection works, so nothing is lost. Run the command again: a second rotation is safe.',
+      hint: 'Vault can still log in to the database. Run the command again: a second rotation is safe.',
     });
   }
   return finish(request, 'rotated', oldWasLive);
@@ -151,13 +151,13 @@ async function repair(request: RotateRequest, old: 'refused' | 'refused-before')
     password.wipe();
   }
   if ((await waitForLogin(request)) === 'refused') {
-    throw new QuorateError('outcome-unknown', 'the server cannot log in with the new password', {
+    throw new QuorateError('outcome-unknown', 'the Vault server cannot log in to the database with the new password', {
       hint: "Check that --target is the connection's database, then run the command again: it first checks which password works.",
     });
   }
   const { settings } = await readDatabaseConnection(caller, connection.mount, connection.name, { signal });
   if (!isDeepStrictEqual(settings, connection.settings)) {
-    throw new QuorateError('server-response', "the connection's settings have changed, not only its password", {
+    throw new QuorateError('server-response', "the database connection's settings in Vault changed during the password rotation", {
       hint: 'Check for a concurrent change: quorate db setup FILE --check shows the differences.',
     });
   }
@@ -203,7 +203,7 @@ async function finish(
   const old = await tryOld(request);
   if (old === 'accepted') {
     throw new QuorateError('server-error', 'the old password still works', {
-      hint: 'Check whether the account exists for several hosts: each has a separate password.',
+      hint: 'Check whether the database account is defined for several hosts (user@host): each has a separate password.',
     });
   }
   if (old === 'unknown') {
@@ -248,7 +248,7 @@ async function assertNoOtherSessions(request: RotateRequest, before: readonly Da
   const from = [...new Set(others.map((one) => one.from))].join(', ');
   const what = `${formatCount(others.length, 'session is', 'sessions are')} open as ${connection.username}, besides the server's own (from ${from})`;
   if (acceptSessions) {
-    say(`${what}: they stay open, but their clients cannot log in again.`);
+    say(`${what}: they stay open, but their clients cannot log in again after the rotation.`);
     return;
   }
   throw new QuorateError('preflight-failed', what, {
@@ -283,8 +283,8 @@ async function waitForLogin(request: RotateRequest): Promise<ConnectionResetResu
       const away = isNoResponseError(error) || error.code === 'database-unreachable' || error.code === 'sealed';
       if (!away) throw error;
       if (Date.now() > until || signal.aborted) {
-        throw new QuorateError('outcome-unknown', `it is not known which password works: ${error.message}`, {
-          hint: 'Run the command again when the database and the server are reachable: it checks which password works, and repairs the connection.',
+        throw new QuorateError('outcome-unknown', `it is not known whether the old or the new database password works: ${error.message}`, {
+          hint: 'Run the command again when the database and the Vault server are reachable: it checks which password works, and repairs the connection.',
         });
       }
     }

@@ -93,19 +93,19 @@ export async function assertAccountNotShared(
     const sameness: Sameness = known ? await compareDatabaseServers(target, other.target) : 'unknown';
     if (sameness === 'other' || (sameness === 'unknown' && elsewhere.includes(other.name))) continue;
     const own =
-      'Give one connection a separate database account: change the admin setting in its setup file, run the SQL from --account-sql, then run quorate db setup FILE --new-password.';
+      'Give one of the connections a separate database account: change the admin setting in its setup file, run the SQL that quorate db setup FILE --account-sql prints, then run quorate db setup FILE --new-password.';
     if (sameness === 'same') {
       throw new QuorateError(
         'database-account-unfit',
-        `${other.name} uses the account ${username} at the same database server, and would be locked out`,
+        `the connection ${other.name} uses the account ${username} at the same database server, and would be locked out`,
         { hint: own },
       );
     }
     throw new QuorateError(
       'database-account-unfit',
-      `${other.name} also uses an account named ${username}; cannot determine whether it is on the same database server as ${mount}/${name}`,
+      `the connection ${other.name} also uses an account named ${username}; cannot determine whether it is on the same database server as ${mount}/${name}`,
       {
-        hint: `If it is on another server, add --other-database ${other.name}. Otherwise it would be locked out. ${own}`,
+        hint: `If that connection uses another database server, add --other-database ${other.name}. Otherwise the rotation would lock it out. ${own}`,
       },
     );
   }

@@ -115,7 +115,7 @@ const connection = v.pipe(
   ),
   v.check(
     (one) => !hasKeys(one) || one.tls === 'disable' || one.ca !== undefined,
-    "with TLS, the server's redis and valkey plugins need the CA certificate in ca, even for a public CA",
+    "with TLS, set ca to the CA certificate: the server's redis and valkey plugins need it even for a public CA",
   ),
 );
 
@@ -154,7 +154,7 @@ export const databaseSetupSchema = v.pipe(
   v.check(
     ({ roles, login: logins }) =>
       logins.every((one) => one.roles.every((wanted) => roles.some(({ name: there }) => there === wanted))),
-    'an entry under login names a database role that is not in this file',
+    'an auth role under login names a database role that is not in this file',
   ),
   v.check(
     ({ connection: { engine }, roles }) => engine === 'postgresql' || roles.every(({ group }) => group === undefined),

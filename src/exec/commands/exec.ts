@@ -12,11 +12,11 @@ export const command = defineCommand({
   examples: [
     {
       command: "quorate exec --kv 'secret/app#password=DB_PASSWORD' -- ./server",
-      text: 'passes a field of a KV secret in a variable',
+      text: 'sets DB_PASSWORD to the password field of a KV secret',
     },
     {
       command: 'quorate exec --cert web,common-name=app.internal --reload SIGHUP -- ./server',
-      text: 'TLS_CERT_FILE, TLS_KEY_FILE and TLS_CA_FILE name files that are renewed before they expire',
+      text: 'sets TLS_CERT_FILE, TLS_KEY_FILE and TLS_CA_FILE, and renews those files before they expire',
     },
     {
       command: 'quorate exec --ssh admin,principal=deploy -- ssh deploy@web.internal uptime',

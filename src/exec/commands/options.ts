@@ -8,13 +8,13 @@ export const execOptions = {
     value: 'ROLE,...',
     repeat: true,
     description:
-      'a database credential from this role; for a second one: reports,prefix=REPORTS_; other settings: target, preset, env, file, database-ca, prove-at',
+      'issue a database credential from this role; to add a second: --db reports,prefix=REPORTS_; other settings: target, preset, env, file, database-ca, prove-at',
   },
   'kv': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
     description:
-      'a field of a KV secret in the variable NAME; PATH alone gives every field; settings after a comma: version=N, prefix=APP_, names=keep, decode=base64',
+      'set the variable NAME to a field of a KV secret; PATH alone passes every field; optional settings, after a comma: version=N, prefix=APP_, names=keep, decode=base64',
   },
   'kv-file': {
     value: 'PATH#FIELD=NAME',
@@ -30,40 +30,40 @@ export const execOptions = {
     value: 'ROLE,...',
     repeat: true,
     description:
-      'a TLS certificate and its key, in private files: web,common-name=app.internal; also alt-name, ip, uri, ttl',
+      'issue a TLS certificate and key as private files, e.g. web,common-name=app.internal; other settings: alt-name, ip, uri, ttl',
   },
   'ssh': {
     value: 'ROLE,...',
     repeat: true,
     description:
-      'an SSH certificate in a private ssh-agent: admin,principal=root; also ttl, extension, key-type=ed25519',
+      'load a signed SSH key into a private ssh-agent, e.g. admin,principal=root; other settings: ttl, extension, key-type=ed25519',
   },
   'transit': {
     value: 'KEY,...',
     repeat: true,
-    description: 'a Vault token limited to this transit key, in BAO_TOKEN and VAULT_TOKEN, or in token=NAME',
+    description: 'pass a Vault token limited to this transit key, in BAO_TOKEN and VAULT_TOKEN; token=NAME selects another variable',
   },
   'kubernetes': {
     value: 'ROLE,...',
     repeat: true,
     description:
-      'a Kubernetes service account, in a private file that KUBECONFIG names: deploy,namespace=apps; also ttl, server, ca, cluster-role-binding, config=NAME',
+      'issue a Kubernetes service account token and set KUBECONFIG, e.g. deploy,namespace=apps; other settings: ttl, server, ca, cluster-role-binding, config=NAME',
   },
   'read': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
     description:
-      'read any Vault path and pass its fields as with --kv; a lease is renewed and revoked; as=file passes files',
+      'read any Vault path and pass its fields as with --kv (as=file: in files); renews and revokes any lease',
   },
   'write': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
     description: 'like --read, but writes to the path, with parameters: aws/sts/deploy?ttl=15m',
   },
-  'watch': { description: 'restart the program when a --kv or --read secret changes; with --reload, signal it' },
+  'watch': { description: 'restart the program when a --kv or --read secret changes; with --reload, signal it instead' },
   'reload': {
     value: 'SIGNAL',
-    description: 'replace credential files while the program runs, and send it this signal, such as SIGHUP',
+    description: 'replace credential files while the program runs, then send the program this signal, such as SIGHUP',
   },
   'on-expiry': {
     value: 'WHAT',
@@ -73,7 +73,7 @@ export const execOptions = {
   },
   'idempotency-key': {
     value: 'KEY',
-    description: 'return the same credentials to a job that is retried with the same key',
+    description: 'return the same credentials to a job that is retried with the same idempotency key',
   },
   ...childProgramOptions,
   'pristine': { description: 'pass no inherited variables to the program except PATH' },

@@ -24,8 +24,8 @@ export const command = defineCommand({
       value: 'TIME',
       description: 'rotation interval for secrets without rotate-every metadata, such as 90d',
     },
-    'within': { value: 'TIME', description: 'also list, and exit 5 for, secrets due within this time' },
-    'require-owner': { description: 'also list, and exit 5 for, secrets without an owner' },
+    'within': { value: 'TIME', description: 'also report secrets due for rotation within this time (exit 5)' },
+    'require-owner': { description: 'also report secrets without owner metadata (exit 5)' },
     'all': { description: 'list every secret' },
     ...clusterOptions,
     ...loginOption,
@@ -34,7 +34,7 @@ export const command = defineCommand({
     { command: 'quorate secrets due secret', text: 'for a nightly job: exit 5 if a secret has to be rotated' },
     {
       command: 'quorate secrets due secret/team/ --every 90d --within 14d --require-owner',
-      text: 'checks one folder, looking two weeks ahead',
+      text: 'checks one KV folder for secrets due for rotation within two weeks',
     },
   ],
   async run(context, values, paths) {
@@ -118,7 +118,7 @@ function summarise(
   if (unread.some(({ why }) => why === 'denied'))
     output.say('The token needs the list and read capabilities on the metadata, such as secret/metadata/*.');
   const unscheduled = judged.filter(({ state }) => state === 'unscheduled').length;
-  const rest = unscheduled === 0 ? '' : `; ${unscheduled} without rotate-every (check with --every, list with --all)`;
+  const rest = unscheduled === 0 ? '' : `; ${unscheduled} without rotate-every metadata (check with --every, list with --all)`;
   output.say(`${formatCount(judged.length, 'secret', 'secrets')} checked; ${wanting} to rotate or correct${rest}`);
 }
 

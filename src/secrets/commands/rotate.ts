@@ -24,18 +24,18 @@ export const command = defineCommand({
     {
       name: 'CMD',
       variadic: true,
-      description: 'the program, after --, that generates a new value and prints its fields as JSON',
+      description: 'the rotation program, after --: it generates a new secret value and prints the fields as JSON',
     },
   ],
   options: {
     kv: {
       value: 'PATH#FIELD=NAME',
       repeat: true,
-      description: 'secret fields to pass to the program, as with quorate exec --kv (default: all of this secret)',
+      description: 'KV fields to pass to the rotation program, as with quorate exec --kv (default: all fields of PATH)',
     },
     undo: {
       value: 'PROGRAM',
-      description: "a program that revokes the new value if storing fails; gets CMD's output on standard input",
+      description: "a program that revokes the new value if storing fails; reads the rotation program's output on standard input",
     },
     ...clusterOptions,
     ...loginOption,
@@ -100,7 +100,7 @@ async function openSecret(
     signal,
   });
   if (lacking.length > 0) {
-    throw new QuorateError('denied', `this token may not write ${path}, so the program was not started`, {
+    throw new QuorateError('denied', `this token may not write ${path}, so the rotation program was not started`, {
       hint: `The token needs: path "${data}" { capabilities = ["read", "update"] }`,
     });
   }
@@ -154,7 +154,7 @@ function newFields(
   { status, signal }: ChildJobExit,
   printed: Uint8Array,
 ): Readonly<Record<string, unknown>> {
-  const hint = 'Nothing was written. If the program created a new value, revoke it in the system that issued it.';
+  const hint = 'Nothing was written. If the rotation program created a new value, revoke it in the system that issued it.';
   if (status !== 0) {
     const how = status === null ? `was terminated by ${signal ?? 'a signal'}` : `failed with status ${status}`;
     throw new QuorateError('program-failed', `${name} ${how}`, { hint });

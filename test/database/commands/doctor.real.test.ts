@@ -67,7 +67,7 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
     await role('half', { creation_statements: half, default_ttl: 60, max_ttl: 60 });
     const { bad, status, findings } = await doctor('half', ...ADMIN);
     expect([bad[0], status]).toEqual(['fault issue', 5]);
-    const cause = isPg ? 'Create the group' : 'SQL statements failed';
+    const cause = isPg ? 'Create the database group' : 'SQL statements failed';
     expect(findings.find(({ code }) => code === 'issue')?.mend).toContain(cause);
     // MariaDB's statements cannot be undone: the user that is left has no lease, for which see below.
     if (isPg) expect(await users()).toEqual([]);

@@ -74,7 +74,7 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
     ]);
     expect([plain.said, user.said, periodic.said]).toEqual(['', '', '']);
     expect(plain.receipt).toMatchObject({ proved: true, proof: { token: 'gone' } });
-    expect(bare.said).toContain("quorate's Vault token expires at that time");
+    expect(bare.said).toContain("quorate's own Vault token cannot be renewed");
   });
 
   it('lasts where the login itself was made for the job, and may read credentials only', async () => {
@@ -90,10 +90,10 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
       works(['--login', await approle('few', { ...settings, token_num_uses: 20 })]),
     ]);
     expect(batch.said).toMatch(
-      /the credential expires in (?:20m|19m \d+s): quorate's Vault token expires at that time/,
+      /the credential expires in (?:20m|19m \d+s): quorate's own Vault token cannot be renewed/,
     );
     expect(batch.receipt.proof.token).toBe('kept');
-    expect(few.said).toContain("quorate's Vault token expires at that time");
+    expect(few.said).toContain("quorate's own Vault token cannot be renewed");
   });
 
   it('runs nothing where the credential could never be ended', async () => {

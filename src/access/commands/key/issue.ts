@@ -23,12 +23,12 @@ import {
 export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role created by quorate access setup' }],
   options: {
-    holder: { value: 'NAME', description: "the access key's owner, shown on the server and in its audit log" },
+    holder: { value: 'NAME', description: "the API key's owner, shown on the server and in its audit log" },
     ...accessKeyIssueOptions,
     network: {
       value: 'CIDR',
       repeat: true,
-      description: "restrict the key to this network, within the role's networks; repeatable",
+      description: "restrict the API key to this network, within the role's networks; repeatable",
     },
     ...authMountOption,
     ...clusterOptions,
@@ -37,7 +37,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key issue ci --holder github-build --output ci.key',
-      text: 'issues an access key (secret ID or client certificate) for a CI system',
+      text: 'issues an API key (AppRole secret ID or client certificate) for a CI system',
     },
     {
       command: 'quorate access key issue ci --holder erin --wrap 1h --output for-erin',

@@ -34,13 +34,13 @@ export const command = defineCommand({
       name: 'ROLE',
       optional: true,
       variadic: true,
-      description: 'list only the access keys of these roles (default: all)',
+      description: 'list only the API keys of these roles (default: all)',
     },
   ],
   options: {
     'days': {
       value: 'N',
-      description: `exit 5 if a key expires within N days (default: ${DEFAULT_EXPIRY_WARNING_DAYS})`,
+      description: `exit 5 if an API key expires within N days (default: ${DEFAULT_EXPIRY_WARNING_DAYS})`,
     },
     'audit-log': {
       value: 'FILE',
@@ -52,10 +52,10 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate access key list ci', text: 'for a nightly job: exit 5 if an access key has to be rotated' },
+    { command: 'quorate access key list ci', text: 'for a nightly job: exit 5 if an API key has to be rotated' },
     {
       command: 'quorate access key list --days 30 --audit-log /var/log/openbao/audit.log',
-      text: 'lists the access keys of all roles, with the time and address of their last use',
+      text: 'lists the API keys of all roles, with the time and address of their last use',
     },
   ],
   async run(context, values, names) {
@@ -133,10 +133,10 @@ export const command = defineCommand({
     for (const line of describeLogsWithoutEntries(logs)) context.output.say(line);
     if (gaps.length > 0)
       context.output.warn(
-        `the last-use times may be incomplete: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Give all rotated files.`,
+        `the last-use times may be incomplete: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Pass all rotated audit log files.`,
       );
     if (logs.length > 0 && rows.some(({ key }) => key.id === undefined)) {
-      context.output.warn('audit logs cannot show the use of keys that quorate did not issue');
+      context.output.warn('audit logs cannot show the use of API keys that quorate did not issue');
     }
     const needsAction = rows.some(({ state }) => state === 'expires' || state === 'to revoke');
     return needsAction || gaps.length > 0 ? EXIT.unverified : EXIT.done;

@@ -18,14 +18,14 @@ export const accessKeyIssueOptions = {
   'output': {
     value: 'FILE',
     short: 'o',
-    description: 'write the access key to this new file, which only you can read',
+    description: 'write the API key to this new file, which only you can read',
   },
   'wrap': {
     value: 'TIME',
-    description: 'write a single-use wrapping token with this TTL instead of the key',
+    description: 'write a single-use wrapping token with this TTL instead of the API key',
   },
-  'ttl': { value: 'TIME', description: "the key's TTL (default and maximum: the role's secret-id-ttl)" },
-  'idempotency-key': { value: 'KEY', description: 'return the same access key to a retried job while it is valid' },
+  'ttl': { value: 'TIME', description: "the API key's TTL (default and maximum: the role's secret-id-ttl)" },
+  'idempotency-key': { value: 'KEY', description: 'return the same API key to a retried job while it is valid' },
 } as const;
 
 /** @throws QuorateError `usage`. */
@@ -44,7 +44,7 @@ export function parseAccessKeyOwner(holder: string | undefined): string {
   const isName = holder !== undefined && !isTokenLike(holder);
   if (isName && /^[^\p{C}\p{Z}](?:[^\p{C}]{0,98}[^\p{C}\p{Z}])?$/u.test(holder)) return holder;
   throw new QuorateError('usage', "--holder must name the key's owner, such as github-build", {
-    hint: 'Do not use a secret: the name appears on the server and in its audit log.',
+    hint: "Do not use a secret as the owner's name: it appears on the server and in its audit log.",
   });
 }
 
@@ -144,7 +144,7 @@ export function reportAccessKeyReuse(
   if (again) output.say('Returning the key already issued for this idempotency key.');
   if (replaced)
     output.warn(
-      'this access key has been rotated and is due for revocation after the overlap period. Use the newer key',
+      'this API key has been rotated and is due for revocation after the overlap period. Use the newer key',
     );
   if (afterEnded) {
     output.warn('the previous key for this idempotency key was revoked or has expired; issued a new key');

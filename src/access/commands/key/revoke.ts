@@ -10,11 +10,11 @@ import { authMountOption, parseAuthRole } from './options.ts';
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */
 export const command = defineCommand({
   arguments: [
-    { name: 'ROLE', description: 'the auth role that the access keys belong to' },
-    { name: 'KEY', optional: true, variadic: true, description: "a key's accessor, as shown by access key list" },
+    { name: 'ROLE', description: 'the auth role that the API keys belong to' },
+    { name: 'KEY', optional: true, variadic: true, description: "an API key's accessor, as shown by quorate access key list" },
   ],
   options: {
-    replaced: { description: 'revoke all rotated keys whose overlap period is over' },
+    replaced: { description: 'revoke all old keys whose overlap period after rotation is over' },
     ...authMountOption,
     ...clusterOptions,
     ...loginOption,
@@ -22,11 +22,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key revoke ci 1f0c7c1e-4a36-5ac8-8c5e-6f2d1b0c9a77',
-      text: 'revokes one access key; exit 5 if it still exists afterwards',
+      text: 'revokes one API key; exit 5 if it still exists afterwards',
     },
     {
       command: 'quorate access key revoke ci --replaced',
-      text: 'for a nightly job: revokes old keys that have been rotated',
+      text: 'for a nightly job: revokes old API keys that have been rotated',
     },
   ],
   async run(context, values, [role = '', ...accessors]) {
@@ -36,7 +36,7 @@ export const command = defineCommand({
     }
     if (!accessors.every((one) => /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$|^(?:[0-9a-f]{2}){8,20}$/.test(one))) {
       throw new QuorateError('usage', 'KEY must be a key accessor, as shown by quorate access key list', {
-        hint: 'Never pass the key itself.',
+        hint: 'Pass the accessor, never the key itself.',
       });
     }
     const { session } = await logInToCluster(context, values, { unchecked: true });
@@ -73,7 +73,7 @@ export const command = defineCommand({
         'lease-unknown',
         `${accessors.length - revoked.length} of the given keys not found in role ${role}`,
         {
-          hint: 'They may be expired or revoked, or belong to another role. Check with quorate access key list.',
+          hint: 'The keys may be expired or revoked, or belong to another role. Check with quorate access key list.',
         },
       );
     }

@@ -23,12 +23,12 @@ import {
 
 /** `quorate access key rotate ROLE`: a new key beside the old one, which ends later. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', description: 'the auth role that the access key belongs to' }],
+  arguments: [{ name: 'ROLE', description: 'the auth role that the API key belongs to' }],
   options: {
-    holder: { value: 'NAME', description: "the key's owner, as shown by access key list" },
+    holder: { value: 'NAME', description: "the API key's owner, as shown by quorate access key list" },
     ...accessKeyIssueOptions,
     overlap: { value: 'TIME', description: 'how long the old key stays valid after rotation (default: 24h)' },
-    wait: { description: 'wait for the overlap to end, then revoke the old key' },
+    wait: { description: 'wait until the --overlap period is over, then revoke the old key' },
     ...authMountOption,
     ...clusterOptions,
     ...loginOption,
@@ -36,7 +36,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key rotate ci --holder github-build --output new.key',
-      text: 'issues a new key and keeps the old one valid; a day later, quorate access key revoke ci --replaced revokes it',
+      text: 'issues a new key and keeps the old one valid; revoke the old key a day later with quorate access key revoke ci --replaced',
     },
     {
       command: 'quorate access key rotate ci --holder billing --output new.key --overlap 10m --wait',
@@ -115,7 +115,7 @@ function currentKey(keys: readonly AccessKey[], holder: string, role: string): A
   const replaced = new Set(keys.map(({ replaces }) => replaces));
   const [key, ...others] = keys.filter((one) => one.holder === holder && !replaced.has(one.accessor));
   if (key === undefined) {
-    throw new QuorateError('lease-unknown', `role ${role} has no access key for the owner given with --holder`, {
+    throw new QuorateError('lease-unknown', `role ${role} has no API key for the owner given with --holder`, {
       hint: 'List the key owners with quorate access key list, or create a first key with quorate access key issue.',
     });
   }

@@ -234,6 +234,6 @@ async function othersTables(database: DatabaseSession, owner: string): Promise<r
   if (rows.length === 0) return [];
   const tables = rows.length === 1 ? 'one table' : `${rows.length} tables`;
   return [
-    `Migrations cannot alter ${tables} owned by another role, such as ${String(rows[0]?.['name'])}: see the end of --account-sql.`,
+    `Migrations cannot alter ${tables} owned by another role, such as ${String(rows[0]?.['name'])}: for the fix, see the last lines that --account-sql prints.`,
   ];
 }

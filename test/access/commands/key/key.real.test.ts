@@ -187,7 +187,7 @@ describe(`access key on ${SERVER}`, () => {
     expect((await key({}, 'rotate', 'ci', '--holder', 'raced', '--output', 'rotated.key')).status).toBe(0);
     const again = await late('fourth.key');
     expect(await read('fourth.key')).toBe(await read('third.key'));
-    expect(again.stderr).toContain('this access key has been rotated');
+    expect(again.stderr).toContain('this API key has been rotated');
   });
 
   it('is another one where an earlier version of quorate died before it gave it to anybody', async () => {
